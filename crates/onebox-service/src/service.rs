@@ -23,6 +23,12 @@ pub trait Service: Send + Sync + 'static {
         FIRST_VERSION..=FIRST_VERSION
     }
 
+    /// Returns the events of other services that are requests of this one: the short name of the
+    /// service, and the full name of the event.
+    fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+        &[]
+    }
+
     /// Runs the feature of `method` with an encoded request and returns the encoded response.
     ///
     /// # Errors

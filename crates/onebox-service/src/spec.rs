@@ -22,6 +22,7 @@ use std::panic::Location;
 
 use prost::Message;
 
+use crate::message::{Address, MessageSent, ReplyRequest, Sendable, To};
 use crate::timer::{AnyRequest, TimerCancelled, TimerSet};
 use crate::{
     ANONYMOUS, Caller, Duration, Event, EventId, Method, MethodId, Refusal, Time, Timestamp,
@@ -134,6 +135,7 @@ impl Spec {
     pub fn sender(&self) -> Caller {
         match &self.caller[..] {
             "" => ANONYMOUS.clone(),
+            name if let Some(address) = Address::of_caller(name) => address.caller(),
             role => {
                 Caller { name: role.to_owned(), roles: vec![role.to_owned()], has_all_roles: false }
             }
@@ -226,6 +228,12 @@ impl SpecGiven {
         self
     }
 
+    /// Sends the request as a message from a tenant of a service.
+    pub fn sent_by(mut self, service: &str, tenant: &str) -> SpecGiven {
+        self.0.caller = Address::new(service, tenant).caller().name;
+        self
+    }
+
     /// Sets the first new id of the request. By default ids continue after those in the given
     /// events.
     pub fn next_id(mut self, id: u64) -> SpecGiven {
@@ -280,6 +288,29 @@ impl Spec {
     #[must_use]
     pub fn cancels<R: Request>(self, request: R) -> Spec {
         self.records([TimerCancelled { request: Some(AnyRequest::of(&request)) }])
+    }
+
+    /// Expects that the request sends a message, after the events expected so far.
+    ///
+    /// # Panics
+    /// Panics if the spec expects a refusal.
+    #[must_use]
+    pub fn sends<R: Sendable>(self, to: To<'_>, request: R) -> Spec {
+        self.records([MessageSent::new(to, &request)])
+    }
+
+    /// Expects that the request sends a message with a reply, after the events expected so far.
+    ///
+    /// # Panics
+    /// Panics if the spec expects a refusal.
+    #[must_use]
+    pub fn sends_with_reply<R: Sendable>(
+        self,
+        to: To<'_>,
+        request: R,
+        reply: impl ReplyRequest<Received = R::Response>,
+    ) -> Spec {
+        self.records([MessageSent::new(to, &request).with_reply(&reply)])
     }
 
     /// Expects exactly these recorded events, in this order. For events of different types use the

@@ -16,6 +16,7 @@ use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::keyspace::{self, PLATFORM_TABLE};
+use crate::message::{DeliveryRefused, MessageSent};
 use crate::mutant::mutant;
 use crate::{
     Apply, Event, EventId, Fault, FaultKind, Keyspace, Read, Refusal, Request, Rows,
@@ -52,7 +53,13 @@ pub struct AnyRequest {
 impl AnyRequest {
     /// Encodes a request.
     pub fn of<R: Request>(request: &R) -> AnyRequest {
-        AnyRequest { type_url: format!("{TYPE_URL}{}", R::NAME), value: request.encode_to_vec() }
+        AnyRequest::new(R::NAME, request.encode_to_vec())
+    }
+
+    /// Combines the full name of a message with its encoding.
+    #[must_use]
+    pub fn new(name: &str, value: Vec<u8>) -> AnyRequest {
+        AnyRequest { type_url: format!("{TYPE_URL}{name}"), value }
     }
 
     /// Returns the full name of the message.
@@ -335,6 +342,8 @@ pub(crate) fn apply(event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result
         Ok(true)
     }
     match event {
+        MessageSent::ID => decoded::<MessageSent>(bytes, rows),
+        DeliveryRefused::ID => decoded::<DeliveryRefused>(bytes, rows),
         TimerSet::ID => decoded::<TimerSet>(bytes, rows),
         TimerCancelled::ID => decoded::<TimerCancelled>(bytes, rows),
         TimerFired::ID => decoded::<TimerFired>(bytes, rows),
@@ -364,6 +373,8 @@ events! {
     TimerFailed = 4;
     TimerRetried = 5;
     ScriptInstalled = 6;
+    MessageSent = 10;
+    DeliveryRefused = 11;
 }
 
 impl Apply for TimerSet {

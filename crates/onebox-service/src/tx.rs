@@ -12,6 +12,7 @@ use std::panic::resume_unwind;
 use crate::budget::{Meter, Resource};
 use crate::execute::{Context, Failure, RecordedEvents};
 use crate::keyspace::{self, Bytes, EachRow, PLATFORM_TABLE};
+use crate::message::{MessageSent, ReplyRequest, Sendable, To};
 use crate::table::{self, Key, Row};
 use crate::timer::{self, AnyRequest, TimerCancelled, TimerSet};
 use crate::version::FIRST_VERSION;
@@ -284,6 +285,31 @@ impl<'a> Tx<'a> {
         }
     }
 
+    /// Sends a request to a tenant of this service or of an imported one. The destination executes
+    /// it exactly once, after this request is committed, and after all earlier messages from this
+    /// tenant to the same destination.
+    pub fn send<R: Sendable>(&mut self, to: To<'_>, request: &R) {
+        self.record_message(MessageSent::new(to, request));
+    }
+
+    /// Sends a request like [`send`](Tx::send). Afterwards this tenant executes `reply` exactly
+    /// once, with the result in the field `response` or `refusal`.
+    pub fn send_with_reply<R: Sendable, Q: ReplyRequest<Received = R::Response>>(
+        &mut self,
+        to: To<'_>,
+        request: &R,
+        reply: &Q,
+    ) {
+        self.record_message(MessageSent::new(to, request).with_reply(reply));
+    }
+
+    fn record_message(&mut self, message: MessageSent) {
+        if let Some(refusal) = or_abort(message.exceeded_limit(&*self.keyspace, self.tenant())) {
+            resume_unwind(Box::new(Abort::Refused(refusal)));
+        }
+        self.record(message);
+    }
+
     /// Returns a new id, starting at 1 and unique within the tenant.
     ///
     /// The request must record the id in an event, in a field marked `new_id`. Otherwise the
@@ -386,6 +412,16 @@ impl<'a> Rows<'a> {
             access.check_key(key.len());
             or_abort(keyspace.put(key, value));
         });
+    }
+
+    /// Passes the keyspace to code of the platform that writes at most `rows` rows.
+    pub(crate) fn write_directly(
+        &mut self,
+        rows: usize,
+        write: impl FnOnce(&mut dyn KeyspaceMut) -> Result<(), Fault>,
+    ) {
+        self.access.charge(Resource::RowsWritten, rows);
+        or_abort(write(self.keyspace));
     }
 
     /// Writes a row of the platform without a value.

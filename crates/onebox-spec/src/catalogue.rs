@@ -1,6 +1,7 @@
 //! Finds the messages of a schema by name, for the text format of specs and for
 //! `google.protobuf.Any`.
 
+use onebox_service::message::{DeliveryRefused, MessageSent};
 use onebox_service::script::ScriptInstalled;
 use onebox_service::service::RefusalInfo;
 use onebox_service::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
@@ -16,7 +17,9 @@ static PLATFORM_EVENTS_FILE: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/onebox.platform_events.descriptors"));
 
 /// The ids and names of these events.
-const PLATFORM_EVENTS: [(EventId, &str); 6] = [
+const PLATFORM_EVENTS: [(EventId, &str); 8] = [
+    (MessageSent::ID, MessageSent::NAME),
+    (DeliveryRefused::ID, DeliveryRefused::NAME),
     (ScriptInstalled::ID, ScriptInstalled::NAME),
     (TimerSet::ID, TimerSet::NAME),
     (TimerCancelled::ID, TimerCancelled::NAME),

@@ -8,10 +8,10 @@ pub use load::{Load, ServiceClient};
 #[cfg(feature = "scripts")]
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::{
-    Apply, BadRequest, Code, Duration, EncodedEvent, Event, EventId, Feature, Key, Method,
+    Address, Apply, BadRequest, Code, Duration, EncodedEvent, Event, EventId, Feature, Key, Method,
     MethodId, Missed, Outcome, Query, Read, Reader, Refusal, RefusalMessage, Request, Row, Rows,
-    Scan, Schema, ScriptInstalled, Service, Spec, Table, TenantId, Time, Timestamp, Tx, refuse,
-    spec,
+    Scan, Schema, ScriptInstalled, Sendable, Service, Spec, Table, TenantId, Time, Timestamp, To,
+    Tx, refuse, spec,
 };
 pub use onebox_simulator::{Call, CallResult, Operation, Random, Record, Workload};
 pub use services::Services;
@@ -34,7 +34,7 @@ mod web;
 pub mod prelude {
     pub use crate::{
         Apply, Code, Duration, Feature, Missed, Outcome, Query, Read, Reader, Refusal, Rows,
-        ScriptInstalled, Spec, Time, Timestamp, Tx, events, refuse, spec,
+        ScriptInstalled, Spec, Time, Timestamp, To, Tx, events, refuse, spec,
     };
     #[cfg(feature = "scripts")]
     pub use crate::{ScriptError, Scripts};

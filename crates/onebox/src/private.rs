@@ -10,8 +10,8 @@ use std::fmt::{Display, Write};
 pub use onebox_service::{
     Apply, BadRequest, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook, IndexInfo,
     Method, MethodId, MethodInfo, Outcome, Query, Read, Reader, Refusal, RefusalInfo,
-    RefusalMessage, Request, Route, Row, Rows, Scan, Schema, Service, Spec, Table, TableInfo,
-    Timestamp, Tx, Verb,
+    RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable, Service, Spec,
+    Table, TableInfo, Timestamp, Tx, Verb,
 };
 use prost::Message;
 pub use {onebox_service, pbjson, prost, serde, serde_json};

@@ -1,0 +1,311 @@
+//! Messages: requests that a feature sends to another tenant or another service.
+//!
+//! [`Tx::send`](crate::Tx::send) records the event [`MessageSent`]. Its `apply` appends the message
+//! to the outbox of its destination. The messages of an outbox are numbered without gaps. The
+//! destination stores the last number with the effect of the message, and so executes it once.
+
+use std::fmt;
+
+use prost::Message;
+use prost::encoding::{bytes, string};
+
+use crate::delivery_rows::{self, DeliveryRow};
+use crate::timer::AnyRequest;
+use crate::{
+    Apply, Caller, Code, Fault, Keyspace, KeyspaceMut, Read, Refusal, Request, Rows, TenantId, Time,
+};
+
+/// Bytes of a message with its reply request, and of the response in a reply.
+pub const MESSAGE_BYTES_MAX: usize = 64 * 1024;
+/// Messages that wait for one destination.
+pub const OUTBOX_MESSAGES_MAX: u64 = 10_000_000;
+/// Destinations of one tenant.
+pub const OUTBOXES_MAX: usize = 10_000;
+/// Bytes of the name of a destination's tenant.
+const TENANT_BYTES_MAX: usize = 64;
+/// The beginning of the name and the role of a caller that is a service.
+const SERVICE_PREFIX: &str = "service:";
+
+/// A request that can be a message: one that changes data and has no secret fields. Generated code
+/// implements this trait for the requests of the schema and of imported schemas.
+pub trait Sendable: Message + Sized {
+    /// The short name of the service that executes the request, for example `inventory`.
+    const SERVICE: &'static str;
+    /// The full name of the request.
+    const FULL_NAME: &'static str;
+    /// The response of the request's method.
+    type Response;
+}
+
+/// A request that receives the result of a message. Generated code implements this trait for
+/// requests with a message field `response` and a string field `refusal`.
+pub trait ReplyRequest: Request + Sendable {
+    /// The type of the field `response`.
+    type Received;
+    /// The numbers of the fields `response`, `refusal` and `reason`. The last is 0 if there is no
+    /// such field.
+    const FIELDS: (u32, u32, u32);
+}
+
+/// The tenant that receives a message. The type of the request determines the service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum To<'t> {
+    /// The tenant with the same name as the sender.
+    SameTenant,
+    /// The tenant with this name.
+    Tenant(&'t str),
+}
+
+/// A tenant of a service.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct Address {
+    /// The short name of the service.
+    #[prost(string, tag = "1")]
+    pub service: String,
+    /// The name of the tenant. In a destination, an empty name means [`To::SameTenant`].
+    #[prost(string, tag = "2")]
+    pub tenant: String,
+}
+
+impl Address {
+    /// Creates an address.
+    #[must_use]
+    pub fn new(service: &str, tenant: &str) -> Address {
+        Address { service: service.to_owned(), tenant: tenant.to_owned() }
+    }
+
+    /// Parses `SERVICE` or `SERVICE/TENANT`.
+    #[must_use]
+    pub fn parse(text: &str) -> Address {
+        let (service, tenant) = text.split_once('/').unwrap_or((text, ""));
+        Address::new(service, tenant)
+    }
+
+    /// Returns the role of this service, for example `service:orders`.
+    #[must_use]
+    pub fn role(&self) -> String {
+        format!("{SERVICE_PREFIX}{}", self.service)
+    }
+
+    /// Returns the caller of the messages and events that come from this address.
+    #[must_use]
+    pub fn caller(&self) -> Caller {
+        let name = format!("{SERVICE_PREFIX}{self}");
+        Caller { name, roles: vec![self.role()], has_all_roles: false }
+    }
+
+    /// Returns the address in the name of a caller, if the name is that of a service.
+    pub(crate) fn of_caller(name: &str) -> Option<Address> {
+        name.strip_prefix(SERVICE_PREFIX).map(Address::parse)
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.tenant.is_empty() { "" } else { "/" };
+        write!(f, "{}{separator}{}", self.service, self.tenant)
+    }
+}
+
+/// The event that sends a message. It is also the row of the message in its outbox.
+#[derive(Clone, PartialEq, Message)]
+pub struct MessageSent {
+    /// The destination.
+    #[prost(message, required, tag = "1")]
+    pub to: Address,
+    /// The request that the destination executes.
+    #[prost(message, required, tag = "2")]
+    pub request: AnyRequest,
+    /// The request that receives the result.
+    #[prost(message, optional, tag = "3")]
+    pub reply: Option<ReplyTemplate>,
+}
+
+/// A [`ReplyRequest`] without the result of its message.
+#[derive(Clone, PartialEq, Message)]
+pub struct ReplyTemplate {
+    #[prost(message, required, tag = "1")]
+    request: AnyRequest,
+    #[prost(uint32, tag = "2")]
+    response_field: u32,
+    #[prost(uint32, tag = "3")]
+    refusal_field: u32,
+    #[prost(uint32, tag = "4")]
+    reason_field: u32,
+}
+
+/// The event of a destination that has refused a message or a followed event.
+#[derive(Clone, PartialEq, Message)]
+pub struct DeliveryRefused {
+    /// The sender.
+    #[prost(message, required, tag = "1")]
+    pub from: Address,
+    /// The number of the message in its outbox, or of the event in its tenant.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// The full name of the refusal, or the name of its code.
+    #[prost(string, tag = "3")]
+    pub refusal: String,
+    /// The text of the refusal.
+    #[prost(string, tag = "4")]
+    pub reason: String,
+}
+
+/// The result of a message. The destination keeps it as a row until the sender has stored it.
+#[derive(Clone, PartialEq, Message)]
+pub struct Receipt {
+    /// The number of the message.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// A hash of the request. It reveals a restored sender that uses a number again.
+    #[prost(fixed64, tag = "2")]
+    pub request_hash: u64,
+    /// The encoded response, if the message has a reply request.
+    #[prost(bytes = "vec", tag = "3")]
+    pub response: Vec<u8>,
+    /// See [`DeliveryRefused::refusal`]. Empty after a success.
+    #[prost(string, tag = "4")]
+    pub refusal: String,
+    /// The text of the refusal.
+    #[prost(string, tag = "5")]
+    pub reason: String,
+}
+
+/// The row of a destination. The messages with the numbers `delivered + 1..=sent` wait.
+#[derive(Clone, PartialEq, Message)]
+pub struct Outbox {
+    /// The destination.
+    #[prost(message, required, tag = "1")]
+    pub to: Address,
+    /// The log time of the creation or of the last reset. With a new epoch, the destination accepts
+    /// any number as the next one.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// The number of the last message.
+    #[prost(uint64, tag = "3")]
+    pub sent: u64,
+    /// The number of the last message whose receipt is stored.
+    #[prost(uint64, tag = "4")]
+    pub delivered: u64,
+    /// The reason why the last delivery failed. Empty if it succeeded.
+    #[prost(string, tag = "5")]
+    pub error: String,
+}
+
+impl MessageSent {
+    /// Creates the event of a message without a reply.
+    pub fn new<R: Sendable>(to: To<'_>, request: &R) -> MessageSent {
+        let tenant = match to {
+            To::SameTenant => "",
+            To::Tenant(name) => name,
+        };
+        let request = AnyRequest::new(R::FULL_NAME, request.encode_to_vec());
+        MessageSent { to: Address::new(R::SERVICE, tenant), request, reply: None }
+    }
+
+    /// Adds the request that receives the result.
+    #[must_use]
+    pub fn with_reply<Q: ReplyRequest>(self, reply: &Q) -> MessageSent {
+        let (response_field, refusal_field, reason_field) = Q::FIELDS;
+        let request = AnyRequest::of(reply);
+        let reply = ReplyTemplate { request, response_field, refusal_field, reason_field };
+        MessageSent { reply: Some(reply), ..self }
+    }
+
+    /// Returns the reply to this message: a message from the service `sender` to itself.
+    #[must_use]
+    pub fn into_reply(self, sender: &str, receipt: &Receipt) -> Option<MessageSent> {
+        let ReplyTemplate { mut request, response_field, refusal_field, reason_field } =
+            self.reply?;
+        // In protobuf, appending an encoded field to a message sets the field.
+        if receipt.refusal.is_empty() {
+            bytes::encode(response_field, &receipt.response, &mut request.value);
+        } else {
+            string::encode(refusal_field, &receipt.refusal, &mut request.value);
+            if reason_field > 0 {
+                string::encode(reason_field, &receipt.reason, &mut request.value);
+            }
+        }
+        Some(MessageSent { to: Address::new(sender, ""), request, reply: None })
+    }
+
+    /// Returns the refusal if this message exceeds a limit.
+    pub(crate) fn exceeded_limit(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<Refusal>, Fault> {
+        if self.to.tenant.len() > TENANT_BYTES_MAX {
+            let reason = format!(
+                "cannot send a message: the name of a tenant has at most {TENANT_BYTES_MAX} bytes"
+            );
+            return Ok(Some(Refusal::platform(Code::InvalidArgument, reason)));
+        }
+        let bytes = self.encoded_len();
+        let reason = match Outbox::get(space, tenant, &self.to.to_string())? {
+            _ if bytes > MESSAGE_BYTES_MAX => {
+                format!("it has {bytes} bytes, and the limit is {MESSAGE_BYTES_MAX}")
+            }
+            Some(outbox) if outbox.sent - outbox.delivered >= OUTBOX_MESSAGES_MAX => {
+                format!("{OUTBOX_MESSAGES_MAX} messages wait already; see the command `messages`")
+            }
+            None if OutboxCount::of(space, tenant)? >= OUTBOXES_MAX as u64 => {
+                format!("the tenant has the maximum of {OUTBOXES_MAX} destinations")
+            }
+            Some(_) | None => return Ok(None),
+        };
+        let reason = format!("cannot send a message to {}: {reason}", self.to);
+        Ok(Some(Refusal::platform(Code::ResourceExhausted, reason)))
+    }
+
+    /// Appends this message to the outbox of its destination.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn enqueue(
+        &self,
+        space: &mut dyn KeyspaceMut,
+        tenant: TenantId,
+        now: Time,
+    ) -> Result<(), Fault> {
+        let name = self.to.to_string();
+        let mut outbox = match Outbox::get(space, tenant, &name)? {
+            Some(outbox) => outbox,
+            None => {
+                let count = OutboxCount::of(space, tenant)? + 1;
+                OutboxCount { count }.put(space, tenant, &0)?;
+                Outbox { to: self.to.clone(), epoch: now.0, ..Outbox::default() }
+            }
+        };
+        if outbox.sent == outbox.delivered {
+            delivery_rows::activate::<Outbox>(space, tenant, &name)?;
+        }
+        outbox.sent += 1;
+        self.put(space, tenant, &(&name, outbox.sent))?;
+        outbox.put(space, tenant, &name)
+    }
+}
+
+/// The row with the number of a tenant's outboxes.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct OutboxCount {
+    #[prost(uint64, tag = "1")]
+    count: u64,
+}
+
+impl OutboxCount {
+    fn of(space: &dyn Keyspace, tenant: TenantId) -> Result<u64, Fault> {
+        Ok(OutboxCount::get(space, tenant, &0)?.map_or(0, |row| row.count))
+    }
+}
+
+impl Apply for MessageSent {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let (tenant, now) = (rows.tenant(), rows.now());
+        rows.write_directly(4, |space| self.enqueue(space, tenant, now));
+    }
+}
+
+impl Apply for DeliveryRefused {
+    fn apply(self, _: &mut Rows<'_>) {}
+}
