@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_service::{ANONYMOUS, Caller, MethodId, Refusal, Service};
+use onebox_service::delivery::{DeliveryCommand, DeliveryResponse, EventsPage, ReadEvents};
+use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service};
 use prometheus_client::registry::Registry;
 
 use crate::pages::Page;
@@ -49,6 +50,27 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Returns the next committed events of a tenant, from this node.
     fn events(&self, tenant: String, query: EventsQuery) -> Pending<Result<EventsPage, Refusal>>;
+
+    /// Sends a command about subscriptions or messages to the leader of a tenant.
+    fn deliver(
+        &self,
+        _tenant: String,
+        _command: DeliveryCommand,
+        _deadline: Duration,
+    ) -> Pending<Result<DeliveryResponse, Refusal>> {
+        not_ready(self.health())
+    }
+
+    /// Returns the position among the events of a tenant that a client means: `now`, `beginning`, a
+    /// time, or the id of an event.
+    fn find_position(
+        &self,
+        _tenant: String,
+        _start: String,
+        _deadline: Duration,
+    ) -> Pending<Result<String, Refusal>> {
+        not_ready(self.health())
+    }
 
     /// Waits until a tenant has an event after this position token, but not longer than `wait`.
     /// Returns whether the result of a query can be another one than at the position: there is a
@@ -182,24 +204,21 @@ pub struct EventsQuery {
     pub wait: Duration,
 }
 
-/// Consecutive events of a tenant.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EventsPage {
-    /// The events.
-    pub events: Vec<Event>,
-    /// The id for the next query. It is the id of the last event, or a later one.
-    pub next: String,
-    /// True if there were no further events.
-    pub is_at_end: bool,
+impl EventsQuery {
+    /// Converts a valid request with full names. `bytes` is the size at which the page ends.
+    #[must_use]
+    pub fn of(
+        ReadEvents { after, types, limit, wait_ms }: ReadEvents,
+        bytes: usize,
+    ) -> EventsQuery {
+        let after = Some(after).filter(|after| !after.is_empty());
+        let wait = Duration::from_millis(wait_ms.into());
+        EventsQuery { after, types, limit: limit as usize, bytes, wait }
+    }
 }
 
-/// An event as a CloudEvent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Event {
-    /// The id. Visible ASCII.
-    pub id: String,
-    /// The JSON of the whole event, on one line.
-    pub json: Vec<u8>,
+fn not_ready<T: Send + 'static>(health: Health) -> Pending<Result<T, Refusal>> {
+    Box::pin(std::future::ready(Err(Refusal::platform(Code::Unavailable, health.reason))))
 }
 
 /// The readiness of a node.

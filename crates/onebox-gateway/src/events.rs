@@ -2,29 +2,44 @@
 //!
 //! Events are CloudEvents 1.0.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use http::header::{CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Response, StatusCode};
 use onebox_service::Code;
+use onebox_service::delivery::{EventsPage, ReadEvents};
+use prost::Message;
 use tokio::time::Instant;
 
-use crate::backend::{EventsPage, EventsQuery};
-use crate::gateway::{Content, Gateway, Reply, time_until};
-use crate::headers::RequestHeaders;
+use crate::backend::EventsQuery;
+use crate::body::RequestBody;
+use crate::gateway::{Content, Gateway, Protocol, Reply, time_until};
+use crate::grpc;
+use crate::headers::{RequestHeaders, shown};
 use crate::json::{RoutedRequest, parse_query};
 use crate::limiter::Permit;
 use crate::limits::{
-    EVENTS_DEFAULT, EVENTS_MAX, EVENTS_PAGE_BYTES, EVENTS_STREAM_BYTES, REQUEST_ID_CHARS_MAX,
+    EVENTS_DEFAULT, EVENTS_MAX, EVENTS_PAGE_BYTES, EVENTS_STREAM_BYTES, EVENTS_WAIT_SECONDS_MAX,
+    QUERY_PARAMETERS_MAX, REQUEST_ID_CHARS_MAX,
 };
-use crate::problem::{Problem, json_string};
+use crate::problem::Problem;
 use crate::streams::{KEEP_ALIVE, Messages};
+use crate::tenant_request::{check_position_length, check_role};
 
 pub(crate) const PATH: &str = "/onebox/v1/events";
+pub(crate) const GRPC_PATH: &str = "/onebox.v1.Events/Stream";
+/// The encoded `FileDescriptorSet` of the gRPC service.
+pub(crate) const DESCRIPTORS: &[u8] =
+    include_bytes!(concat!(env!("OUT_DIR"), "/events.descriptors"));
+/// The pause of a stream at the end of the log, for each open stream. All streams together thus
+/// send at most 10,000 messages per second, which leaves the network threads time for requests.
+const STREAM_INTERVAL: Duration = Duration::from_micros(100);
 /// The role that may read events. They contain the data of all methods.
-const ROLE: &str = "events";
+pub(crate) const ROLE: &str = "events";
 /// The longest time for which a stream waits for an event, before it checks whether its token or a
 /// message is due.
 const WAIT: Duration = Duration::from_secs(1);
@@ -42,14 +57,8 @@ pub(crate) async fn page(
     let page = tokio::time::timeout(remaining, read(gateway, &headers.tenant, query)).await;
     let page =
         page.map_err(|_| Problem::new(Code::DeadlineExceeded, "no response before the deadline"))??;
-    let mut bytes = b"{\"events\":[".to_vec();
-    for (number, event) in page.events.iter().enumerate() {
-        bytes.extend_from_slice(if number > 0 { b"," } else { b"" });
-        bytes.extend_from_slice(&event.json);
-    }
-    bytes.extend_from_slice(b"],\"next\":");
-    bytes.extend_from_slice(&json_string(&page.next));
-    bytes.extend_from_slice(format!(",\"isAtEnd\":{}}}", page.is_at_end).as_bytes());
+    let next = serde_json::Value::from(&page.next[..]);
+    let bytes = page_json(&page, &format!("\"next\":{next},\"isAtEnd\":{}", page.is_at_end));
     let content = Content { status: StatusCode::OK, bytes };
     let template = request.route.template;
     Ok(gateway.local_reply(template, Ok(content)).with_call_permit(permit, true))
@@ -64,67 +73,109 @@ pub(crate) async fn stream(
     parts: &Parts,
     head: Permit,
 ) -> Result<Response<Body>, Box<Problem>> {
-    let (messages, response) = Messages::open(gateway, parts)?;
-    let (headers, mut query) = parse(gateway, parts)?;
+    let (_, mut query) = parse(gateway, parts)?;
     if let Some(id) = parts.headers.get("last-event-id") {
         let id = id.to_str().map_err(|_| Problem::invalid("header Last-Event-ID is not ASCII"))?;
         query.after = Some(id.to_owned());
     }
     (query.limit, query.bytes) = (EVENTS_MAX, EVENTS_STREAM_BYTES);
+    start_stream(gateway, parts, query, Protocol::Json, head).await
+}
+
+/// Handles a call of `onebox.v1.Events/Stream`, like [`stream`].
+pub(crate) async fn grpc_stream(
+    gateway: &Arc<Gateway>,
+    parts: &Parts,
+    body: Body,
+    head: Permit,
+) -> Result<Response<Body>, Box<Problem>> {
+    let mut body = RequestBody::new(parts, body);
+    let deadline = Instant::now() + authorize(gateway, parts)?.timeout;
+    let (body, _bytes_permit) = body.read(&grpc::body_limits(gateway, deadline)).await?;
+    let read = ReadEvents::decode(grpc::message_of(&body)?);
+    let read = read.map_err(|error| Problem::invalid(error.to_string()))?;
+    let query = query_of(gateway, read, EVENTS_STREAM_BYTES)?;
+    let mut response = start_stream(gateway, parts, query, Protocol::Grpc, head).await?;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    Ok(response)
+}
+
+async fn start_stream(
+    gateway: &Arc<Gateway>,
+    parts: &Parts,
+    query: EventsQuery,
+    protocol: Protocol,
+    head: Permit,
+) -> Result<Response<Body>, Box<Problem>> {
+    let (mut messages, response) = Messages::open(gateway, parts)?;
+    let tenant = authorize(gateway, parts)?.tenant;
     // An invalid request thus gets a normal response with an error.
-    let first = EventsQuery { wait: Duration::ZERO, ..query.clone() };
-    let first = read(gateway, &headers.tenant, first).await?;
-    let gateway = Arc::clone(gateway);
-    tokio::spawn(run_stream(gateway, parts.clone(), headers.tenant, query, first, messages, head));
+    let first =
+        read(gateway, &tenant, EventsQuery { wait: Duration::ZERO, ..query.clone() }).await?;
+    let (gateway, parts) = (Arc::clone(gateway), parts.clone());
+    tokio::spawn(async move {
+        let _head = head;
+        let Err(problem) =
+            run_stream(&gateway, &parts, &tenant, query, first, protocol, &mut messages).await;
+        if let Protocol::Grpc = protocol {
+            messages.end_grpc(&problem).await;
+        }
+    });
     Ok(response)
 }
 
 /// Sends events until the client disconnects, its token expires, or the node stops. The client then
 /// continues at any node, after the last id that it received.
 async fn run_stream(
-    gateway: Arc<Gateway>,
-    parts: Parts,
-    tenant: String,
+    gateway: &Gateway,
+    parts: &Parts,
+    tenant: &str,
     query: EventsQuery,
-    first: EventsPage,
-    mut messages: Messages,
-    _head: Permit,
-) {
-    let mut page = first;
+    mut page: EventsPage,
+    protocol: Protocol,
+    messages: &mut Messages,
+) -> Result<Infallible, Box<Problem>> {
     let (mut checked_at, mut is_due) = (Instant::now(), true);
     loop {
-        if (is_due || !page.events.is_empty()) && !messages.send(text_of(&page)).await {
-            return;
+        if is_due || !page.events.is_empty() {
+            let bytes = match protocol {
+                Protocol::Json => text_of(&page),
+                Protocol::Grpc => grpc::frame(&page.encode_to_vec()).expect("pages are small"),
+            };
+            if !messages.send(bytes).await {
+                return Err(Problem::overloaded("response bytes"));
+            }
+        }
+        if page.is_at_end {
+            // With many streams, each one collects events for a while and sends them together.
+            tokio::time::sleep(STREAM_INTERVAL * gateway.streams.in_use() as u32).await;
         }
         is_due = checked_at.elapsed() >= KEEP_ALIVE;
         if is_due {
             checked_at = Instant::now();
-            if parse(&gateway, &parts).is_err() {
-                return;
-            }
+            authorize(gateway, parts)?;
         }
         let query = EventsQuery { after: Some(page.next), wait: WAIT, ..query.clone() };
-        match read(&gateway, &tenant, query).await {
-            Ok(next) => page = next,
-            Err(_) => return,
-        }
+        page = read(gateway, tenant, query).await?;
     }
+}
+
+/// Returns a JSON object with the events of a page, and with these further fields.
+pub(crate) fn page_json(page: &EventsPage, fields: &str) -> Vec<u8> {
+    let events: Vec<&[u8]> = page.events.iter().map(|event| &event.json[..]).collect();
+    [b"{\"events\":[", &events.join(&b',')[..], b"],", fields.as_bytes(), b"}"].concat()
 }
 
 /// Formats the events. The last id is that of the position, even if no event has it, so that the
 /// client does not search the same part of the log again.
 fn text_of(page: &EventsPage) -> Vec<u8> {
-    let mut text = Vec::new();
-    for event in &page.events {
-        text.extend_from_slice(format!("id: {}\ndata: ", event.id).as_bytes());
-        text.extend_from_slice(&event.json);
-        text.extend_from_slice(b"\n\n");
-    }
-    text.extend_from_slice(format!("id: {}\n\n", page.next).as_bytes());
-    text
+    let events = page.events.iter();
+    let events =
+        events.flat_map(|event| [b"id: ", &event.id[..], b"\ndata: ", &event.json, b"\n\n"]);
+    events.chain([b"id: ", page.next.as_bytes(), b"\n\n"]).collect::<Vec<&[u8]>>().concat()
 }
 
-async fn read(
+pub(crate) async fn read(
     gateway: &Gateway,
     tenant: &str,
     query: EventsQuery,
@@ -133,13 +184,38 @@ async fn read(
     page.map_err(|refusal| Problem::from_refusal(refusal, None))
 }
 
-fn parse(gateway: &Gateway, parts: &Parts) -> Result<(RequestHeaders, EventsQuery), Box<Problem>> {
+fn authorize(gateway: &Gateway, parts: &Parts) -> Result<RequestHeaders, Box<Problem>> {
     let headers = gateway.parse_headers(&parts.headers)?;
     headers.reject_consistency(PATH)?;
-    if !headers.caller.has_role(ROLE) {
-        let message = format!("{PATH} requires the role {ROLE}");
-        return Err(Problem::new(Code::PermissionDenied, message));
+    check_role(&headers.caller, ROLE, PATH)?;
+    Ok(headers)
+}
+
+/// Checks a request in protobuf. `bytes` is the size at which a page ends.
+pub(crate) fn query_of(
+    gateway: &Gateway,
+    mut read: ReadEvents,
+    bytes: usize,
+) -> Result<EventsQuery, Box<Problem>> {
+    check_position_length(&read.after)?;
+    read.types = full_names(gateway, &read.types)?;
+    read.wait_ms = read.wait_ms.min(1_000 * EVENTS_WAIT_SECONDS_MAX as u32);
+    if !(1..EVENTS_MAX as u32).contains(&read.limit) {
+        read.limit = EVENTS_MAX as u32;
     }
+    Ok(EventsQuery::of(read, bytes))
+}
+
+/// Returns the full names of event types.
+pub(crate) fn full_names(gateway: &Gateway, names: &[String]) -> Result<Vec<String>, Box<Problem>> {
+    if names.len() > QUERY_PARAMETERS_MAX {
+        return Err(Problem::invalid(format!("use at most {QUERY_PARAMETERS_MAX} event types")));
+    }
+    names.iter().map(|name| full_name(gateway, name).map_err(Problem::invalid)).collect()
+}
+
+fn parse(gateway: &Gateway, parts: &Parts) -> Result<(RequestHeaders, EventsQuery), Box<Problem>> {
+    let headers = authorize(gateway, parts)?;
     let mut query = EventsQuery {
         after: None,
         types: Vec::new(),
@@ -158,9 +234,15 @@ fn parse(gateway: &Gateway, parts: &Parts) -> Result<(RequestHeaders, EventsQuer
             "after" if value.len() <= REQUEST_ID_CHARS_MAX => {
                 query.after = Some(value.into_owned())
             }
-            "type" => query.types.push(full_name(gateway, &value)?),
+            "type" => {
+                query.types.push(full_name(gateway, &value).map_err(|problem| {
+                    Problem::invalid(format!("query parameter type: {problem}"))
+                })?)
+            }
             "limit" => query.limit = number(EVENTS_MAX)?,
-            "wait" => query.wait = Duration::from_secs(number(60)? as u64),
+            "wait" => {
+                query.wait = Duration::from_secs(number(EVENTS_WAIT_SECONDS_MAX as usize)? as u64)
+            }
             _ => {
                 return Err(Problem::invalid(format!(
                     "query parameter {name}: {PATH} has the parameters after, type, limit and wait"
@@ -172,16 +254,15 @@ fn parse(gateway: &Gateway, parts: &Parts) -> Result<(RequestHeaders, EventsQuer
 }
 
 /// Returns the full name of an event type. The package of the schema can be omitted.
-fn full_name(gateway: &Gateway, name: &str) -> Result<String, Box<Problem>> {
+fn full_name(gateway: &Gateway, name: &str) -> Result<String, String> {
     let package = gateway.schema.service.rsplit_once('.').map_or("", |(package, _)| package);
     let short = name.strip_prefix(package).and_then(|name| name.strip_prefix('.')).unwrap_or(name);
     if gateway.schema.events.iter().any(|event| event.name == short) {
         return Ok(format!("{package}.{short}"));
     }
     if name.starts_with("onebox.") {
-        return Ok(name.to_owned());
+        return Ok(shown(name).to_owned());
     }
     let names: Vec<&str> = gateway.schema.events.iter().map(|event| event.name).collect();
-    let message = format!("there is no event {name:?}; the events are {}", names.join(", "));
-    Err(Problem::invalid(format!("query parameter type: {message}")))
+    Err(format!("there is no event {:?}; the events are {}", shown(name), names.join(", ")))
 }

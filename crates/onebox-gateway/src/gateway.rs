@@ -26,6 +26,7 @@ use crate::limits::{
     STREAMS_MAX,
 };
 use crate::live::LiveQueries;
+use crate::messages::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 use crate::metrics::{self, Metrics};
 use crate::problem::Problem;
 use crate::routes::{RouteMatch, Routes, Target};
@@ -116,7 +117,7 @@ pub(crate) struct Content {
 }
 
 #[derive(Clone, Copy)]
-enum Protocol {
+pub(crate) enum Protocol {
     Grpc,
     Json,
 }
@@ -152,6 +153,15 @@ impl Gateway {
         let protocol = protocol_of(&parts);
         let mut reply = match (self.admit(&parts.uri, &parts.headers), protocol) {
             (Err(problem), _) => self.local_reply("(rejected)", Err(problem)),
+            (Ok(head), Protocol::Grpc) if parts.uri.path() == events::GRPC_PATH => {
+                match Box::pin(events::grpc_stream(self, &parts, body, head)).await {
+                    Ok(response) => {
+                        self.metrics.count_request(events::GRPC_PATH, "OK", started.elapsed());
+                        return response;
+                    }
+                    Err(problem) => self.local_reply(events::GRPC_PATH, Err(problem)),
+                }
+            }
             (Ok(_head), Protocol::Grpc) => grpc::handle(self, &parts, body, started).await,
             (Ok(head), Protocol::Json) if let Some((route, query)) = self.stream_route(&parts) => {
                 let operation =
@@ -198,6 +208,8 @@ impl Gateway {
             | Target::Ready
             | Target::CreateTenant
             | Target::RequestOutcome
+            | Target::Subscription(_)
+            | Target::Message(_)
             | Target::Spec(_) => None,
         }
     }
@@ -367,6 +379,9 @@ impl Gateway {
 
     fn http_response(&self, reply: Reply, guard: ResponseGuard, head: bool) -> Response<Body> {
         let (status, media_type, bytes, problem) = match reply.outcome {
+            Ok(content) if [RECEIVE_PATH, READ_EVENTS_PATH].contains(&reply.operation) => {
+                (content.status, PROTOBUF, content.bytes, None)
+            }
             Ok(content) => (content.status, "application/json", content.bytes, None),
             Err(problem) => {
                 let json = problem.to_json(self.service.as_ref(), &reply.request_id);

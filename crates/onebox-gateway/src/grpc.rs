@@ -118,7 +118,7 @@ async fn call_specs(
     specs::call(gateway, operation, method, SpecEncoding::Binary, request, deadline).await
 }
 
-fn body_limits(gateway: &Gateway, deadline: Instant) -> BodyLimits<'_> {
+pub(crate) fn body_limits(gateway: &Gateway, deadline: Instant) -> BodyLimits<'_> {
     BodyLimits {
         bytes_max: gateway.settings.body_bytes_max + PREFIX_BYTES,
         in_flight: &gateway.request_bytes,
@@ -135,7 +135,7 @@ fn method_of(gateway: &Gateway, path: &str) -> Option<MethodId> {
 }
 
 /// Returns the only message in the body of a unary request.
-fn message_of(body: &[u8]) -> Result<&[u8], Box<Problem>> {
+pub(crate) fn message_of(body: &[u8]) -> Result<&[u8], Box<Problem>> {
     let Some((prefix, rest)) = body.split_first_chunk::<PREFIX_BYTES>() else {
         return Err(Problem::invalid("the request body contains no gRPC message"));
     };
@@ -159,7 +159,7 @@ fn message_of(body: &[u8]) -> Result<&[u8], Box<Problem>> {
 }
 
 /// Adds the prefix to a message. Returns `None` if its length does not fit.
-fn frame(message: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn frame(message: &[u8]) -> Option<Vec<u8>> {
     let length = u32::try_from(message.len()).ok()?;
     let mut frame = Vec::with_capacity(PREFIX_BYTES + message.len());
     frame.put_u8(0);

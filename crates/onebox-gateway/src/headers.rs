@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use onebox_service::Caller;
+use onebox_service::identifiers::check_tenant_name;
 
 use crate::backend::Consistency;
-use crate::limits::{
-    GatewaySettings, KEY_CHARS_MAX, SHOWN_BYTES_MAX, TENANT_CHARS_MAX, TOKEN_CHARS_MAX,
-};
+use crate::limits::{GatewaySettings, KEY_CHARS_MAX, SHOWN_BYTES_MAX, TOKEN_CHARS_MAX};
 use crate::problem::Problem;
 
 const TENANT_DEFAULT: &str = "default";
@@ -136,22 +135,6 @@ fn parse_position(header: &RequestHeader, token: &str) -> Result<Consistency, Bo
         ));
     }
     Ok(Consistency::AtLeast(token.to_owned()))
-}
-
-/// Checks that a tenant name has 1 to 64 characters of `a-z 0-9 - _`.
-///
-/// # Errors
-/// A sentence with the accepted names.
-pub fn check_tenant_name(name: &str) -> Result<(), String> {
-    let is_allowed = |byte: u8| {
-        byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'_'
-    };
-    if name.is_empty() || name.len() > TENANT_CHARS_MAX || !name.bytes().all(is_allowed) {
-        return Err(format!(
-            "a tenant name must have 1 to {TENANT_CHARS_MAX} characters of a-z, 0-9, - and _"
-        ));
-    }
-    Ok(())
 }
 
 /// Returns the beginning of a text of a client, for an error. A response must not be larger than

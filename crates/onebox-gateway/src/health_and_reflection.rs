@@ -20,6 +20,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use tonic_reflection::server::Builder;
 use tower::util::MapResponse;
 
+use crate::events;
 use crate::gateway::Gateway;
 use crate::limits::{HEALTH_WATCH_INTERVAL, UNAUTHENTICATED_REQUEST_BYTES_MAX};
 
@@ -31,6 +32,7 @@ pub(crate) fn mount(router: Router, gateway: &Arc<Gateway>) -> Router {
     let builder = || {
         let builder = Builder::configure()
             .register_encoded_file_descriptor_set(gateway.schema.descriptors)
+            .register_encoded_file_descriptor_set(events::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
         match &gateway.specs {
             Some(specs) => builder.register_encoded_file_descriptor_set(specs.descriptors()),

@@ -21,7 +21,7 @@ use crate::limits::{EMPTY_OBJECT_BYTES_MAX, QUERY_PARAMETERS_MAX};
 use crate::platform;
 use crate::problem::Problem;
 use crate::routes::{RouteError, RouteMatch, Target};
-use crate::specs;
+use crate::{messages, specs, subscriptions};
 
 /// A request with its route.
 pub(crate) struct RoutedRequest<'r> {
@@ -59,6 +59,11 @@ pub(crate) async fn handle(
         Target::CreateTenant => platform::create_tenant(gateway, request).await,
         Target::RequestOutcome => platform::request_outcome(gateway, request).await,
         Target::Events => events::page(gateway, request).await,
+        // These futures are large. Without a box, every request would move their bytes.
+        Target::Subscription(route) => {
+            Box::pin(subscriptions::handle(gateway, request, route)).await
+        }
+        Target::Message(route) => Box::pin(messages::handle(gateway, request, route)).await,
         Target::Spec(method) => specs::handle_http(gateway, request, method).await,
     };
     let operation = match target {
@@ -69,6 +74,8 @@ pub(crate) async fn handle(
         | Target::CreateTenant
         | Target::RequestOutcome
         | Target::Events
+        | Target::Subscription(_)
+        | Target::Message(_)
         | Target::Spec(_) => template,
     };
     result.unwrap_or_else(|problem| gateway.local_reply(operation, Err(problem)))

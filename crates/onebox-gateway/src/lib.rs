@@ -9,7 +9,8 @@
 //! - For a request that reached the node, the id comes from the node. `GET
 //!   /onebox/v1/requests/{id}` returns the outcome of that request.
 //! - For any other request, the id is `local-N`, with a counter of this process. These requests
-//!   were rejected by the gateway or answered by a platform route, and had no effect.
+//!   were rejected by the gateway or answered by a platform route, and recorded no event of a
+//!   client's request.
 //!
 //! Responses to malformed HTTP, to oversized request heads and to connections above the limit lack
 //! the two headers, because the gateway rejects them before it has parsed a request.
@@ -18,7 +19,7 @@
 //! `platform`, `health_and_reflection`, `pages` (descriptions of the API), `specs`, `problem`
 //! (errors in both protocols), `delivery` (responses that clients have not received yet), `serve`
 //! and `tls` (connections), `shared_port` (several services), `local` (requests from other
-//! machines), `metrics`.
+//! machines), `metrics`, `events`, `subscriptions` and `messages`.
 
 mod backend;
 mod body;
@@ -33,6 +34,7 @@ mod limiter;
 mod limits;
 mod live;
 mod local;
+mod messages;
 mod metrics;
 mod pages;
 mod platform;
@@ -42,16 +44,18 @@ mod serve;
 mod shared_port;
 mod specs;
 mod streams;
+mod subscriptions;
+mod tenant_request;
 mod tls;
 
 pub use backend::{
-    Access, Answer, Backend, Call, Consistency, Event, EventsPage, EventsQuery, Health, Pending,
-    RequestOutcome,
+    Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Pending, RequestOutcome,
 };
 pub use gateway::router;
-pub use headers::check_tenant_name;
 pub use limits::GatewaySettings;
+pub use messages::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 pub use metrics::{Metrics, latency_histogram};
+pub use onebox_service::identifiers::check_tenant_name;
 pub use pages::Page;
 pub use problem::refusal_to_json;
 pub use serve::serve;

@@ -37,8 +37,12 @@ impl Limiter {
         Permit { limiter: self.clone(), amount: 0 }
     }
 
+    pub(crate) fn in_use(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.used.load(Ordering::Relaxed) >= self.max
+        self.in_use() >= self.max
     }
 }
 

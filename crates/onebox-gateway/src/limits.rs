@@ -26,8 +26,6 @@ pub(crate) const H2_WINDOW_BYTES: u32 = 512 * 1024;
 /// The maximum length of an idempotency key. Two UUIDs and a prefix fit. The node stores each key
 /// in a row.
 pub(crate) const KEY_CHARS_MAX: usize = 128;
-/// The maximum length of a tenant name. The log line of each request contains the name.
-pub(crate) const TENANT_CHARS_MAX: usize = 64;
 /// The maximum length of a position token from a client. The tokens that a node issues are far
 /// shorter.
 pub(crate) const TOKEN_CHARS_MAX: usize = 128;
@@ -67,6 +65,12 @@ pub(crate) const SPECS_RUNNING_MAX: usize = 8;
 /// The number of events on a page, by default and at most.
 pub(crate) const EVENTS_DEFAULT: usize = 100;
 pub(crate) const EVENTS_MAX: usize = 1_000;
+/// Seconds for which a request may wait for events.
+pub(crate) const EVENTS_WAIT_SECONDS_MAX: u64 = 60;
+/// Seconds for which a worker may lease the events of a subscription.
+pub(crate) const LEASE_SECONDS_MAX: u64 = 3_600;
+/// Bytes of the URL of a webhook.
+pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 1_024;
 /// The size at which a page of events ends, in bytes. The last event may exceed it.
 pub(crate) const EVENTS_PAGE_BYTES: usize = 1024 * 1024;
 /// The same for a part of a stream. Each stream keeps one part in memory.

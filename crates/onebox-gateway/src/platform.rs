@@ -1,12 +1,13 @@
 //! The HTTP routes of the platform: the index, health, tenants, and the outcome of a request.
 
 use http::StatusCode;
+use onebox_service::identifiers::check_tenant_name;
 use onebox_service::{BadRequest, Code, Schema};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::backend::{Access, Health, RequestOutcome};
 use crate::gateway::{Content, Gateway, LOCAL_ID_PREFIX, Reply, time_until};
-use crate::headers::check_tenant_name;
 use crate::json::{self, RoutedRequest};
 use crate::limits::REQUEST_ID_CHARS_MAX;
 use crate::pages::Page;
@@ -70,6 +71,7 @@ pub(crate) fn index(schema: &Schema, specs: bool, pages: &[Page]) -> Vec<u8> {
             "grpc.health.v1.Health",
             "grpc.reflection.v1.ServerReflection",
             "grpc.reflection.v1alpha.ServerReflection",
+            "onebox.v1.Events",
         ]
         .into_iter()
         .chain(specs.then_some(specs::SERVICE))
@@ -182,13 +184,19 @@ struct NewTenant {
     partition: Option<u32>,
 }
 
-fn parse_new_tenant(body: &[u8]) -> Result<NewTenant, BadRequest> {
+/// Parses the body of a platform route.
+pub(crate) fn parse_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
     let mut json = serde_json::Deserializer::from_slice(body);
-    let tenant: NewTenant = serde_path_to_error::deserialize(&mut json).map_err(|error| {
+    let parsed = serde_path_to_error::deserialize(&mut json).map_err(|error| {
         let field = if error.inner().is_data() { error.path().to_string() } else { String::new() };
         json_error(error.inner(), field.trim_matches('.').to_owned())
     })?;
     json.end().map_err(|error| json_error(&error, String::new()))?;
+    Ok(parsed)
+}
+
+fn parse_new_tenant(body: &[u8]) -> Result<NewTenant, BadRequest> {
+    let tenant: NewTenant = parse_json(body)?;
     check_tenant_name(&tenant.name).map_err(|problem| BadRequest {
         problem,
         field: "name".to_owned(),

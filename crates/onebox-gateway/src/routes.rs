@@ -12,7 +12,9 @@ use percent_encoding::percent_decode_str;
 
 use crate::events;
 use crate::limits::COMPARED_PATH_BYTES_MAX;
+use crate::messages::{self, MessageRoute};
 use crate::specs::SpecMethod;
+use crate::subscriptions::SubscriptionRoute;
 
 /// The handler of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +34,10 @@ pub(crate) enum Target {
     RequestOutcome,
     /// `GET /onebox/v1/events`
     Events,
+    /// A route of named subscriptions.
+    Subscription(SubscriptionRoute),
+    /// A route of messages and followed services.
+    Message(MessageRoute),
     /// `GET /onebox/v1/specs` and `POST /onebox/v1/specs:run`
     Spec(SpecMethod),
 }
@@ -46,6 +52,28 @@ const PLATFORM: [(Verb, &str, Target); 6] = [
     (Verb::Get, events::PATH, Target::Events),
 ];
 
+const SUBSCRIPTIONS: [(Verb, &str, SubscriptionRoute); 10] = [
+    (Verb::Get, "/onebox/v1/subscriptions", SubscriptionRoute::List),
+    (Verb::Put, "/onebox/v1/subscriptions/{name}", SubscriptionRoute::Create),
+    (Verb::Get, "/onebox/v1/subscriptions/{name}", SubscriptionRoute::Get),
+    (Verb::Delete, "/onebox/v1/subscriptions/{name}", SubscriptionRoute::Delete),
+    (Verb::Post, "/onebox/v1/subscriptions/{name}:pause", SubscriptionRoute::Pause),
+    (Verb::Post, "/onebox/v1/subscriptions/{name}:resume", SubscriptionRoute::Resume),
+    (Verb::Post, "/onebox/v1/subscriptions/{name}:seek", SubscriptionRoute::Seek),
+    (Verb::Post, "/onebox/v1/subscriptions/{name}:resend", SubscriptionRoute::Resend),
+    (Verb::Post, "/onebox/v1/subscriptions/{name}:pull", SubscriptionRoute::Pull),
+    (Verb::Post, "/onebox/v1/subscriptions/{name}:ack", SubscriptionRoute::Ack),
+];
+
+const MESSAGES: [(Verb, &str, MessageRoute); 6] = [
+    (Verb::Post, messages::RECEIVE_PATH, MessageRoute::Receive),
+    (Verb::Post, messages::READ_EVENTS_PATH, MessageRoute::ReadEvents),
+    (Verb::Get, "/onebox/v1/messages", MessageRoute::List),
+    (Verb::Post, "/onebox/v1/outboxes/{name}:skip", MessageRoute::Skip),
+    (Verb::Post, "/onebox/v1/outboxes/{name}:reset", MessageRoute::Reset),
+    (Verb::Post, "/onebox/v1/sources/{name}:seek", MessageRoute::SeekSource),
+];
+
 /// The platform routes of a node that accepts specs.
 const SPECS: [(Verb, &str, Target); 2] = [
     (Verb::Get, "/onebox/v1/specs", Target::Spec(SpecMethod::About)),
@@ -54,7 +82,11 @@ const SPECS: [(Verb, &str, Target); 2] = [
 
 /// Returns the platform routes of a node. `specs` states whether the node accepts specs.
 pub(crate) fn platform(specs: bool) -> impl Iterator<Item = (Verb, &'static str, Target)> {
-    PLATFORM.into_iter().chain(SPECS.into_iter().filter(move |_| specs))
+    PLATFORM
+        .into_iter()
+        .chain(SUBSCRIPTIONS.map(|(verb, path, route)| (verb, path, Target::Subscription(route))))
+        .chain(MESSAGES.map(|(verb, path, route)| (verb, path, Target::Message(route))))
+        .chain(SPECS.into_iter().filter(move |_| specs))
 }
 
 /// The route of a request.

@@ -5,7 +5,7 @@
 //! method.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use axum::Router;
@@ -16,7 +16,7 @@ use onebox_service::Schema;
 use serde::Serialize;
 use tower::ServiceExt;
 
-use crate::backend::Pending;
+use crate::backend::{Backend, Pending};
 use crate::limits::RETRY_AFTER;
 use crate::routes::{RouteError, Routes, Target};
 
@@ -33,6 +33,7 @@ struct Served {
     routes: Routes,
     /// `None` while the service does not run.
     current: Mutex<Option<Arc<Router>>>,
+    backend: OnceLock<Weak<dyn Backend>>,
 }
 
 impl fmt::Debug for SharedPort {
@@ -50,6 +51,7 @@ impl SharedPort {
             schema,
             routes: Routes::new(schema, false),
             current: Mutex::default(),
+            backend: OnceLock::new(),
         };
         Arc::new(SharedPort { services: schemas.into_iter().map(served).collect() })
     }
@@ -70,6 +72,19 @@ impl SharedPort {
         while Arc::strong_count(&router) > 1 {
             tokio::time::sleep(DRAIN_INTERVAL).await;
         }
+    }
+
+    /// Lets the other services of this process reach a service without the network.
+    pub fn set_backend(&self, backend: &Arc<dyn Backend>) {
+        let name = backend.service().schema().name;
+        for served in self.services.iter().filter(|served| served.schema.name == name) {
+            served.backend.get_or_init(|| Arc::downgrade(backend));
+        }
+    }
+
+    /// Returns the service with this name, if it runs.
+    pub fn backend(&self, name: &str) -> Option<Arc<dyn Backend>> {
+        self.services.iter().find(|served| served.schema.name == name)?.backend.get()?.upgrade()
     }
 
     /// Returns the router that selects the service of each request.

@@ -1,4 +1,4 @@
-//! Responses that do not end: server-sent events.
+//! Responses that do not end: server-sent events and gRPC streams.
 //!
 //! A client gets the next message only after it has read the previous one, so a slow client does not
 //! occupy memory.
@@ -87,6 +87,16 @@ impl Messages {
         let bytes_permit = self.gateway.empty_response_permit();
         let guard = ResponseGuard { _call: None, bytes_permit, unsent: self.unsent.clone() };
         self.sender.send_data(guard.attach_to_shared(text)).await.is_ok()
+    }
+
+    /// Ends a gRPC stream with an error.
+    pub(crate) async fn end_grpc(mut self, problem: &Problem) {
+        let code = tonic::Code::from(problem.refusal.code as i32);
+        let mut trailers = http::HeaderMap::new();
+        if tonic::Status::new(code, &problem.refusal.message).add_header(&mut trailers).is_ok() {
+            // The client may have disconnected.
+            let _ = self.sender.send_trailers(trailers).await;
+        }
     }
 
     /// Waits until the client has disconnected.

@@ -10,11 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use onebox_gateway::{
-    Answer, Backend, Call, EventsPage, EventsQuery, Health, Pending, RequestOutcome, Tls,
-};
+use onebox_gateway::{Answer, Backend, Call, EventsQuery, Health, Pending, RequestOutcome, Tls};
 use onebox_replica::PeerId;
 use onebox_service::attempt::Reply;
+use onebox_service::delivery::EventsPage;
 use onebox_service::{Caller, Code, Refusal, Service, Time};
 use onebox_store::LogIndex;
 use onebox_store::names::NodeId;

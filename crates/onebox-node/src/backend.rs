@@ -5,14 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::{
-    Access, Answer, Backend, Call, Consistency, EventsPage, EventsQuery, Health, Page, Pending,
-    RequestOutcome, SpecRunner,
+    Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Page, Pending, RequestOutcome,
+    SpecRunner,
 };
 use onebox_replica::{self as replica, EndedTimelines};
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
-use onebox_service::{Caller, Code, Refusal, Service, TenantId};
+use onebox_service::delivery::{
+    DeliveryCommand, DeliveryResponse, EventsPage, Operation, SubscriptionAction,
+    SubscriptionCommand,
+};
+use onebox_service::{Caller, Code, Refusal, Service, TenantId, Timestamp};
 use onebox_store::LogIndex;
 use prometheus_client::registry::Registry;
+use prost::Message;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -22,6 +27,7 @@ use crate::clocks::micros;
 use crate::event_feed::{EventFormat, EventsRead};
 use crate::handle::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest, refusal_of};
 use crate::metrics::NodeMetrics;
+use crate::outgoing_http::new_secret;
 use crate::partitions::Partitions;
 
 /// The interval between two queries for a request status while the partition has no leader.
@@ -122,6 +128,37 @@ impl Backend for NodeBackend {
         Box::pin(async move { read_events(&partitions, &format, &tenant, query).await })
     }
 
+    fn deliver(
+        &self,
+        tenant: String,
+        mut command: DeliveryCommand,
+        deadline: Duration,
+    ) -> Pending<Result<DeliveryResponse, Refusal>> {
+        let partitions = Arc::clone(&self.partitions);
+        Box::pin(async move {
+            let internal = |error| Refusal::platform(Code::Internal, error);
+            if let Some(Operation::Subscription(SubscriptionCommand { action })) =
+                &mut command.operation
+                && let Some(SubscriptionAction::Create(new)) = action
+                && !new.url.is_empty()
+            {
+                new.secret = new_secret().map_err(internal)?;
+            }
+            let (response, _) = deliver(&partitions, &tenant, &command, deadline).await?;
+            DeliveryResponse::decode(&response[..]).map_err(|error| internal(error.to_string()))
+        })
+    }
+
+    fn find_position(
+        &self,
+        tenant: String,
+        start: String,
+        deadline: Duration,
+    ) -> Pending<Result<String, Refusal>> {
+        let (partitions, format) = (Arc::clone(&self.partitions), Arc::clone(&self.event_format));
+        Box::pin(async move { find_position(&partitions, &format, &tenant, start, deadline).await })
+    }
+
     fn changed(&self, tenant: String, position: String, wait: Duration) -> Pending<Option<bool>> {
         let (partitions, format) = (Arc::clone(&self.partitions), Arc::clone(&self.event_format));
         Box::pin(async move { changed(&partitions, &format, &tenant, &position, wait).await })
@@ -207,6 +244,82 @@ fn read_position(handle: &PartitionHandle, tenant: &str, token: &str) -> Result<
     Ok(position.index)
 }
 
+/// Sends a command to the leader of a tenant. Returns the response and its position.
+async fn deliver(
+    partitions: &Partitions,
+    tenant: &str,
+    command: &DeliveryCommand,
+    deadline: Duration,
+) -> Result<(Vec<u8>, LogIndex), Refusal> {
+    let send = |handle: Arc<PartitionHandle>| async move {
+        let command =
+            Command::Delivery { tenant: tenant.to_owned(), body: command.encode_to_vec() };
+        let completed = handle.call(command, deadline).await;
+        let Completed { outcome, at, .. } = completed.expect("the client completes every call");
+        outcome.map(|response| (response, at)).map_err(|refusal| match refusal.code {
+            // The usual text refers to a request id, which the sender of a command does not get.
+            code @ (Code::Unknown | Code::DeadlineExceeded) => {
+                Refusal::platform(code, "no leader responded in time; a retry is safe")
+            }
+            _ => refusal,
+        })
+    };
+    match send(partitions.of_tenant(tenant)).await {
+        Err(refusal) if let Some(placed) = partitions.record_tenant_placement(tenant, &refusal) => {
+            send(placed).await
+        }
+        result => result,
+    }
+}
+
+/// See [`Backend::find_position`].
+async fn find_position(
+    partitions: &Partitions,
+    format: &EventFormat,
+    tenant: &str,
+    start: String,
+    deadline: Duration,
+) -> Result<String, Refusal> {
+    let (handle, id) = find_tenant(partitions, tenant).await?;
+    if ClientIds::read_event(&start).is_some() {
+        return event_position(&handle, id, &start).map(|_| start);
+    }
+    // This node may lag. The response of the leader has the position of the newest write.
+    let list = DeliveryCommand::new("", Operation::List(()));
+    let (_, last) = deliver(partitions, tenant, &list, deadline).await?;
+    let entry = match (&start[..], start.parse::<Timestamp>()) {
+        ("beginning", _) => LogIndex(1),
+        ("now", _) => last.next(),
+        (_, Ok(time)) => {
+            let time = time.to_log_time().unwrap_or_default();
+            handle.events.first_entry_at(&handle, format, time, last).await?
+        }
+        (_, Err(_)) => {
+            let message = format!(
+                "{start:?} is not a position; use now, beginning, a time like \
+                 2026-11-27T00:00:00Z, or the id of an event"
+            );
+            return Err(Refusal::platform(Code::InvalidArgument, message));
+        }
+    };
+    Ok(handle.client_ids.write_event(handle.partition, id, EventPosition { entry, number: 0 }))
+}
+
+/// Returns the partition and the id of a tenant, from the state of this node.
+async fn find_tenant(
+    partitions: &Partitions,
+    tenant: &str,
+) -> Result<(Arc<PartitionHandle>, TenantId), Refusal> {
+    let handle = partitions.of_tenant(tenant);
+    match handle.events.tenant(tenant).await {
+        Err(refusal) if let Some(placed) = partitions.record_tenant_placement(tenant, &refusal) => {
+            let id = placed.events.tenant(tenant).await?;
+            Ok((placed, id))
+        }
+        found => Ok((handle, found?)),
+    }
+}
+
 /// Returns the next events of a tenant, from its partition.
 async fn read_events(
     partitions: &Partitions,
@@ -215,14 +328,7 @@ async fn read_events(
     query: EventsQuery,
 ) -> Result<EventsPage, Refusal> {
     let EventsQuery { after, types, limit, bytes, wait } = query;
-    let mut handle = partitions.of_tenant(tenant);
-    let id = match handle.events.tenant(tenant).await {
-        Err(refusal) if refusal.tenant_partition().is_some() => {
-            handle = partitions.record_tenant_placement(tenant, &refusal).unwrap_or(handle);
-            handle.events.tenant(tenant).await?
-        }
-        found => found?,
-    };
+    let (handle, id) = find_tenant(partitions, tenant).await?;
     let after = match after.as_deref() {
         None => EventPosition { entry: LogIndex(1), number: 0 },
         Some("now") => {

@@ -6,16 +6,17 @@
 //! background job.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use onebox_gateway::{Event, EventsPage};
-use onebox_replica::entry::{Entry, KIND_DATA, Record, RecordKind};
+use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{PeerMessage, absent_tenant, tenant};
+use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
+use prost::bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -95,6 +96,10 @@ struct FeedEvent {
     name: String,
     /// The end of the JSON object, from the field `type` on.
     json: String,
+    time: Time,
+    data: Bytes,
+    /// The event for subscribers. The first one creates it, because it has the name of the tenant.
+    shared: OnceLock<CommittedEvent>,
 }
 
 #[derive(Default)]
@@ -211,7 +216,8 @@ impl EventFeed {
             let after = next;
             for event in part.events.iter().filter(|event| event.is_in(&read, after)) {
                 next = EventPosition { entry: event.entry, number: event.number };
-                let event = event.for_subscriber(handle, read.subject, next);
+                let create = || event.for_subscriber(handle, read.subject, next);
+                let event = event.shared.get_or_init(create).clone();
                 bytes += event.json.len();
                 events.push(event);
                 if events.len() >= read.limit || bytes >= read.bytes {
@@ -221,6 +227,34 @@ impl EventFeed {
             }
             next = EventPosition { entry: part.last.next(), number: 0 };
         }
+    }
+
+    /// Returns the entry from which on all events are from this time or later, by binary search.
+    ///
+    /// # Errors
+    /// This node does not have all entries up to `last`.
+    pub(crate) async fn first_entry_at(
+        &self,
+        handle: &PartitionHandle,
+        format: &EventFormat,
+        time: Time,
+        last: LogIndex,
+    ) -> Result<LogIndex, Refusal> {
+        let (mut low, mut high) = (LogIndex(1), last.next());
+        while low < high {
+            let middle = LogIndex(low.0.midpoint(high.0));
+            let (mut next, mut found) = (middle, None);
+            while found.is_none() && next < high {
+                let part = self.part(handle, format, next, last).await?;
+                let event = part.events.iter().find(|event| event.entry >= middle);
+                (next, found) = (part.last.next(), event.map(|event| (event.entry, event.time)));
+            }
+            match found {
+                Some((entry, at)) if at < time => low = entry.next(),
+                Some(_) | None => high = middle,
+            }
+        }
+        Ok(low)
     }
 
     /// Returns a part that contains the entry, from memory or from the log.
@@ -242,7 +276,8 @@ impl EventFeed {
         if let Some(at) = *last_read {
             tokio::time::sleep_until(at + READ_INTERVAL).await;
         }
-        let chunk = self.read_entries(handle, entry, committed).await?;
+        // The read includes the entries that were committed during the wait.
+        let chunk = self.read_entries(handle, entry, committed.max(handle.published())).await?;
         *last_read = Some(Instant::now());
         let begins = chunk.entries.first().is_some_and(|first| first.index == entry.0);
         let last = chunk.entries.last().filter(|_| begins && chunk.missing.is_none());
@@ -314,7 +349,7 @@ impl Parts {
 
 impl FeedEvent {
     fn bytes(&self) -> usize {
-        size_of::<FeedEvent>() + self.name.len() + self.json.len()
+        size_of::<FeedEvent>() + self.data.len() + 2 * (self.name.len() + self.json.len())
     }
 
     fn is_in(&self, read: &EventsRead<'_>, after: EventPosition) -> bool {
@@ -324,7 +359,12 @@ impl FeedEvent {
             && (read.types.is_empty() || read.types.contains(&self.name))
     }
 
-    fn for_subscriber(&self, handle: &PartitionHandle, tenant: &str, at: EventPosition) -> Event {
+    fn for_subscriber(
+        &self,
+        handle: &PartitionHandle,
+        tenant: &str,
+        at: EventPosition,
+    ) -> CommittedEvent {
         let id = handle.client_ids.write_event(handle.partition, self.tenant, at);
         let source = handle.service().schema().name;
         let json = format!(
@@ -332,7 +372,8 @@ impl FeedEvent {
             serde_json::Value::from(tenant),
             self.json
         );
-        Event { id, json: json.into_bytes() }
+        let (name, data) = (self.name.clone().into(), self.data.clone());
+        CommittedEvent { id: id.into(), sequence: self.number, name, data, json: json.into() }
     }
 }
 
@@ -351,7 +392,7 @@ fn decode(
         let entry = Entry::decode(&raw.data).map_err(invalid)?;
         for record in entry.records() {
             let record = record.map_err(invalid)?;
-            if !matches!(record.kind, RecordKind::Call | RecordKind::Timer) {
+            if record.event_count == 0 {
                 continue;
             }
             for event in record.private().map_err(invalid)?.events() {
@@ -370,6 +411,9 @@ fn decode(
                         &data,
                     ),
                     name,
+                    time: entry.header.time,
+                    data: Bytes::copy_from_slice(event.data),
+                    shared: OnceLock::new(),
                 });
             }
         }

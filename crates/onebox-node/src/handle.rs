@@ -27,8 +27,9 @@ use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Read, Status, Token,
 };
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, RequestStatus, SessionId};
-use onebox_service::{Code, MethodId, Refusal, Schema, Service, Time};
+use onebox_service::{Code, Fault, MethodId, Refusal, Schema, Service, Time};
 use onebox_store::LogIndex;
+use onebox_store::state::View;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::oneshot;
 
@@ -106,6 +107,8 @@ pub(crate) struct PartitionHandle {
     pub(crate) client_ids: ClientIds,
     /// The log index of the state that readers see.
     published: AtomicU64,
+    /// That state, until the node stops.
+    view: Mutex<Option<View>>,
     /// Log time minus uptime, as of the scheduler's last turn.
     log_time_offset: AtomicU64,
     is_stopping: AtomicBool,
@@ -142,8 +145,8 @@ pub(crate) struct Completed {
     id: Option<RequestId>,
     number: u64,
     /// The log index of the state that the response reflects.
-    at: LogIndex,
-    outcome: Result<Vec<u8>, Refusal>,
+    pub(crate) at: LogIndex,
+    pub(crate) outcome: Result<Vec<u8>, Refusal>,
     repeated: bool,
     retry_after: Option<Duration>,
 }
@@ -238,6 +241,7 @@ impl PartitionHandle {
             clocks,
             client_ids,
             published: AtomicU64::new(0),
+            view: Mutex::new(None),
             log_time_offset: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),
             stop_requests: tokio::sync::Notify::new(),
@@ -670,6 +674,26 @@ impl PartitionHandle {
         self.is_stopping.load(Ordering::Acquire)
     }
 
+    /// Records the state that readers see.
+    pub(crate) fn publish(&self, view: View) {
+        self.set_published(view.position().index);
+        let mut current = lock(&self.view);
+        // A view keeps the checkpoint open.
+        *current = (!self.is_stopping()).then_some(view);
+    }
+
+    /// Returns the state that readers see, if the local replica leads.
+    pub(crate) fn view_of_leader(&self) -> Option<View> {
+        lock(&self.status).as_ref().filter(|status| status.replica.is_leader)?;
+        lock(&self.view).clone()
+    }
+
+    /// Stops the replica, because another thread could not read a row.
+    pub(crate) fn report_fault(&self, fault: Fault) {
+        // The call fails if the replica has stopped already.
+        let _ = self.scheduler.submit_internal(Input::StorageFailed(fault));
+    }
+
     /// Records the log index of the state that readers see.
     pub(crate) fn set_published(&self, index: LogIndex) {
         if self.published.swap(index.0, Ordering::AcqRel) != index.0 {
@@ -837,6 +861,7 @@ impl PartitionHandle {
         let mut health = lock(&self.health);
         self.is_stopping.store(true, Ordering::Release);
         *health = Health { ready: false, reason };
+        *lock(&self.view) = None;
         self.events.wake();
     }
 

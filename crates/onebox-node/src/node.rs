@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_gateway::{Page, SharedPort, SpecRunner, Tls};
+use onebox_gateway::{Backend, Page, SharedPort, SpecRunner, Tls};
 use onebox_replica::{Input, PeerId, StopReason};
 use onebox_service::{Fault, Service};
 use onebox_store::Disk;
@@ -27,12 +27,14 @@ use crate::clocks::Clocks;
 use crate::cluster::{self, Cluster};
 use crate::cluster_key::ClusterKey;
 use crate::directory_lock::DirectoryLock;
+use crate::dispatcher_host::{self, Destinations};
 use crate::event_feed::EventFormat;
 use crate::folder::Folder;
 use crate::handle::PartitionHandle;
 use crate::identity;
 use crate::opening::{PartitionOpener, recover_checkpoint};
-use crate::partition::PartitionReport;
+use crate::outgoing_http::OutgoingHttp;
+use crate::partition::{self, PartitionReport, Reports};
 use crate::partitions::{Partitions, span_of};
 use crate::peers::tls::Security;
 use crate::peers::{self, Identity, PeerHandler, PeerRegistry, Peers};
@@ -117,6 +119,7 @@ pub fn serve(
     stop: Pin<Box<dyn Future<Output = ()> + Send>>,
 ) -> Result<Exit, StartError> {
     settings.check()?;
+    let http = OutgoingHttp::new(settings)?;
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -140,7 +143,7 @@ pub fn serve(
     let is_local = settings.listen.ip().is_loopback() && gateway.cors_origins == "local";
     let authentication = Authentication::new(&settings.gateway, is_local)?;
     let schema = service.schema();
-    let (clients, address) = match port {
+    let (clients, address) = match port.clone() {
         Some(port) => {
             let address = format!("{}.localhost:{}", schema.name, settings.listen.port());
             (ClientPort::Shared(port, schema), address)
@@ -201,16 +204,18 @@ pub fn serve(
     let drain_timeout = Duration::from_millis(settings.gateway.drain_ms_max);
     let snapshot_timeout = SNAPSHOT_WAIT_HEARTBEATS * Duration::from_millis(settings.heartbeat_ms);
     let data = settings.data.clone();
-    let backend = NodeBackend {
+    let backend: Arc<dyn Backend> = Arc::new(NodeBackend {
         partitions: Arc::clone(&partitions),
         specs,
         pages,
         event_format,
         data,
         authentication,
-    };
+    });
+    let destinations = Destinations { own: Arc::clone(&backend), port, http };
+    start_dispatchers(destinations, &partitions, &runtime, &events_sender);
     let metrics = onebox_gateway::Metrics::default();
-    let router = onebox_gateway::router(Arc::new(backend), gateway, &metrics);
+    let router = onebox_gateway::router(backend, gateway, &metrics);
     tracing::info!(%address, data = %settings.data.display(), "serving {}", schema.name);
     let (close, closing) = tokio::sync::oneshot::channel::<()>();
     let closed = Box::pin(async move {
@@ -236,6 +241,28 @@ pub fn serve(
     }
     let (data, disk) = &disks[partition as usize];
     if in_cluster { recover_checkpoint(exit, data, &**disk) } else { Ok(exit) }
+}
+
+/// Starts the thread of each partition that delivers messages and events.
+fn start_dispatchers(
+    destinations: Destinations,
+    partitions: &Partitions,
+    runtime: &tokio::runtime::Runtime,
+    events: &mpsc::UnboundedSender<(u32, PartitionReport)>,
+) {
+    if let Some(port) = &destinations.port {
+        port.set_backend(&destinations.own);
+    }
+    let destinations = Arc::new(destinations);
+    for handle in partitions.all().cloned() {
+        let (events, number) = (events.clone(), handle.partition);
+        // The receiver is gone once the node has stopped.
+        let reports: Reports = Arc::new(move |report| drop(events.send((number, report))));
+        let (destinations, runtime) = (Arc::clone(&destinations), runtime.handle().clone());
+        partition::spawn("dispatcher", &reports, move || {
+            dispatcher_host::run(&handle, &destinations, &runtime)
+        });
+    }
 }
 
 /// Returns the number of network threads. More threads than needed cost processor time, because

@@ -151,11 +151,8 @@ impl OpenPartition {
         let threads = settings.query_threads / handle.partitions as usize;
         let budget = settings.limits().query_budget;
         let on_fault = {
-            let scheduler = Arc::clone(&scheduler);
-            // The fault stops the replica. The call fails if the replica has stopped already.
-            move |fault| {
-                let _ = scheduler.submit_internal(Input::StorageFailed(fault));
-            }
+            let handle = Arc::clone(&handle);
+            move |fault| handle.report_fault(fault)
         };
         let (readers, reader_pool) =
             Readers::start(threads, &handle, service, budget, on_fault, &events);

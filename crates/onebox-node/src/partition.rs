@@ -389,7 +389,7 @@ impl Host for EffectHost {
     }
 
     fn publish(&mut self, view: View) {
-        self.handle.set_published(view.position().index);
+        self.handle.publish(view);
     }
 
     fn reply(&mut self, to: Token, reply: Reply, at: LogIndex) {

@@ -105,7 +105,7 @@ fn decode(
     let decoded = Entry::decode(&entry.data)?;
     for record in decoded.records() {
         let record = record?;
-        if !matches!(record.kind, RecordKind::Call | RecordKind::Timer) {
+        if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received) {
             continue;
         }
         let private = record.private()?;

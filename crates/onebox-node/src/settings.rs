@@ -109,6 +109,12 @@ pub struct Settings {
     pub idempotency_retention_seconds: u64,
     /// Days by which the clock may be ahead of the last write when the node starts.
     pub clock_leap_days_max: u64,
+    /// The URLs of services in other processes, as `NAME=URL`, separated by commas.
+    pub services: String,
+    /// The tokens for these services, as `NAME=TOKEN`, separated by commas.
+    pub service_tokens: String,
+    /// Milliseconds within which a webhook must respond.
+    pub webhook_timeout_ms: u64,
     /// TLS between nodes.
     pub peer_tls: PeerTls,
     /// The bounds of the gateway.
@@ -149,6 +155,9 @@ impl Default for Settings {
             idempotency_keys_max: limits.idempotency_keys_max,
             idempotency_retention_seconds: limits.idempotency_retention / 1_000_000,
             clock_leap_days_max: limits.clock_leap_max / DAY_MICROS,
+            services: String::new(),
+            service_tokens: String::new(),
+            webhook_timeout_ms: 15_000,
             peer_tls: PeerTls::default(),
             gateway: GatewaySettings::default(),
         }
@@ -281,6 +290,13 @@ pub const SETTINGS: &[SettingDoc] = &[
         "days by which the clock may be ahead of the last write when a node starts; otherwise the \
          service keeps the time of the last write, because a wrong clock could not be corrected later",
     ),
+    doc(
+        "services",
+        "services that this one follows or sends messages to, like ledger=https://10.0.0.7:8080, \
+         separated by commas; repeat a name for each of its nodes",
+    ),
+    doc("service_tokens", "API keys for these services, like ledger=KEY, separated by commas"),
+    doc("webhook_timeout_ms", "milliseconds within which a webhook must respond"),
     doc(
         "peer_tls.authority",
         "PEM file with the certificate of the authority that signs the certificates of all nodes",

@@ -65,6 +65,7 @@ fn attempt_bytes(attempt: &Attempt) -> usize {
         Command::Call { tenant, body, key, .. } => {
             tenant.len() + body.len() + key.as_ref().map_or(0, String::len)
         }
+        Command::Delivery { tenant, body } => tenant.len() + body.len(),
         Command::CreateTenant { name } | Command::PlaceTenant { name, .. } => name.len(),
         Command::OpenSession | Command::TouchSession | Command::Withdraw => 0,
     };

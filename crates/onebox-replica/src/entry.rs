@@ -59,6 +59,11 @@ pub enum RecordKind {
     SetApiKey = 10,
     /// Executes the request of a timer. The first event states whether it succeeded.
     Timer = 11,
+    /// Writes rows of subscriptions and messages. `request` contains the encoded
+    /// [`RowChanges`](crate::delivery::RowChanges).
+    Delivery = 13,
+    /// Executes a message or a followed event. `sequence` is its number, and `caller` its sender.
+    Received = 14,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which is never encrypted.
@@ -500,6 +505,8 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         9 => Ok(RecordKind::Refuse),
         10 => Ok(RecordKind::SetApiKey),
         11 => Ok(RecordKind::Timer),
+        13 => Ok(RecordKind::Delivery),
+        14 => Ok(RecordKind::Received),
         other => Err(format!("unknown record kind {other}")),
     }
 }

@@ -7,6 +7,8 @@
 //! This module does not depend on the consensus or on callers. Specs run services with it, without
 //! a replica.
 
+mod delivery;
+
 use std::sync::Arc;
 
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
@@ -22,6 +24,7 @@ use onebox_store::state::{Chain, Savepoint, State};
 use prost::Message;
 
 use crate::api_keys::{self, ApiKey};
+use crate::delivery::RowChanges;
 use crate::effect::StopReason;
 use crate::entry::{
     APPLY_VERSION, Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private,
@@ -403,6 +406,9 @@ impl Executor {
                 let call = (&tenant[..], *method, &body[..], key.as_deref(), caller);
                 self.call(attempt, call, disk_is_low)
             }
+            Command::Delivery { tenant, body } => {
+                self.execute_delivery(attempt, (tenant, body), disk_is_low)
+            }
             Command::CreateTenant { name } => self.create_tenant(attempt, name, disk_is_low),
             Command::PlaceTenant { name, partition } => {
                 self.place_tenant(attempt, name, *partition, disk_is_low)
@@ -664,7 +670,13 @@ impl Executor {
             RecordKind::Call | RecordKind::Refuse => {
                 self.apply_call(index, times, record, private)?
             }
-            RecordKind::Timer => {
+            RecordKind::Delivery => {
+                let changes = RowChanges::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "the rows of a delivery are invalid"))?;
+                changes.apply(&mut self.state).map_err(StopReason::Fault)?;
+                self.apply_call(index, times, record, private)?;
+            }
+            RecordKind::Timer | RecordKind::Received => {
                 has_session = false;
                 self.apply_call(index, times, record, private)?;
             }
@@ -1089,7 +1101,7 @@ impl Executor {
             let fingerprint = record.fingerprint;
             self.requests.apply_key(&mut self.state, key, fingerprint, response, times)?;
         }
-        if record.kind != RecordKind::Timer {
+        if !matches!(record.kind, RecordKind::Timer | RecordKind::Received) {
             self.requests.retain_response(&EffectiveRequest {
                 tenant,
                 session: record.session,

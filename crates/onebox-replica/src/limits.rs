@@ -133,6 +133,16 @@ pub const SESSION_TRIM_STEP: u64 = 64;
 /// Session ids that a new timeline skips: more than its predecessor can have opened after the entry
 /// at which it ended.
 pub const SESSIONS_SKIPPED: u64 = 1 << 32;
+/// Named subscriptions of one tenant.
+pub const SUBSCRIPTIONS_MAX: usize = 100;
+/// Parked events of one subscription. The next rejected event blocks the subscription.
+pub const PARKED_EVENTS_MAX: usize = 1_000;
+/// Bytes of an error in the row of a subscription, an outbox or a receipt.
+pub const DELIVERY_ERROR_BYTES_MAX: usize = 300;
+/// Actions that the dispatcher of a partition has in progress, for each kind of task.
+pub const ACTIONS_IN_PROGRESS_MAX: usize = 128;
+/// Rows in the index of active outboxes and webhooks that one poll of the dispatcher reads.
+pub const ACTIVE_ROWS_PER_POLL_MAX: usize = 64;
 /// Members of a partition, including learners.
 pub const MEMBERS_MAX: usize = 16;
 /// Committed entries that a learner may lack when it is promoted to voter.

@@ -177,7 +177,7 @@ impl RequestTable {
         space: &mut dyn KeyspaceMut,
         name: &str,
     ) -> Result<Option<TenantId>, Fault> {
-        let last = read_counter(space, Counter::LastTenant)?.max(TenantId::DEFAULT.0);
+        let last = last_tenant(space)?.0;
         if last >= self.limits.tenants_max {
             return Ok(None);
         }
@@ -584,6 +584,24 @@ pub fn tenant(space: &dyn Keyspace, name: &str) -> Result<Option<TenantId>, Faul
         return Ok(Some(TenantId::DEFAULT));
     }
     Ok(read_number(space, index::TENANT, &name)?.map(TenantId))
+}
+
+/// Returns the id of the newest tenant.
+pub(crate) fn last_tenant(space: &dyn Keyspace) -> Result<TenantId, Fault> {
+    Ok(TenantId(read_counter(space, Counter::LastTenant)?).max(TenantId::DEFAULT))
+}
+
+/// Returns the names of all tenants except `default`.
+pub(crate) fn tenant_names(space: &dyn Keyspace) -> Result<BTreeMap<TenantId, String>, Fault> {
+    let mut head = Vec::new();
+    keyspace::pack_head(TenantId::PLATFORM, keyspace::PLATFORM_TABLE, index::TENANT, &mut head);
+    let mut names = BTreeMap::new();
+    space.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |key, id| {
+        let id = u64::from_be_bytes(id.try_into().expect("numbers have 8 bytes"));
+        names.insert(TenantId(id), unpack(&key[head.len()..]));
+        ControlFlow::Continue(())
+    })?;
+    Ok(names)
 }
 
 /// Writes the rows of a new tenant.

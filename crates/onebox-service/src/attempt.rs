@@ -65,6 +65,13 @@ pub enum Command {
         /// The number of the owning partition.
         partition: u32,
     },
+    /// Delivers messages or events, or manages subscriptions.
+    Delivery {
+        /// The name of the tenant.
+        tenant: String,
+        /// An encoded [`DeliveryCommand`](crate::delivery::DeliveryCommand).
+        body: Vec<u8>,
+    },
     /// Opens a session. The session id of this attempt is 0.
     OpenSession,
     /// Keeps an idle session from expiring.

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 
 use prost::Message;
 
+use crate::delivery::{Inbox, ParkedEvent, Source, Subscription};
 use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::message::{MessageSent, Outbox, OutboxCount, Receipt};
 use crate::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId};
@@ -76,6 +77,10 @@ rows! {
     OutboxCount = 9;
     MessageSent = 10;
     Receipt = 11;
+    Inbox = 12;
+    Source = 13;
+    Subscription = 14;
+    ParkedEvent = 15;
 }
 
 /// Adds a row to the index of active rows.

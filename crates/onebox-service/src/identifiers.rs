@@ -14,6 +14,25 @@ impl TenantId {
     pub const DEFAULT: TenantId = TenantId(1);
 }
 
+/// The maximum length of a tenant name. The log line of each request contains the name.
+const TENANT_CHARS_MAX: usize = 64;
+
+/// Checks that a tenant name has 1 to 64 characters of `a-z 0-9 - _`.
+///
+/// # Errors
+/// A sentence with the accepted names.
+pub fn check_tenant_name(name: &str) -> Result<(), String> {
+    let is_allowed = |byte: u8| {
+        byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'_'
+    };
+    if name.is_empty() || name.len() > TENANT_CHARS_MAX || !name.bytes().all(is_allowed) {
+        return Err(format!(
+            "a tenant name must have 1 to {TENANT_CHARS_MAX} characters of a-z, 0-9, - and _"
+        ));
+    }
+    Ok(())
+}
+
 /// The position of a method in [`Schema::methods`](crate::Schema). The position of a method can
 /// differ between builds, so the log stores the names of methods instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

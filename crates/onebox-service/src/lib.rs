@@ -17,6 +17,7 @@ pub mod attempt;
 pub mod budget;
 pub mod buggify;
 pub mod caller;
+pub mod delivery;
 pub mod delivery_rows;
 pub mod execute;
 pub mod fault;

@@ -12,7 +12,8 @@ use prost::encoding::{bytes, string};
 use crate::delivery_rows::{self, DeliveryRow};
 use crate::timer::AnyRequest;
 use crate::{
-    Apply, Caller, Code, Fault, Keyspace, KeyspaceMut, Read, Refusal, Request, Rows, TenantId, Time,
+    Apply, Caller, Code, Fault, Keyspace, KeyspaceMut, Outcome, Read, Refusal, Request, Rows,
+    TenantId, Time,
 };
 
 /// Bytes of a message with its reply request, and of the response in a reply.
@@ -21,8 +22,6 @@ pub const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 pub const OUTBOX_MESSAGES_MAX: u64 = 10_000_000;
 /// Destinations of one tenant.
 pub const OUTBOXES_MAX: usize = 10_000;
-/// Bytes of the name of a destination's tenant.
-const TENANT_BYTES_MAX: usize = 64;
 /// The beginning of the name and the role of a caller that is a service.
 const SERVICE_PREFIX: &str = "service:";
 
@@ -119,13 +118,17 @@ pub struct MessageSent {
     /// The request that receives the result.
     #[prost(message, optional, tag = "3")]
     pub reply: Option<ReplyTemplate>,
+    /// The log time of the event. Only the row has it.
+    #[prost(uint64, tag = "4")]
+    pub sent_at: u64,
 }
 
 /// A [`ReplyRequest`] without the result of its message.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReplyTemplate {
+    /// The request, with the fields that the sender has set.
     #[prost(message, required, tag = "1")]
-    request: AnyRequest,
+    pub request: AnyRequest,
     #[prost(uint32, tag = "2")]
     response_field: u32,
     #[prost(uint32, tag = "3")]
@@ -157,7 +160,7 @@ pub struct Receipt {
     /// The number of the message.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// A hash of the request. It reveals a restored sender that uses a number again.
+    /// A hash of the request and its time. It reveals a restored sender that uses a number again.
     #[prost(fixed64, tag = "2")]
     pub request_hash: u64,
     /// The encoded response, if the message has a reply request.
@@ -171,14 +174,28 @@ pub struct Receipt {
     pub reason: String,
 }
 
+impl Receipt {
+    /// Creates the receipt for a response or a refusal, without the hash of the request.
+    #[must_use]
+    pub fn of(number: u64, outcome: Outcome<Vec<u8>>) -> Receipt {
+        match outcome {
+            Ok(response) => Receipt { number, response, ..Receipt::default() },
+            Err(Refusal { code, kind, message, .. }) => {
+                let refusal = if kind.is_empty() { code.name() } else { kind }.to_owned();
+                Receipt { number, refusal, reason: message, ..Receipt::default() }
+            }
+        }
+    }
+}
+
 /// The row of a destination. The messages with the numbers `delivered + 1..=sent` wait.
 #[derive(Clone, PartialEq, Message)]
 pub struct Outbox {
     /// The destination.
     #[prost(message, required, tag = "1")]
     pub to: Address,
-    /// The log time of the creation or of the last reset. With a new epoch, the destination accepts
-    /// any number as the next one.
+    /// The log time of the creation or of the last reset. With a new epoch, the destination
+    /// continues after the message `before_epoch`.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// The number of the last message.
@@ -190,6 +207,12 @@ pub struct Outbox {
     /// The reason why the last delivery failed. Empty if it succeeded.
     #[prost(string, tag = "5")]
     pub error: String,
+    /// The value of `delivered` when the epoch began.
+    #[prost(uint64, tag = "6")]
+    pub before_epoch: u64,
+    /// The destination refuses the messages up to this number, unless it has executed them.
+    #[prost(uint64, tag = "7")]
+    pub skipped: u64,
 }
 
 impl MessageSent {
@@ -200,7 +223,7 @@ impl MessageSent {
             To::Tenant(name) => name,
         };
         let request = AnyRequest::new(R::FULL_NAME, request.encode_to_vec());
-        MessageSent { to: Address::new(R::SERVICE, tenant), request, reply: None }
+        MessageSent { to: Address::new(R::SERVICE, tenant), request, reply: None, sent_at: 0 }
     }
 
     /// Adds the request that receives the result.
@@ -226,7 +249,7 @@ impl MessageSent {
                 string::encode(reason_field, &receipt.reason, &mut request.value);
             }
         }
-        Some(MessageSent { to: Address::new(sender, ""), request, reply: None })
+        Some(MessageSent { to: Address::new(sender, ""), request, reply: None, sent_at: 0 })
     }
 
     /// Returns the refusal if this message exceeds a limit.
@@ -235,12 +258,6 @@ impl MessageSent {
         space: &dyn Keyspace,
         tenant: TenantId,
     ) -> Result<Option<Refusal>, Fault> {
-        if self.to.tenant.len() > TENANT_BYTES_MAX {
-            let reason = format!(
-                "cannot send a message: the name of a tenant has at most {TENANT_BYTES_MAX} bytes"
-            );
-            return Ok(Some(Refusal::platform(Code::InvalidArgument, reason)));
-        }
         let bytes = self.encoded_len();
         let reason = match Outbox::get(space, tenant, &self.to.to_string())? {
             _ if bytes > MESSAGE_BYTES_MAX => {
@@ -263,7 +280,7 @@ impl MessageSent {
     /// # Errors
     /// The fault of reading a row.
     pub fn enqueue(
-        &self,
+        self,
         space: &mut dyn KeyspaceMut,
         tenant: TenantId,
         now: Time,
@@ -281,7 +298,7 @@ impl MessageSent {
             delivery_rows::activate::<Outbox>(space, tenant, &name)?;
         }
         outbox.sent += 1;
-        self.put(space, tenant, &(&name, outbox.sent))?;
+        MessageSent { sent_at: now.0, ..self }.put(space, tenant, &(&name, outbox.sent))?;
         outbox.put(space, tenant, &name)
     }
 }

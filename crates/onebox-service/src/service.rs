@@ -141,6 +141,12 @@ impl Schema {
         u16::try_from(position).ok().map(MethodId)
     }
 
+    /// Returns the method whose request has this full name, unless the method is read-only.
+    pub fn feature_of_request(&self, name: &str) -> Option<MethodId> {
+        let method = self.methods.iter().find(|method| method.request == name)?;
+        self.method(method.name).filter(|_| !method.read_only)
+    }
+
     /// Returns the description of a method.
     ///
     /// # Panics

@@ -11,14 +11,15 @@ use std::panic::resume_unwind;
 
 use crate::budget::{Meter, Resource};
 use crate::execute::{Context, Failure, RecordedEvents};
+use crate::identifiers::check_tenant_name;
 use crate::keyspace::{self, Bytes, EachRow, PLATFORM_TABLE};
 use crate::message::{MessageSent, ReplyRequest, Sendable, To};
 use crate::table::{self, Key, Row};
 use crate::timer::{self, AnyRequest, TimerCancelled, TimerSet};
 use crate::version::FIRST_VERSION;
 use crate::{
-    Apply, Caller, Duration, Fault, Feature, Keyspace, KeyspaceMut, Outcome, Refusal, Request,
-    TenantId, Time, Timestamp, version,
+    Apply, Caller, Code, Duration, Fault, Feature, Keyspace, KeyspaceMut, Outcome, Refusal,
+    Request, TenantId, Time, Timestamp, version,
 };
 
 /// Index number, in the platform table of each tenant, of the row with the id counter.
@@ -289,7 +290,7 @@ impl<'a> Tx<'a> {
     /// it exactly once, after this request is committed, and after all earlier messages from this
     /// tenant to the same destination.
     pub fn send<R: Sendable>(&mut self, to: To<'_>, request: &R) {
-        self.record_message(MessageSent::new(to, request));
+        self.record_message(to, MessageSent::new(to, request));
     }
 
     /// Sends a request like [`send`](Tx::send). Afterwards this tenant executes `reply` exactly
@@ -300,10 +301,19 @@ impl<'a> Tx<'a> {
         request: &R,
         reply: &Q,
     ) {
-        self.record_message(MessageSent::new(to, request).with_reply(reply));
+        self.record_message(to, MessageSent::new(to, request).with_reply(reply));
     }
 
-    fn record_message(&mut self, message: MessageSent) {
+    fn record_message(&mut self, to: To<'_>, message: MessageSent) {
+        if let To::Tenant(name) = to
+            && let Err(problem) = check_tenant_name(name)
+        {
+            let reason = format!("cannot send a message: {problem}");
+            resume_unwind(Box::new(Abort::Refused(Refusal::platform(
+                Code::InvalidArgument,
+                reason,
+            ))));
+        }
         if let Some(refusal) = or_abort(message.exceeded_limit(&*self.keyspace, self.tenant())) {
             resume_unwind(Box::new(Abort::Refused(refusal)));
         }

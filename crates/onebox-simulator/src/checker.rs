@@ -12,11 +12,13 @@ use onebox_store::log::LogEntry;
 
 use crate::invariants::applied_by_a_majority::AppliedPositions;
 use crate::invariants::events_are_numbered::EventNumbers;
+use crate::invariants::messages_execute_once::Messages;
 use crate::invariants::one_leader_per_term::Leaders;
 use crate::invariants::refusals_change_nothing::RefusedRequests;
 use crate::invariants::replicas_agree::AppliedEntries;
 use crate::invariants::requests_take_effect_once::{CommittedRequests, Key};
 use crate::invariants::timers_fire_once::Timers;
+use crate::invariants::webhooks_get_all_events::Webhook;
 use crate::invariants::{Violation, acknowledged_writes_survive, reads_never_go_back};
 use crate::workload::Workload;
 
@@ -32,6 +34,8 @@ pub(crate) struct Checker {
     /// term.
     logged: BTreeMap<(u64, u64), Vec<u8>>,
     pub(crate) timers: Timers,
+    pub(crate) messages: Messages,
+    pub(crate) webhook: Webhook,
 }
 
 impl Checker {
@@ -80,6 +84,8 @@ impl Checker {
             self.event_numbers.add(entry.index, &record)?;
             let private = record.private().map_err(undecodable)?;
             self.timers.add(decoded.header.time, &record, &private)?;
+            self.messages.add(&record, &private);
+            self.webhook.add(&record, &private)?;
             if record.kind != RecordKind::Call {
                 continue;
             }

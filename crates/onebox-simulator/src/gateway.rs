@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 
 use onebox_client::{CallId, NetworkClient, NetworkEffect, Now, Outcome, ReadTarget};
 use onebox_replica::Consistency;
+use onebox_replica::dispatcher;
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId};
+use onebox_service::delivery::DeliveryResponse;
 use onebox_service::{Code, Time};
 use onebox_store::LogIndex;
+use prost::Message;
 
+use crate::deliveries::Origin;
 use crate::machine::START;
 use crate::plan::Plan;
 use crate::random::Random;
@@ -28,6 +32,8 @@ pub(crate) struct Gateway {
     /// For each pending request of the client: the index of its operation, and the position that
     /// the response must have reached.
     operations: BTreeMap<u64, (usize, LogIndex)>,
+    /// The pending commands of dispatchers and of the operator.
+    commands: BTreeMap<u64, Option<Origin>>,
     /// The highest position of any response that this gateway received.
     pub(crate) last_seen: LogIndex,
     /// The position of the most recent response.
@@ -49,6 +55,7 @@ pub(crate) enum GatewayAction {
         read: ReadRequest,
     },
     Complete(Completion),
+    CompleteAction(Origin, dispatcher::Completion),
     /// The second tenant exists.
     TenantCreated,
 }
@@ -81,6 +88,7 @@ impl Gateway {
             random: Random::stream(seed, "gateway", number as u64),
             reads_random: Random::stream(seed, "reads", number as u64),
             operations: BTreeMap::new(),
+            commands: BTreeMap::new(),
             last_seen: LogIndex(0),
             response_position: LogIndex(0),
             last_request: 0,
@@ -152,6 +160,21 @@ impl Gateway {
         self.last_request += 1;
         self.operations.insert(self.last_request, (CREATE_TENANT, LogIndex(0)));
         let command = Command::CreateTenant { name: TENANTS[1].to_owned() };
+        let call = CallId(self.last_request);
+        let effects = self.client.call(client_time(now), call, command, now + timeout);
+        self.actions(effects)
+    }
+
+    /// Sends a command about messages or subscriptions.
+    pub(crate) fn send_command(
+        &mut self,
+        now: u64,
+        command: Command,
+        origin: Option<Origin>,
+        timeout: u64,
+    ) -> Vec<GatewayAction> {
+        self.last_request += 1;
+        self.commands.insert(self.last_request, origin);
         let call = CallId(self.last_request);
         let effects = self.client.call(client_time(now), call, command, now + timeout);
         self.actions(effects)
@@ -250,6 +273,16 @@ impl Gateway {
         id: Option<RequestId>,
         result: CallResult,
     ) -> Option<GatewayAction> {
+        if let Some(origin) = self.commands.remove(&number) {
+            let completion = match result {
+                CallResult::Done(response) => dispatcher::Completion::Executed(
+                    DeliveryResponse::decode(&response[..]).expect("the response is valid"),
+                ),
+                CallResult::Refused(refusal) => refusal.into(),
+                CallResult::Unknown => dispatcher::Completion::Failed("timeout".to_owned()),
+            };
+            return Some(GatewayAction::CompleteAction(origin?, completion));
+        }
         let (operation, required) =
             self.operations.remove(&number).expect("a request is completed once");
         if operation == CREATE_TENANT {

@@ -5,6 +5,7 @@ pub(crate) mod acknowledged_writes_survive;
 pub(crate) mod applied_by_a_majority;
 pub(crate) mod events_are_kept;
 pub(crate) mod events_are_numbered;
+pub(crate) mod messages_execute_once;
 pub(crate) mod one_leader_per_term;
 pub(crate) mod promises_are_kept;
 pub(crate) mod reads_never_go_back;
@@ -13,6 +14,7 @@ pub(crate) mod replicas_agree;
 pub(crate) mod requests_take_effect_once;
 pub(crate) mod responses_are_linearizable;
 pub(crate) mod timers_fire_once;
+pub(crate) mod webhooks_get_all_events;
 
 use std::fmt;
 

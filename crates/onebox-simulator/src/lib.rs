@@ -9,6 +9,7 @@
 
 mod checker;
 mod degraded;
+mod deliveries;
 pub mod endless;
 pub mod faults;
 mod folder;
@@ -45,4 +46,4 @@ pub use onebox_replica::entry::Record;
 pub use plan::{Options, PARTITIONS_MAX};
 pub use random::Random;
 pub use simulation::{Report, run};
-pub use workload::{Call, CallResult, Operation, Workload};
+pub use workload::{Call, CallResult, Operation, SentMessage, Workload};

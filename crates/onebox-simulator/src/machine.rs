@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use onebox_replica::dispatcher::{Dispatcher, DispatcherConfig};
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
 use onebox_replica::{Bootstrap, Clock, Input, Job, JobDone, PeerId, PersistBatch, Replica, Token};
@@ -116,6 +117,7 @@ pub(crate) struct ReplicaId {
 /// A replica in a process, with its pending work.
 pub(crate) struct RunningReplica {
     pub(crate) replica: Replica,
+    pub(crate) dispatcher: Dispatcher,
     /// In a mutex, because the disk calls [`Log::write`] during a job.
     log: Arc<Mutex<Log>>,
     pub(crate) disk: Arc<dyn Disk>,
@@ -137,6 +139,7 @@ impl RunningReplica {
         disk: &Arc<dyn Disk>,
         service: &Arc<dyn Service>,
         config: replica::ReplicaConfig,
+        dispatcher: DispatcherConfig,
     ) -> Result<RunningReplica, Fault> {
         let Opened { replica, writer, torn_write: _ } =
             Replica::open(disk, Arc::clone(service), config)?;
@@ -151,6 +154,7 @@ impl RunningReplica {
             callers: BTreeMap::new(),
             drained: false,
             endless_turn: None,
+            dispatcher: Dispatcher::new(&**service, dispatcher, true),
         })
     }
 }
@@ -307,7 +311,7 @@ impl Machine {
             };
             let opened = self
                 .disk_of(partition, plan)
-                .and_then(|disk| RunningReplica::open(&disk, service, config));
+                .and_then(|disk| RunningReplica::open(&disk, service, config, plan.dispatcher));
             match opened {
                 Ok(running) => replicas.push(running),
                 Err(fault) => {

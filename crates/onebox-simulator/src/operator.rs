@@ -22,6 +22,9 @@ impl Simulation {
             self.change_members(partition);
             if !self.partitions[partition].has_second_tenant {
                 self.create_tenant(partition);
+            } else {
+                self.add_followed_events(partition);
+                self.operate_webhook(partition);
             }
         }
     }

@@ -13,6 +13,7 @@ use onebox_store::state::View;
 
 use crate::checker::Checker;
 use crate::invariants::Violation;
+use crate::invariants::messages_execute_once::ForeignReceipts;
 use crate::workload::{Operation, TENANTS, Workload};
 
 pub(crate) struct Partition {
@@ -28,6 +29,7 @@ pub(crate) struct Partition {
     /// Operations that were repeated before they had a result, by their position.
     pub(crate) given_up: BTreeSet<usize>,
     pub(crate) checker: Checker,
+    pub(crate) foreign_receipts: ForeignReceipts,
     /// True once a write is acknowledged that began after the last fault.
     pub(crate) has_recovered: bool,
     /// The next entry that the subscriber reads.
@@ -48,6 +50,7 @@ impl Partition {
             operations: Vec::new(),
             given_up: BTreeSet::new(),
             checker,
+            foreign_receipts: ForeignReceipts::new(),
             has_recovered: false,
             next_read: LogIndex(1),
             last_response: LogIndex(0),

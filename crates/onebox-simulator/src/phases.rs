@@ -74,7 +74,9 @@ impl Simulation {
                     self.phase = Phase::Done;
                     self.check_whole_run();
                 } else if self.now > since + limit {
-                    if let Err((invariant, message)) = self.check_timers() {
+                    if let Err((invariant, message)) =
+                        self.check_timers().and_then(|()| self.check_deliveries())
+                    {
                         return self.violated(invariant, message);
                     }
                     let message = format!(
@@ -114,6 +116,7 @@ impl Simulation {
         self.gateways.iter().all(|gateway| gateway.pending() == 0)
             && self.check_timers().is_ok()
             && (0..self.partitions.len()).all(|partition| self.is_fully_replicated(partition))
+            && self.check_deliveries().is_ok()
     }
 
     /// Returns true if every machine is a voter of the partition, has applied all its entries, and

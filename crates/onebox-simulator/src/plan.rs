@@ -1,6 +1,7 @@
 //! The plan of a run, drawn from its seed in advance: the number of machines, the settings
 //! (including extreme values) and the faults.
 
+use onebox_replica::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Limits};
 
 use crate::faults::{self, FAULTS, Fault, Injection, SPECIAL};
@@ -71,6 +72,9 @@ pub(crate) struct Plan {
     pub(crate) flush_bytes: usize,
     pub(crate) cache_bytes: usize,
     pub(crate) limits: Limits,
+    pub(crate) dispatcher: DispatcherConfig,
+    /// The second tenant of each partition has a subscription with a webhook.
+    pub(crate) has_webhooks: bool,
     /// Microseconds from an input to the next turn. The turn processes all inputs that have arrived
     /// by then.
     pub(crate) turn_delay: u64,
@@ -165,6 +169,12 @@ impl Plan {
             cache_bytes: random.choose(&[128 * KIB, 4096 * KIB, 4096 * KIB]),
             injections,
             partitions: random.choose(&[1, 1, 1, 1, 2, 3]),
+            dispatcher: DispatcherConfig {
+                batch_max: random.choose(&[3, 16]),
+                service_retry_max: SECOND / 2,
+                webhook_retry_max: SECOND,
+            },
+            has_webhooks: random.one_in(3),
         };
         plan.partitions = options.partitions.unwrap_or(plan.partitions);
         plan.gateways = plan.gateways.max(plan.partitions);

@@ -2,6 +2,8 @@
 //! reads. The correct behavior of the service is simple, so every response can be checked for
 //! linearizability.
 
+mod notes;
+
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -176,6 +178,9 @@ static SCHEMA: Schema = Schema {
         method("Endless", false),
         method("Later", false),
         MethodInfo { request: "register.v1.Fired", ..method("Fire", false) },
+        method("Send", false),
+        MethodInfo { request: notes::Note::NAME, ..method("Receive", false) },
+        MethodInfo { request: notes::FOLLOWED_EVENT, ..method("Follow", false) },
     ],
     events: &[
         EventInfo { id: EventId(1), name: "Written" },
@@ -208,9 +213,16 @@ impl Service for Registers {
         1..=self.newest_version
     }
 
+    fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+        &[("source", notes::FOLLOWED_EVENT)]
+    }
+
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         if method == ENDLESS {
             never_return(method, request);
+        }
+        if (notes::SEND..=notes::FOLLOW).contains(&method) {
+            return notes::execute(method, tx, request);
         }
         if method == Fire::ID {
             let fired = Fired::decode(request).expect("the timer has encoded it");
@@ -277,8 +289,8 @@ impl Service for Registers {
     ) -> Result<Vec<u8>, BadRequest> {
         unreachable!("the register service is only simulated")
     }
-    fn request_from_binary(&self, _: MethodId, _: &[u8]) -> Result<Vec<u8>, BadRequest> {
-        unreachable!("the register service is only simulated")
+    fn request_from_binary(&self, _: MethodId, body: &[u8]) -> Result<Vec<u8>, BadRequest> {
+        Ok(body.to_vec())
     }
     fn redact_request<'r>(&self, _: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {
         Cow::Borrowed(request)
@@ -314,6 +326,9 @@ impl Workload for RegisterWorkload {
     }
 
     fn next_call(&mut self, _client: usize, random: &mut Random) -> Call {
+        if random.one_in(40) {
+            return notes::call(notes::SEND, random);
+        }
         self.last_value += 1;
         let (key, value) = (random.below(REGISTERS), self.last_value);
         let (method, register) = match random.below(11) {
@@ -333,6 +348,10 @@ impl Workload for RegisterWorkload {
             // To cancel a timer that does not exist writes nothing.
             always_writes: method != READ && (method != LATER || register.value > 0),
         }
+    }
+
+    fn followed_event(&mut self, random: &mut Random) -> Option<Call> {
+        Some(notes::call(notes::FOLLOW, random))
     }
 
     fn ineffective_call(&mut self, random: &mut Random) -> Option<Call> {
@@ -398,7 +417,7 @@ fn history_of(
 ) -> Option<linearizability::Operation<(MethodId, Register), Observed>> {
     let register = Register::decode(&operation.call.body[..])
         .expect("the request was encoded by the workload");
-    if register.key != key || [ENDLESS, LATER].contains(&operation.call.method) {
+    if register.key != key || [ENDLESS, LATER, notes::SEND].contains(&operation.call.method) {
         return None;
     }
     let completed = match &operation.result {

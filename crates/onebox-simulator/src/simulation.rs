@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
+use onebox_replica::dispatcher::{Action, Completion};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
     Bootstrap, Input, Membership, Notice, PeerId, PeerMessage, Query, SlowRequest,
@@ -18,6 +19,7 @@ use onebox_service::execute::{self, Context};
 use onebox_service::{Code, Failure, FaultKind, Service, Time};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
+use crate::deliveries::Origin;
 use crate::endless::take_endless_call;
 use crate::faults::Counts;
 use crate::gateway::{Gateway, ReadRequest};
@@ -36,6 +38,8 @@ use crate::workload::{TENANTS, Workload};
 
 /// Ticks between two reports of the free disk space to the replicas.
 const DISK_FREE_TICKS: u64 = 4;
+/// Ticks between two searches of a dispatcher for new work.
+const DISPATCHER_TICKS: u64 = 4;
 /// Microseconds between two checks whether a disk still hangs.
 const DISK_HANG_INTERVAL: u64 = 10_000;
 /// The largest number of events of a run. A run that exceeds it makes no progress.
@@ -64,6 +68,9 @@ pub(crate) enum Event {
     QueryRequestStatus(usize, RequestId),
     GatewayTick(usize),
     Operator,
+    /// The action of a dispatcher reaches its destination.
+    Action(Box<(Origin, Action)>),
+    ActionCompleted(Box<(Origin, Completion)>),
     InjectFault(usize),
     EndFault(usize),
 }
@@ -359,6 +366,8 @@ impl Simulation {
             Event::GiveUp(partition, operation) => self.give_up(partition, operation),
             Event::QueryRequestStatus(partition, id) => self.query_request_status(partition, id),
             Event::GatewayTick(gateway) => self.gateway_tick(gateway),
+            Event::Action(action) => self.perform_action(action.0, action.1),
+            Event::ActionCompleted(done) => self.complete_action(done.0, done.1),
             Event::Operator => self.run_operator(),
             Event::InjectFault(index) => self.inject_fault(index),
             Event::EndFault(index) => self.end_fault(index),
@@ -426,6 +435,7 @@ impl Simulation {
         let ticking = &mut self.machines[machine];
         let process = ticking.process.as_mut().expect("the process is running");
         process.ticks += 1;
+        let polls = process.ticks.is_multiple_of(DISPATCHER_TICKS);
         let reports_free = process.ticks.is_multiple_of(DISK_FREE_TICKS);
         let free = if reports_free { ticking.disk.free_bytes().ok() } else { None };
         for running in &mut process.replicas {
@@ -435,6 +445,9 @@ impl Simulation {
         self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
         for replica in self.replicas_of(machine) {
             self.request_entries(replica);
+            if polls {
+                self.poll_dispatcher(replica);
+            }
             let running = self.machines[machine].running(replica.partition);
             if running.is_some_and(|running| !running.turn_scheduled) {
                 // Run the turn immediately, because no other inputs are expected.

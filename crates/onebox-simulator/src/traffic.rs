@@ -3,10 +3,11 @@
 
 use onebox_replica::{AckPolicy, Consistency, Input, PeerMessage, Read, Token};
 use onebox_service::TenantId;
-use onebox_service::attempt::{Reply, RequestId, RequestStatus};
+use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
 use onebox_store::LogIndex;
 use prost::Message;
 
+use crate::deliveries::Origin;
 use crate::gateway::{Completion, GatewayAction, ReadRequest};
 use crate::invariants::{Violation, reads_never_go_back, requests_take_effect_once};
 use crate::machine::{PendingCaller, ReplicaId};
@@ -348,6 +349,20 @@ impl Simulation {
         self.perform_actions(gateway, actions);
     }
 
+    /// Sends a command about messages or subscriptions through a gateway of the partition.
+    pub(crate) fn send_command(
+        &mut self,
+        partition: usize,
+        command: Command,
+        origin: Option<Origin>,
+    ) {
+        let mut gateways = (partition..self.gateways.len()).step_by(self.partitions.len());
+        let gateway = gateways.find(|gateway| !self.is_ineffective(*gateway)).unwrap_or(partition);
+        let timeout = self.plan.request_timeout;
+        let actions = self.gateways[gateway].send_command(self.now, command, origin, timeout);
+        self.begin_request(gateway, actions);
+    }
+
     /// Sends a call that never returns. Returns false if the workload has none.
     pub(crate) fn send_endless_call(&mut self, partition: usize) -> bool {
         let gateway = partition;
@@ -416,6 +431,9 @@ impl Simulation {
                     self.send(from, to as usize, Packet::Read(Box::new((number, read))))
                 }
                 GatewayAction::Complete(completion) => self.complete(gateway, completion),
+                GatewayAction::CompleteAction(origin, completion) => {
+                    self.schedule_completion(origin, completion)
+                }
                 GatewayAction::TenantCreated => {
                     let partition = self.gateways[gateway].partition;
                     self.partitions[partition].has_second_tenant = true;
@@ -572,7 +590,11 @@ impl Simulation {
             Consistency::AtLeast(position) => position,
         };
         let actions = sender.send(self.now, index, operation, required, self.plan.request_timeout);
-        if sender.next_tick_at > self.now + GATEWAY_TICK {
+        self.begin_request(gateway, actions);
+    }
+
+    fn begin_request(&mut self, gateway: usize, actions: Vec<GatewayAction>) {
+        if self.gateways[gateway].next_tick_at > self.now + GATEWAY_TICK {
             self.schedule_gateway_tick(gateway, self.now + GATEWAY_TICK);
         }
         self.perform_actions(gateway, actions);

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use onebox_replica::Consistency;
 use onebox_replica::entry::Record;
-use onebox_service::{Method, MethodId, Reader, Refusal, Service};
+use onebox_service::timer::AnyRequest;
+use onebox_service::{Code, Method, MethodId, Outcome, Reader, Refusal, Sendable, Service};
 use prost::Message;
 
 use crate::random::Random;
@@ -45,6 +46,19 @@ pub trait Workload {
         None
     }
 
+    /// Returns the next event of a service that this one follows, as a call of its method.
+    fn followed_event(&mut self, _random: &mut Random) -> Option<Call> {
+        None
+    }
+
+    /// Returns the encoded response of another service to a message. Called once for each message.
+    ///
+    /// # Errors
+    /// The refusal of the other service. By default, it refuses all messages.
+    fn respond(&mut self, _message: &SentMessage, _random: &mut Random) -> Outcome<Vec<u8>> {
+        Err(Refusal::platform(Code::Unimplemented, "the workload does not respond to messages"))
+    }
+
     /// Returns true if the service may reach a state in which it refuses every request of this
     /// workload. In this case, a refusal by a feature also counts as proof that the cluster has
     /// recovered.
@@ -79,6 +93,22 @@ pub trait Workload {
     /// A description of the operations that no order explains.
     fn check_history(&self, _operations: &[Operation]) -> Result<u64, String> {
         Ok(0)
+    }
+}
+
+/// A message to another service, for [`Workload::respond`].
+#[derive(Debug)]
+pub struct SentMessage(pub(crate) AnyRequest);
+
+impl SentMessage {
+    /// Returns the request, if it has the type `R`.
+    pub fn request<R: Sendable + Default>(&self) -> Option<R> {
+        R::decode(&self.0.value[..]).ok().filter(|_| self.0.name() == R::FULL_NAME)
+    }
+
+    /// Encodes a response to this message.
+    pub fn response(&self, response: &impl Message) -> Vec<u8> {
+        response.encode_to_vec()
     }
 }
 

@@ -14,7 +14,15 @@ use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::{Options, Verdict, panics, run};
 
 /// The mutants, each with the duration of a run in virtual seconds.
-const MUTANTS: [(&str, u64); 41] = [
+const MUTANTS: &[(&str, u64)] = &[
+    ("repeated message executed again", 30),
+    ("outbox with messages deactivated", 30),
+    ("replies out of order", 30),
+    ("position of followed events not compared", 30),
+    ("rest of followed events lost", 30),
+    ("completion of an old lease accepted", 30),
+    ("parked event not stored", 30),
+    ("failed post counts as delivered", 30),
     ("acknowledged before the sync", 30),
     ("failed sync ignored", 30),
     ("term and vote not restored", 30),

@@ -124,6 +124,13 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
         Some(("events", arguments)) => {
             exit_code(name, with_settings(&|settings| commands::events::run(settings, arguments)))
         }
+        Some(("subscription", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::subscription::run(settings, arguments)),
+        ),
+        Some(("messages", arguments)) => {
+            exit_code(name, with_settings(&|settings| commands::messages::run(settings, arguments)))
+        }
         Some(("log", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::log::run(&service, settings, arguments)),
@@ -214,6 +221,8 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::backup::resume_command())
         .subcommand(commands::call::command())
         .subcommand(commands::events::command())
+        .subcommand(commands::subscription::command())
+        .subcommand(commands::messages::command())
         .subcommand(commands::log::command())
         .subcommand(commands::keys::command())
         .subcommand(commands::timers::command())

@@ -2,6 +2,7 @@
 //!
 //! A subcommand prints its result to standard output. `binary.rs` prints the error that it returns.
 
+mod admin_api;
 pub(crate) mod backup;
 pub(crate) mod call;
 pub(crate) mod client;
@@ -16,6 +17,7 @@ mod http_client;
 pub(crate) mod keys;
 mod local_node;
 pub(crate) mod log;
+pub(crate) mod messages;
 mod remote_specs;
 pub(crate) mod run_specs;
 pub(crate) mod schema;
@@ -28,6 +30,7 @@ pub(crate) mod spec_report;
 pub(crate) mod spec_service;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+pub(crate) mod subscription;
 pub(crate) mod terminal;
 pub(crate) mod timers;
 #[cfg(not(feature = "sqlite"))]

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use expect_test::expect;
+use onebox_service::delivery::{EventsPage, ReadEvents};
+use prost::Message;
 
 use crate::client::gateway;
 
@@ -63,4 +65,22 @@ async fn a_stream_begins_after_the_last_event_id() {
     assert!(text.contains("content-type: text/event-stream"), "{text}");
     assert!(text.contains("id: e4\ndata: {") && text.contains("id: e5\ndata: {"), "{text}");
     assert!(!text.contains("id: e3\n"), "{text}");
+}
+
+#[tokio::test]
+async fn a_grpc_stream_returns_pages() {
+    let gateway = gateway().await;
+    let grpc = gateway.grpc().await;
+    let request = http::Request::post("http://localhost/onebox.v1.Events/Stream");
+    let request = request.header("content-type", "application/grpc").body(());
+    let (response, mut body) = grpc.start_request(request.expect("the request is valid")).await;
+    let read = ReadEvents { after: "e1".into(), limit: 2, ..ReadEvents::default() }.encode_to_vec();
+    let frame = [&[0, 0, 0, 0, read.len() as u8], &read[..]].concat();
+    body.send_data(frame.into(), true).expect("the stream is open");
+    let mut pages = response.await.expect("the gateway responds").into_body();
+    for next in ["e3", "e5"] {
+        let frame = pages.data().await.expect("a page follows").expect("the stream is open");
+        let page = EventsPage::decode(&frame[5..]).expect("the page is valid");
+        assert_eq!((page.events.len(), &page.next[..]), (2, next));
+    }
 }

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use onebox_gateway::{
-    Answer, Backend, Call, Event, EventsPage, EventsQuery, Health, Page, Pending, RequestOutcome,
-    SpecRunner,
+    Answer, Backend, Call, EventsQuery, Health, Page, Pending, RequestOutcome, SpecRunner,
 };
+use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{
     BadRequest, Caller, Code, EventId, MethodId, MethodInfo, Outcome, Reader, Refusal, RefusalInfo,
     Route, Rows, Schema, Service, Tx, Verb,
@@ -339,14 +339,15 @@ impl Backend for Node {
             }
         };
         let types = query.types.join(" ");
-        let event = |number: u32| Event {
-            id: format!("e{number}"),
+        let event = |number: u32| CommittedEvent {
+            id: format!("e{number}").into(),
             json: format!(
                 "{{\"id\":\"e{number}\",\"subject\":\"{tenant}\",\"types\":\"{types}\"}}"
             )
             .into(),
+            ..CommittedEvent::default()
         };
-        let events: Vec<Event> = (from + 1..=5).take(query.limit).map(event).collect();
+        let events: Vec<_> = (from + 1..=5).take(query.limit).map(event).collect();
         let next = from + events.len() as u32;
         let page = EventsPage { events, next: format!("e{next}"), is_at_end: next == 5 };
         let wait = if from == 5 { query.wait } else { Duration::ZERO };

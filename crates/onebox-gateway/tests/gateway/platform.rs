@@ -46,12 +46,29 @@ async fn the_index_lists_methods_and_routes() {
                     "POST /onebox/v1/tenants",
                     "GET /onebox/v1/requests/{id}",
                     "GET /onebox/v1/events",
+                    "GET /onebox/v1/subscriptions",
+                    "PUT /onebox/v1/subscriptions/{name}",
+                    "GET /onebox/v1/subscriptions/{name}",
+                    "DELETE /onebox/v1/subscriptions/{name}",
+                    "POST /onebox/v1/subscriptions/{name}:pause",
+                    "POST /onebox/v1/subscriptions/{name}:resume",
+                    "POST /onebox/v1/subscriptions/{name}:seek",
+                    "POST /onebox/v1/subscriptions/{name}:resend",
+                    "POST /onebox/v1/subscriptions/{name}:pull",
+                    "POST /onebox/v1/subscriptions/{name}:ack",
+                    "POST /onebox/v1/messages:receive",
+                    "POST /onebox/v1/events:read",
+                    "GET /onebox/v1/messages",
+                    "POST /onebox/v1/outboxes/{name}:skip",
+                    "POST /onebox/v1/outboxes/{name}:reset",
+                    "POST /onebox/v1/sources/{name}:seek",
                     "GET /about"
                   ],
                   "grpc": [
                     "grpc.health.v1.Health",
                     "grpc.reflection.v1.ServerReflection",
-                    "grpc.reflection.v1alpha.ServerReflection"
+                    "grpc.reflection.v1alpha.ServerReflection",
+                    "onebox.v1.Events"
                   ]
                 }
 

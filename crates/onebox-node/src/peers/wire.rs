@@ -164,7 +164,7 @@ pub(crate) struct AttemptMessage {
     pub(crate) id: Option<RequestIdMessage>,
     #[prost(uint64, tag = "2")]
     pub(crate) acknowledged_below: u64,
-    #[prost(oneof = "CommandMessage", tags = "3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "CommandMessage", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub(crate) command: Option<CommandMessage>,
 }
 
@@ -183,6 +183,17 @@ pub(crate) enum CommandMessage {
     Withdraw(()),
     #[prost(message, tag = "8")]
     PlaceTenant(PlacementMessage),
+    #[prost(message, tag = "9")]
+    Delivery(DeliveryMessage),
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct DeliveryMessage {
+    #[prost(string, tag = "1")]
+    pub(crate) tenant: String,
+    /// An encoded `DeliveryCommand`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) body: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -468,6 +479,9 @@ impl AttemptMessage {
             Command::PlaceTenant { name, partition } => {
                 CommandMessage::PlaceTenant(PlacementMessage { name, partition })
             }
+            Command::Delivery { tenant, body } => {
+                CommandMessage::Delivery(DeliveryMessage { tenant, body })
+            }
             Command::OpenSession => CommandMessage::OpenSession(()),
             Command::TouchSession => CommandMessage::TouchSession(()),
             Command::Withdraw => CommandMessage::Withdraw(()),
@@ -493,6 +507,9 @@ impl AttemptMessage {
             CommandMessage::CreateTenant(name) => Command::CreateTenant { name },
             CommandMessage::PlaceTenant(PlacementMessage { name, partition }) => {
                 Command::PlaceTenant { name, partition }
+            }
+            CommandMessage::Delivery(DeliveryMessage { tenant, body }) => {
+                Command::Delivery { tenant, body }
             }
             CommandMessage::OpenSession(()) => Command::OpenSession,
             CommandMessage::TouchSession(()) => Command::TouchSession,

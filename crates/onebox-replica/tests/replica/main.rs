@@ -2,6 +2,7 @@
 
 mod at_most_once;
 mod budgets;
+mod deliveries;
 mod failures;
 mod harness;
 mod limits;

@@ -248,8 +248,8 @@ impl Service for Cells {
     ) -> Result<Vec<u8>, BadRequest> {
         unreachable!("replicas do not read JSON")
     }
-    fn request_from_binary(&self, _: MethodId, _: &[u8]) -> Result<Vec<u8>, BadRequest> {
-        unreachable!("replicas get canonical requests")
+    fn request_from_binary(&self, _: MethodId, body: &[u8]) -> Result<Vec<u8>, BadRequest> {
+        Ok(body.to_vec())
     }
     fn redact_request<'r>(&self, _: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {
         Cow::Borrowed(request)

@@ -28,9 +28,9 @@ const BACKOFF: Duration = Duration::from_millis(10);
 /// An HTTP request to the service.
 #[derive(Debug, Clone)]
 pub(crate) struct HttpRequest {
-    method: HttpMethod,
-    path: String,
-    body: Bytes,
+    pub(crate) method: HttpMethod,
+    pub(crate) path: String,
+    pub(crate) body: Bytes,
     /// The tenant, or `None` for the default one.
     pub(crate) tenant: Option<String>,
     /// The API key or JWT, if there is one.

@@ -53,6 +53,19 @@ fn api_keys_decide_what_a_client_may_do() {
     let new_tenant = || Request::post("/onebox/v1/tenants", &json!({ "name": "acme" }));
     assert_eq!(status_of(&mut connection, new_tenant(), &clerk), 403);
     assert_eq!(status_of(&mut connection, Request::get("/metrics"), &clerk), 403);
+    let routes = server.connect().succeed(&Request::get("/"))["platform"].take();
+    let routes = routes.as_array().expect("the index lists routes").iter().map(crate::client::text);
+    let words = ["subscriptions", "messages", "events", "outboxes", "sources"];
+    for route in routes.filter(|route| words.iter().any(|word| route.contains(word))) {
+        let (verb, path) = route.split_once(' ').expect("a route has a verb");
+        let method = ["GET", "PUT", "DELETE"].into_iter().find(|it| *it == verb).unwrap_or("POST");
+        // A batch of messages from the tenant `default` of the service `a`.
+        let post =
+            Request::post_text(path.replace("{name}", "x"), *b"\n\x0c\n\x01a\x12\x07default");
+        let request = Request { method, ..post };
+        assert_eq!(server.connect().request(&request).status, 401, "{route}");
+        assert_eq!(status_of(&mut server.connect(), request, &clerk), 403, "{route}");
+    }
 
     let admin = keys(&["create", "operator", "--role", "admin", "--days", "1"]);
     await_condition("the node knows the key", || {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
@@ -29,6 +30,9 @@ impl Drop for SetOnDrop<'_> {
         self.0.store(true, Ordering::Relaxed);
     }
 }
+
+/// The time within which the webhooks of a [`Cluster`] must respond.
+pub(crate) const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Three nodes and their data directories.
 pub(crate) struct Cluster {
@@ -93,6 +97,7 @@ impl Cluster {
             ("ONEBOX_PEERS", &running),
             ("ONEBOX_HEARTBEAT_MS", self.heartbeat_ms),
             ("ONEBOX_HOST", host),
+            ("ONEBOX_WEBHOOK_TIMEOUT_MS", &WEBHOOK_TIMEOUT.as_millis().to_string()),
             ("ONEBOX_PARTITIONS", self.partitions),
             ("ONEBOX_ACK_POLICY", if self.partitions == "1" { "committed" } else { "applied" }),
         ];

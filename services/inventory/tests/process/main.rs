@@ -39,6 +39,7 @@ mod server;
 mod shop;
 mod shutdown;
 mod startup;
+mod subscriptions;
 mod test_folder;
 mod web_clients;
 mod worker;

@@ -1,0 +1,220 @@
+//! The HTTP requests that a node sends: to webhooks, and to services in other processes.
+//!
+//! Each request has a time limit, and each response a size limit. Redirects are not followed.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use base64::Engine;
+use http::request::Builder;
+use http::{Request, StatusCode, Uri, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper_rustls::{ConfigBuilderExt, HttpsConnector};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use onebox_gateway::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
+use onebox_replica::dispatcher::Completion;
+use onebox_service::delivery::{
+    COMMAND_BYTES_MAX, CommittedEvent, DeliveryResponse, EventsPage, MessageBatch, ReadEvents,
+};
+use onebox_service::{Address, Code, Refusal};
+use prost::Message;
+use prost::bytes::Bytes;
+use standardwebhooks::Webhook;
+use tokio::time::{Instant, timeout_at};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use crate::identity::entropy;
+use crate::settings::Settings;
+
+/// The time limit of a request to another service. It includes the wait for events.
+const SERVICE_TIME_MAX: Duration = Duration::from_secs(6);
+
+type HttpClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
+
+/// The HTTP client of a node.
+pub(crate) struct OutgoingHttp {
+    /// Created at the first request, because reading the system's certificates takes a while.
+    client: OnceLock<HttpClient>,
+    services: BTreeMap<String, RemoteService>,
+    webhook_timeout: Duration,
+}
+
+#[derive(Default)]
+struct RemoteService {
+    urls: Vec<String>,
+    token: Option<String>,
+    /// The position in `urls` of the node for the next request.
+    current: AtomicUsize,
+}
+
+/// Returns a new key for the signatures of a webhook, in the format of Standard Webhooks.
+pub(crate) fn new_secret() -> Result<String, String> {
+    Ok(format!("whsec_{}", base64::engine::general_purpose::STANDARD.encode(entropy::<32>()?)))
+}
+
+impl OutgoingHttp {
+    /// # Errors
+    /// The setting `services` or `service_tokens` is invalid.
+    pub(crate) fn new(settings: &Settings) -> Result<OutgoingHttp, String> {
+        let mut services: BTreeMap<String, RemoteService> = BTreeMap::new();
+        for (name, url) in pairs(&settings.services) {
+            let is_http = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https"));
+            if !url.parse().is_ok_and(is_http) {
+                return Err(format!(
+                    "the setting services has no valid URL for {name:?}; write each node like \
+                     ledger=https://10.0.0.7:8080"
+                ));
+            }
+            let urls = &mut services.entry(name.to_owned()).or_default().urls;
+            urls.push(url.trim_end_matches('/').to_owned());
+        }
+        for (name, token) in pairs(&settings.service_tokens) {
+            let service = services.get_mut(name).ok_or(
+                "the setting service_tokens must contain NAME=TOKEN, with names from the setting \
+                 services",
+            )?;
+            service.token = Some(token.to_owned());
+        }
+        let webhook_timeout = Duration::from_millis(settings.webhook_timeout_ms);
+        Ok(OutgoingHttp { client: OnceLock::new(), services, webhook_timeout })
+    }
+
+    /// Sends an event to a webhook, signed as the Standard Webhooks specification requires.
+    pub(crate) async fn post(&self, url: &str, secret: &str, event: CommittedEvent) -> Completion {
+        let id = event.position();
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
+        let signature = match Webhook::new(secret).and_then(|key| key.sign(&id, now, &event.json)) {
+            Ok(signature) => signature,
+            Err(error) => return Completion::Failed(format!("cannot sign the event: {error}")),
+        };
+        let request = Request::post(url)
+            .header(header::CONTENT_TYPE, "application/cloudevents+json")
+            .header("webhook-id", id)
+            .header("webhook-timestamp", now)
+            .header("webhook-signature", signature);
+        let status = match self.send(request, event.json, self.webhook_timeout).await {
+            Ok((status, _)) if status.is_success() => return Completion::Posted,
+            Ok((status, _)) => status,
+            Err(error) => return Completion::Failed(error),
+        };
+        let error = format!("the receiver returned {status} for event {}", event.sequence);
+        match is_temporary(status) {
+            true => Completion::Failed(error),
+            false => Completion::Rejected(error),
+        }
+    }
+
+    pub(crate) async fn send_messages(
+        &self,
+        to: &Address,
+        batch: &MessageBatch,
+    ) -> Result<DeliveryResponse, Refusal> {
+        let body = self.call(to, RECEIVE_PATH, batch.encode_to_vec()).await?;
+        let response = DeliveryResponse::decode(body).ok();
+        response.filter(|response| !response.receipts.is_empty()).ok_or_else(|| not_a_service(to))
+    }
+
+    pub(crate) async fn read_events(
+        &self,
+        from: &Address,
+        read: &ReadEvents,
+    ) -> Result<EventsPage, Refusal> {
+        let body = self.call(from, READ_EVENTS_PATH, read.encode_to_vec()).await?;
+        // An empty body, for example of a proxy, would otherwise reset the position.
+        let page = EventsPage::decode(body).ok().filter(|page| !page.next.is_empty());
+        page.ok_or_else(|| not_a_service(from))
+    }
+
+    /// Sends a request to one node of a service. If that node fails, the next request uses another.
+    async fn call(&self, to: &Address, path: &str, body: Vec<u8>) -> Result<Bytes, Refusal> {
+        let Address { service: name, tenant } = to;
+        let Some(service) = self.services.get(name) else {
+            let message = format!(
+                "{name} does not run in this process, and the setting services has no URL for it"
+            );
+            return Err(Refusal::platform(Code::Unavailable, message));
+        };
+        let current = service.current.load(Ordering::Relaxed);
+        let mut request = Request::post(format!("{}{path}", service.urls[current]))
+            .header(header::CONTENT_TYPE, PROTOBUF)
+            .header("onebox-tenant", tenant);
+        if let Some(token) = &service.token {
+            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+        }
+        let error = match self.send(request, body.into(), SERVICE_TIME_MAX).await {
+            Ok((StatusCode::OK, Ok(body))) => return Ok(body),
+            Ok((status, Ok(body))) if is_temporary(status) => refusal_of(status, &body).message,
+            Ok((status, Ok(body))) => return Err(refusal_of(status, &body)),
+            Ok((_, Err(error))) | Err(error) => error,
+        };
+        // Another request may have moved on already.
+        let (next, order) = ((current + 1) % service.urls.len(), Ordering::Relaxed);
+        let _ = service.current.compare_exchange(current, next, order, order);
+        Err(Refusal::platform(Code::Unavailable, format!("{name}: {error}")))
+    }
+
+    /// Returns the status of the response, and its body if that is complete.
+    async fn send(
+        &self,
+        request: Builder,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<(StatusCode, Result<Bytes, String>), String> {
+        let deadline = Instant::now() + timeout;
+        let late = |_| format!("no response within {} ms", timeout.as_millis());
+        let request = request.header(header::USER_AGENT, "onebox").body(Full::new(body));
+        let request = request.map_err(|error| root_cause(&error))?;
+        let response = timeout_at(deadline, self.client.get_or_init(new_client).request(request));
+        let response = response.await.map_err(late)?.map_err(|error| root_cause(&error))?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), COMMAND_BYTES_MAX).collect();
+        let body = timeout_at(deadline, body).await.map_err(late);
+        let body = body.and_then(|body| body.map_err(|error| root_cause(&*error)));
+        Ok((status, body.map(|body| body.to_bytes())))
+    }
+}
+
+/// Returns true for the statuses of a server that is down or overloaded.
+fn is_temporary(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 408 | 429 | 502..=504)
+}
+
+/// Splits a setting of the form `NAME=VALUE,NAME=VALUE`.
+fn pairs(setting: &str) -> impl Iterator<Item = (&str, &str)> {
+    let items = setting.split(',').map(str::trim).filter(|item| !item.is_empty());
+    items.map(|item| item.split_once('=').unwrap_or((item, "")))
+}
+
+fn new_client() -> HttpClient {
+    let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(|error| {
+        tracing::warn!(%error, "requests to https URLs fail; install the system's certificates");
+        ClientConfig::builder().with_root_certificates(RootCertStore::empty())
+    });
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    let connector = HttpsConnector::from((tcp, tls.with_no_client_auth()));
+    Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
+}
+
+fn root_cause(error: &dyn Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
+}
+
+fn refusal_of(status: StatusCode, body: &[u8]) -> Refusal {
+    let problem: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let code = Code::ALL.into_iter().find(|code| problem["code"] == code.name());
+    let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+    Refusal::platform(code.unwrap_or(Code::Unavailable), detail)
+}
+
+fn not_a_service(address: &Address) -> Refusal {
+    let name = &address.service;
+    let message = format!("the response of {name} is invalid; check the setting services");
+    Refusal::platform(Code::Unavailable, message)
+}

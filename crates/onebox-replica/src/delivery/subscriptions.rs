@@ -1,0 +1,180 @@
+//! Creates, changes and leases named subscriptions.
+//!
+//! Invariant: only an operator and the holder of the newest lease change a position.
+//!
+//! ```text
+//! node A   takes the lease (epoch 7), delivers event 1, and is suspended
+//! node B   takes the lease (epoch 8), delivers events 1 to 9, and stores position 9
+//! node A   stores position 1 with epoch 7: rejected
+//! ```
+
+use onebox_service::delivery::{
+    Acquire, Advance, DeliveryResponse, ParkedEvent, Subscription, SubscriptionAction,
+};
+use onebox_service::delivery_rows::{DeliveryRow, activate, deactivate};
+use onebox_service::mutant::mutant;
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
+
+use super::{CommandError, Scope, refuse, shortened};
+use crate::limits::{PARKED_EVENTS_MAX, SUBSCRIPTIONS_MAX};
+
+/// Executes an action on the subscription of `scope`.
+pub(crate) fn execute(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    action: SubscriptionAction,
+) -> Result<DeliveryResponse, CommandError> {
+    let Scope { tenant, name, .. } = scope;
+    let Some(row) = Subscription::get(space, tenant, &name)? else {
+        let SubscriptionAction::Create(new) = action else {
+            return refuse(Code::NotFound, format!("the tenant has no subscription {name:?}"));
+        };
+        return create(space, scope, new).map(response);
+    };
+    let mut parked = Vec::new();
+    let row = match action {
+        SubscriptionAction::Get(()) => {
+            parked = parked_events(space, tenant, name, 0, PARKED_EVENTS_MAX)?;
+            row
+        }
+        // A client repeats its request after a lost response.
+        SubscriptionAction::Create(new) if has_same_settings(&row, &new) => row,
+        SubscriptionAction::Create(_) => {
+            let message =
+                format!("the subscription {name:?} exists with other settings; delete it first");
+            return refuse(Code::AlreadyExists, message);
+        }
+        SubscriptionAction::Delete(()) => delete(space, scope).map(|()| row)?,
+        SubscriptionAction::SetPaused(is_paused) => {
+            end_lease(space, scope, Subscription { is_paused, ..row })?
+        }
+        SubscriptionAction::Seek(position) => {
+            let row = Subscription { position, rejections: 0, error: String::new(), ..row };
+            end_lease(space, scope, row)?
+        }
+        SubscriptionAction::Resend(()) => {
+            let resend_from = u64::from(row.parked > 0);
+            end_lease(space, scope, Subscription { resend_from, ..row })?
+        }
+        SubscriptionAction::Acquire(request) => acquire(space, scope, row, &request)?,
+        SubscriptionAction::Acknowledge(epoch) if epoch != row.epoch || row.pulled.is_empty() => {
+            return lease_has_ended(name);
+        }
+        SubscriptionAction::Acknowledge(_) => {
+            let row = Subscription { position: row.pulled.clone(), leased_until: 0, ..row };
+            row.put(space, tenant, &name).map(|()| row)?
+        }
+        SubscriptionAction::Advance(progress) => advance(space, scope, row, progress)?,
+    };
+    Ok(DeliveryResponse { parked, ..response(row) })
+}
+
+/// Returns the parked events of a subscription from a sequence on.
+pub(crate) fn parked_events(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    name: &str,
+    from: u64,
+    limit: usize,
+) -> Result<Vec<ParkedEvent>, Fault> {
+    ParkedEvent::range(space, tenant, (&(name, from), &(name, u64::MAX)), limit)
+}
+
+fn response(row: Subscription) -> DeliveryResponse {
+    DeliveryResponse { subscriptions: vec![row], ..DeliveryResponse::default() }
+}
+
+fn has_same_settings(row: &Subscription, new: &Subscription) -> bool {
+    (&row.types, &row.url, row.park_after) == (&new.types, &new.url, new.park_after)
+}
+
+fn create(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    new: Subscription,
+) -> Result<Subscription, CommandError> {
+    if Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?.len() == SUBSCRIPTIONS_MAX {
+        let message =
+            format!("the tenant has the maximum of {SUBSCRIPTIONS_MAX} subscriptions; delete one");
+        return refuse(Code::ResourceExhausted, message);
+    }
+    Ok(end_lease(space, scope, Subscription { name: scope.name.to_owned(), ..new })?)
+}
+
+fn delete(space: &mut dyn KeyspaceMut, Scope { tenant, name, .. }: Scope<'_>) -> Result<(), Fault> {
+    for event in parked_events(space, tenant, name, 0, PARKED_EVENTS_MAX)? {
+        ParkedEvent::delete(space, tenant, &(name, event.sequence))?;
+    }
+    deactivate::<Subscription>(space, tenant, name)?;
+    Subscription::delete(space, tenant, &name)
+}
+
+/// Stores the change of an operator with a new epoch, so that no lease holder overwrites it.
+fn end_lease(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    row: Subscription,
+) -> Result<Subscription, Fault> {
+    let row = Subscription {
+        epoch: scope.next_epoch(row.epoch),
+        leased_until: 0,
+        pulled: String::new(),
+        ..row
+    };
+    match row.url.is_empty() || row.is_paused {
+        true => deactivate::<Subscription>(space, scope.tenant, scope.name)?,
+        false => activate::<Subscription>(space, scope.tenant, scope.name)?,
+    }
+    row.put(space, scope.tenant, &scope.name)?;
+    Ok(row)
+}
+
+fn acquire(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    mut row: Subscription,
+    request: &Acquire,
+) -> Result<Subscription, CommandError> {
+    let is_unchanged = (row.epoch, &row.position) == (request.epoch, &request.position);
+    if !is_unchanged || row.is_paused || row.leased_until > scope.now.0 {
+        let message = format!("the subscription {:?} is leased, paused or changed", scope.name);
+        return refuse(Code::Aborted, message);
+    }
+    row.epoch = scope.next_epoch(row.epoch);
+    row.pulled.clone_from(&request.pulled);
+    row.leased_until = scope.now.plus_micros(request.micros).0;
+    row.put(space, scope.tenant, &scope.name)?;
+    Ok(row)
+}
+
+fn advance(
+    space: &mut dyn KeyspaceMut,
+    Scope { tenant, name, .. }: Scope<'_>,
+    mut row: Subscription,
+    Advance { epoch, position, rejections, error, park, resent }: Advance,
+) -> Result<Subscription, CommandError> {
+    if epoch != row.epoch && !mutant("completion of an old lease accepted") {
+        return lease_has_ended(name);
+    }
+    if resent > 0 {
+        row.parked -= u32::from(ParkedEvent::get(space, tenant, &(name, resent))?.is_some());
+        ParkedEvent::delete(space, tenant, &(name, resent))?;
+        let next = parked_events(space, tenant, name, resent, 1)?;
+        row.resend_from = next.first().map_or(0, |event| event.sequence);
+    }
+    if let Some(event) = park.filter(|_| !mutant("parked event not stored")) {
+        let key = (name, event.sequence);
+        // After a seek, the same event can be parked again.
+        row.parked += u32::from(ParkedEvent::get(space, tenant, &key)?.is_none());
+        ParkedEvent { error: shortened(&event.error), ..event }.put(space, tenant, &key)?;
+    }
+    let row = Subscription { position, rejections, error: shortened(&error), ..row };
+    row.put(space, tenant, &name)?;
+    Ok(row)
+}
+
+fn lease_has_ended<T>(name: &str) -> Result<T, CommandError> {
+    let message =
+        format!("the lease of the subscription {name:?} has ended; its events may arrive again");
+    refuse(Code::Aborted, message)
+}

@@ -1,0 +1,86 @@
+//! Follows another service for one tenant: reads its next events, executes them, and repeats.
+//!
+//! The task needs no lease, because the leader executes events only at the stored position.
+
+use onebox_service::Fault;
+use onebox_service::delivery::{DeliveryCommand, EventsPage, FollowedEvents, Operation, Source};
+use onebox_service::delivery_rows::DeliveryRow;
+
+use super::{Backoff, Completion, IDLE_STORE_INTERVAL, Step, Task, TaskContext};
+
+pub(super) struct FollowTask {
+    types: Vec<String>,
+    /// The row at the time of the last read.
+    row: Source,
+    /// The source has no event of these types between the position of `row` and this one.
+    searched: String,
+    /// The command of the next step.
+    command: Option<FollowedEvents>,
+    stored_at: u64,
+    backoff: Backoff,
+}
+
+impl FollowTask {
+    pub(super) fn new(now: u64, types: Vec<String>) -> FollowTask {
+        FollowTask {
+            types,
+            row: Source::default(),
+            searched: String::new(),
+            command: None,
+            stored_at: now,
+            backoff: Backoff::default(),
+        }
+    }
+
+    fn store(&mut self, now: u64, page: EventsPage, error: String) {
+        self.stored_at = now;
+        self.command = Some(FollowedEvents { after: self.row.position.clone(), page, error });
+    }
+}
+
+impl Task for FollowTask {
+    fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault> {
+        let TaskContext { now, state, tenant, name, config, .. } = *context;
+        if let Some(until) = self.backoff.waits_until(now, config.service_retry_max) {
+            return Ok(Step::SleepUntil(until));
+        }
+        if let Some(command) = self.command.take() {
+            return Ok(context.execute(DeliveryCommand::new(name, Operation::Follow(command))));
+        }
+        let row = Source::get(state, tenant, &name)?.unwrap_or_default();
+        if row.position != self.row.position {
+            self.searched.clone_from(&row.position);
+            self.backoff = Backoff::default();
+        }
+        self.row = row;
+        Ok(context.read(name, &self.searched, &self.types))
+    }
+
+    fn complete(&mut self, now: u64, completion: Completion) {
+        match completion {
+            Completion::Read(mut page) => {
+                let is_due =
+                    page.next != self.row.position && now >= self.stored_at + IDLE_STORE_INTERVAL;
+                if page.events.is_empty() && self.row.error.is_empty() && !is_due {
+                    self.searched = page.next;
+                } else {
+                    page.events.iter_mut().for_each(|event| event.json.clear());
+                    self.store(now, page, String::new());
+                }
+            }
+            Completion::Executed(_) => {}
+            Completion::Failed(error) => {
+                self.backoff.fail(now);
+                // A restore of the source may have lost the searched part of its log.
+                self.searched.clone_from(&self.row.position);
+                if error != self.row.error {
+                    let next = self.row.position.clone();
+                    self.store(now, EventsPage { next, ..EventsPage::default() }, error);
+                }
+            }
+            Completion::Posted | Completion::Rejected(_) => {
+                unreachable!("the task of a followed service sends no webhooks")
+            }
+        }
+    }
+}

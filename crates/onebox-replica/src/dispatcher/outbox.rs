@@ -1,0 +1,95 @@
+//! Delivers the messages of one outbox: sends the oldest ones, stores their receipts, and repeats.
+//!
+//! The task needs no lease, because the destination recognizes repeated messages by their numbers.
+
+use onebox_service::Fault;
+use onebox_service::delivery::{
+    BATCH_BYTES, BatchedMessage, Delivered, DeliveryCommand, MessageBatch, Operation,
+    ProgressAction,
+};
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::message::{MessageSent, Outbox};
+use prost::Message;
+
+use super::{Action, Backoff, Completion, Step, Task, TaskContext};
+
+#[derive(Default)]
+pub(super) struct OutboxTask {
+    phase: Phase,
+    backoff: Backoff,
+}
+
+#[derive(Default)]
+enum Phase {
+    /// No batch is on its way. The command that stores the last result may be in progress.
+    #[default]
+    Idle,
+    /// The batch of this row is on its way.
+    Sending(Outbox),
+    /// The next step stores this result.
+    Sent(Delivered),
+}
+
+impl Task for OutboxTask {
+    fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault> {
+        let TaskContext { now, state, tenant, name, config, .. } = *context;
+        if let Phase::Sent(delivered) = std::mem::take(&mut self.phase) {
+            let action = ProgressAction::Delivered(delivered);
+            return Ok(context.execute(DeliveryCommand::progress(name, action)));
+        }
+        if let Some(until) = self.backoff.waits_until(now, config.service_retry_max) {
+            return Ok(Step::SleepUntil(until));
+        }
+        let outbox = Outbox::get(state, tenant, &name)?.unwrap_or_default();
+        let messages = oldest_messages(context, &outbox)?;
+        if messages.is_empty() {
+            return Ok(Step::End);
+        }
+        let mut to = outbox.to.clone();
+        if to.tenant.is_empty() {
+            to.tenant.clone_from(&context.own.tenant);
+        }
+        self.phase = Phase::Sending(outbox.clone());
+        let batch = MessageBatch { from: context.own.clone(), outbox, messages };
+        let command = DeliveryCommand::new("", Operation::Receive(batch));
+        Ok(Step::Perform(Box::new(Action::Execute(to, command))))
+    }
+
+    fn complete(&mut self, now: u64, completion: Completion) {
+        if matches!(completion, Completion::Failed(_)) {
+            self.backoff.fail(now);
+        }
+        let Phase::Sending(outbox) = std::mem::take(&mut self.phase) else { return };
+        let (receipts, error) = match completion {
+            Completion::Executed(response) => {
+                self.backoff = Backoff::default();
+                (response.receipts, String::new())
+            }
+            Completion::Failed(error) if error == outbox.error => return,
+            Completion::Failed(error) => (Vec::new(), error),
+            Completion::Read(_) | Completion::Posted | Completion::Rejected(_) => {
+                unreachable!("the task of an outbox only sends commands")
+            }
+        };
+        self.phase = Phase::Sent(Delivered { outbox: Outbox { error, ..outbox }, receipts });
+    }
+}
+
+fn oldest_messages(
+    context: &TaskContext<'_>,
+    outbox: &Outbox,
+) -> Result<Vec<BatchedMessage>, Fault> {
+    let (mut messages, mut bytes) = (Vec::new(), 0);
+    for number in (outbox.delivered + 1..=outbox.sent).take(context.config.batch_max) {
+        let message = MessageSent::get(context.state, context.tenant, &(context.name, number))?;
+        let Some(message) = message.filter(|_| bytes < BATCH_BYTES) else { break };
+        bytes += message.encoded_len();
+        let has_reply = message.reply.is_some();
+        messages.push(BatchedMessage {
+            request: message.request,
+            has_reply,
+            sent_at: message.sent_at,
+        });
+    }
+    Ok(messages)
+}

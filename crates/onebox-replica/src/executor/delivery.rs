@@ -1,0 +1,332 @@
+//! Executes a [`DeliveryCommand`] into the open entry.
+//!
+//! Each message and each followed event becomes a record with its events. One more record contains
+//! the rows of the command, such as the new position. All are in the same entry, so the effect of a
+//! message and the proof of its execution are committed together.
+
+use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
+use onebox_service::delivery::{
+    BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, DeliveryCommand, DeliveryResponse, FollowedEvents,
+    MessageBatch, Operation, ProgressAction, ProgressCommand, Source, Subscription,
+    SubscriptionAction, SubscriptionCommand,
+};
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::message::{DeliveryRefused, MESSAGE_BYTES_MAX, OUTBOXES_MAX, Outbox, Receipt};
+use onebox_service::mutant::mutant;
+use onebox_service::timer::TimerId;
+use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
+use prost::Message;
+
+use super::{ExecutionOutcome, Executor, done, platform_record, request_seed};
+use crate::delivery::inboxes::OpenInbox;
+use crate::delivery::{
+    CommandError, LoggedKeyspace, RowChanges, Scope, outboxes, refuse, shortened, subscriptions,
+};
+use crate::entry::{NewRecord, RecordKind};
+use crate::limits::SUBSCRIPTIONS_MAX;
+use crate::requests;
+
+/// A message or a followed event.
+struct Incoming<'i> {
+    tenant: TenantId,
+    tenant_name: &'i str,
+    from: &'i Address,
+    number: u64,
+    /// The full name of the request.
+    name: &'i str,
+    body: &'i [u8],
+    has_reply: bool,
+    is_skipped: bool,
+}
+
+impl Executor {
+    /// Executes an encoded [`DeliveryCommand`] of a tenant.
+    pub(super) fn execute_delivery(
+        &mut self,
+        attempt: &Attempt,
+        (tenant_name, body): (&str, &[u8]),
+        disk_is_low: bool,
+    ) -> Result<ExecutionOutcome, Fault> {
+        let refused = |refusal| Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
+        let Some(tenant) = requests::tenant(&self.state, tenant_name)? else {
+            return refused(requests::absent_tenant(&self.state, tenant_name)?);
+        };
+        if body.len() > COMMAND_BYTES_MAX {
+            let message = format!("the delivery exceeds the limit of {COMMAND_BYTES_MAX} bytes");
+            return refused(Refusal::platform(Code::ResourceExhausted, message));
+        }
+        let DeliveryCommand { name, operation } = DeliveryCommand::decode(body).unwrap_or_default();
+        let disk_is_low = disk_is_low && !operation.as_ref().is_some_and(is_read_only);
+        if let Some(refusal) = self.check_admission(attempt, disk_is_low) {
+            return Ok(refusal);
+        }
+        let scope = Scope { tenant, name: &name, now: self.open.time };
+        let mut log = RowChanges::default();
+        let response = match self.run_operation(scope, tenant_name, operation, &mut log) {
+            Ok(response) => {
+                self.rows_used += (response.outboxes.len() + response.parked.len()) as u64;
+                response.encode_to_vec()
+            }
+            Err(CommandError::Fault(fault)) => return Err(fault),
+            Err(CommandError::Refused(refusal)) => {
+                assert!(log.changes.is_empty(), "a refused command wrote rows: {refusal:?}");
+                return refused(refusal);
+            }
+        };
+        if log.changes.is_empty() {
+            return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response)));
+        }
+        self.rows_used += log.changes.len() as u64;
+        let record = NewRecord {
+            tenant,
+            request: &log.encode_to_vec(),
+            response: &response,
+            ..platform_record(RecordKind::Delivery, attempt)
+        };
+        self.add_record(record, &RecordedEvents::default())?;
+        Ok(ExecutionOutcome::TookEffect(done(response, false)))
+    }
+
+    fn run_operation(
+        &mut self,
+        scope: Scope<'_>,
+        tenant_name: &str,
+        operation: Option<Operation>,
+        log: &mut RowChanges,
+    ) -> Result<DeliveryResponse, CommandError> {
+        let space = &mut LoggedKeyspace { space: &mut self.state, log };
+        match operation {
+            Some(Operation::List(())) => Ok(DeliveryResponse {
+                subscriptions: Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?,
+                // The outbox of replies does not count towards the limit.
+                outboxes: Outbox::all(space, scope.tenant, OUTBOXES_MAX + 1)?,
+                sources: Source::all(space, scope.tenant, usize::MAX)?,
+                ..DeliveryResponse::default()
+            }),
+            Some(Operation::Subscription(SubscriptionCommand { action: Some(action) })) => {
+                subscriptions::execute(space, scope, action)
+            }
+            Some(Operation::Progress(ProgressCommand { action: Some(action) })) => match action {
+                ProgressAction::Delivered(delivered) => {
+                    outboxes::store_receipts(space, scope, self.service.schema().name, delivered)
+                }
+                ProgressAction::Skip(number) => outboxes::skip(space, scope, number),
+                ProgressAction::Reset(()) => outboxes::reset(space, scope),
+                ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
+            },
+            Some(Operation::Receive(batch)) => self.receive(scope.tenant, tenant_name, &batch, log),
+            Some(Operation::Follow(events)) => self.follow(scope, tenant_name, events, log),
+            Some(Operation::Subscription(_) | Operation::Progress(_)) | None => {
+                refuse(Code::Unimplemented, "the build of the leader does not have this command")
+            }
+        }
+    }
+
+    /// Executes the first messages of a batch. Fails only if not even one has a receipt.
+    fn receive(
+        &mut self,
+        tenant: TenantId,
+        tenant_name: &str,
+        batch: &MessageBatch,
+        log: &mut RowChanges,
+    ) -> Result<DeliveryResponse, CommandError> {
+        let inbox = OpenInbox::open(&self.state, tenant, batch)?;
+        let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, self.rows_used);
+        let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;
+        for (number, message) in numbers.zip(&batch.messages).take(BATCH_MAX) {
+            let request_hash = TimerId::of(&message.request).0 as u64 ^ message.sent_at;
+            let incoming = Incoming {
+                tenant,
+                tenant_name,
+                from: &batch.from,
+                number,
+                name: message.request.name(),
+                body: &message.request.value,
+                has_reply: message.has_reply,
+                is_skipped: number <= batch.outbox.skipped,
+            };
+            let earlier = inbox.earlier_receipt(&self.state, number, request_hash).transpose();
+            let receipt = match earlier.unwrap_or_else(|| self.execute_incoming(&incoming)) {
+                Err(CommandError::Refused(_)) if !receipts.is_empty() => break,
+                receipt => receipt?,
+            };
+            bytes += receipt.encoded_len();
+            receipts.push(Receipt { request_hash, ..receipt });
+            if bytes >= BATCH_BYTES || self.must_end_batch(rows_before) {
+                break;
+            }
+        }
+        inbox.close(&mut LoggedKeyspace { space: &mut self.state, log }, &receipts)?;
+        Ok(DeliveryResponse { receipts, ..DeliveryResponse::default() })
+    }
+
+    /// Executes the first events of a followed service, and stores the position after them.
+    fn follow(
+        &mut self,
+        scope: Scope<'_>,
+        tenant_name: &str,
+        FollowedEvents { after, page, error }: FollowedEvents,
+        log: &mut RowChanges,
+    ) -> Result<DeliveryResponse, CommandError> {
+        let stored = Source::get(&self.state, scope.tenant, &scope.name)?.unwrap_or_default();
+        if stored.position != after && !mutant("position of followed events not compared") {
+            // Another node has delivered these events.
+            return Ok(DeliveryResponse::default());
+        }
+        let from = Address::new(scope.name, tenant_name);
+        let (mut executed, rows_before) = (0, self.rows_used);
+        for event in page.events.iter().take(BATCH_MAX) {
+            let incoming = Incoming {
+                tenant: scope.tenant,
+                tenant_name,
+                from: &from,
+                number: event.sequence,
+                name: &String::from_utf8_lossy(&event.name),
+                body: &event.data,
+                has_reply: false,
+                is_skipped: false,
+            };
+            match self.execute_incoming(&incoming) {
+                Err(CommandError::Refused(_)) if executed > 0 => break,
+                receipt => receipt?,
+            };
+            executed += 1;
+            if self.must_end_batch(rows_before) {
+                break;
+            }
+        }
+        let is_complete = executed == page.events.len() || mutant("rest of followed events lost");
+        let position = if is_complete { page.next } else { page.events[executed - 1].position() };
+        store_source(&mut LoggedKeyspace { space: &mut self.state, log }, scope, position, &error)
+    }
+
+    /// Returns true if the entry is full, or if the batch has used the rows of a whole turn.
+    fn must_end_batch(&self, rows_before: u64) -> bool {
+        self.open_bytes() >= self.limits.entry_bytes_max
+            || self.rows_used - rows_before > self.limits.turn_rows_max
+    }
+
+    /// Adds the record of a message or a followed event. A refusal by the feature is a result, too.
+    ///
+    /// # Errors
+    /// A later attempt may succeed, for example with a corrected build. Nothing was written.
+    fn execute_incoming(&mut self, incoming: &Incoming<'_>) -> Result<Receipt, CommandError> {
+        let Incoming { tenant, from, number, name, .. } = *incoming;
+        let (caller, savepoint) = (from.caller(), self.state.savepoint());
+        let mut recorded = RecordedEvents::default();
+        let (method, result) = if incoming.is_skipped {
+            let refusal = Refusal::platform(Code::Aborted, "an operator has skipped the message");
+            (None, Err(Failure::Refused(refusal)))
+        } else {
+            let method = self.method_of(incoming, &caller)?;
+            (Some(method), self.run_incoming(incoming, method, &caller, &mut recorded))
+        };
+        if result.is_err() {
+            self.state.rollback_to(savepoint);
+            recorded.clear();
+        }
+        let receipt = match result {
+            Ok(response) => Receipt::of(number, Ok(response)),
+            Err(Failure::Fault(fault)) => return Err(fault.into()),
+            Err(Failure::Bug(bug)) => {
+                return refuse(Code::Internal, format!("the code for {name} failed: {bug}"));
+            }
+            Err(Failure::Refused(refusal)) if refusal.code == Code::Unavailable => {
+                return refuse(refusal.code, refusal.message);
+            }
+            Err(Failure::Refused(refusal)) => {
+                let message = shortened(&refusal.message);
+                let receipt = Receipt::of(number, Err(Refusal { message, ..refusal }));
+                let Receipt { refusal, reason, .. } = receipt.clone();
+                let event = DeliveryRefused { from: from.clone(), number, refusal, reason };
+                recorded.push_encoded(DeliveryRefused::ID, &event.encode_to_vec());
+                receipt
+            }
+        };
+        let request = method.map(|method| self.service.redact_request(method, incoming.body));
+        let record = NewRecord {
+            tenant,
+            sequence: number,
+            caller: &caller.name,
+            method: method.map_or("", |method| self.service.schema().info(method).name),
+            request: &request.unwrap_or_default(),
+            response: &receipt.response,
+            ..platform_record(RecordKind::Received, &self.without_session())
+        };
+        self.add_record(record, &recorded)?;
+        Ok(receipt)
+    }
+
+    /// Returns the method of a request, if it may run now.
+    fn method_of(
+        &self,
+        incoming: &Incoming<'_>,
+        caller: &Caller,
+    ) -> Result<MethodId, CommandError> {
+        let Incoming { tenant_name, name, body, .. } = *incoming;
+        let schema = self.service.schema();
+        let Some(method) = schema.feature_of_request(name) else {
+            let message = format!("this build of {} has no feature for {name}", schema.name);
+            return refuse(Code::Unimplemented, message);
+        };
+        let info = schema.info(method);
+        info.check_caller(caller).map_err(CommandError::Refused)?;
+        if self.slow_requests.reply_to(tenant_name, info.name, body).is_some() {
+            let message = format!("a request to {} did not end in time on a node", info.name);
+            return refuse(Code::Unavailable, message);
+        }
+        Ok(method)
+    }
+
+    /// Runs the feature. Returns the response if the sender needs it.
+    fn run_incoming(
+        &mut self,
+        incoming: &Incoming<'_>,
+        method: MethodId,
+        caller: &Caller,
+        recorded: &mut RecordedEvents,
+    ) -> Result<Vec<u8>, Failure> {
+        let refused = |code, message| Failure::Refused(Refusal::platform(code, message));
+        // No gateway has checked the rules of the fields.
+        let body = self.service.request_from_binary(method, incoming.body);
+        let body = body.map_err(|bad| refused(Code::InvalidArgument, bad.to_string()))?;
+        let now = self.open.time;
+        // The size of the entry so far distinguishes the requests in it.
+        let sequence = Sequence(self.open_bytes() as u64);
+        let id = RequestId { session: SessionId(0), sequence, not_after: now };
+        let (seed, budget) = (request_seed(self.open.seed, id), self.limits.budget);
+        let context = Context { tenant: incoming.tenant, now, seed, budget, caller };
+        let name = self.service.schema().info(method).name;
+        self.running.begin(incoming.tenant_name, name, incoming.body, Some(id));
+        let result =
+            execute::execute(&*self.service, method, &body, &mut self.state, &context, recorded);
+        self.running.end();
+        // A feature may use time without rows. The minimum limits the number of features in a turn.
+        self.rows_used += recorded.rows_used().max(self.limits.turn_rows_max / BATCH_MAX as u64);
+        match result? {
+            _ if !incoming.has_reply => Ok(Vec::new()),
+            response if response.len() > MESSAGE_BYTES_MAX => {
+                let message = format!("the response exceeds {MESSAGE_BYTES_MAX} bytes");
+                Err(refused(Code::ResourceExhausted, message))
+            }
+            response => Ok(self.service.redact_response(method, &response).into_owned()),
+        }
+    }
+}
+
+fn is_read_only(operation: &Operation) -> bool {
+    let get = SubscriptionCommand { action: Some(SubscriptionAction::Get(())) };
+    [Operation::List(()), Operation::Subscription(get)].contains(operation)
+}
+
+fn store_source(
+    space: &mut LoggedKeyspace<'_>,
+    scope: Scope<'_>,
+    position: String,
+    error: &str,
+) -> Result<DeliveryResponse, CommandError> {
+    let source = Source { service: scope.name.to_owned(), position, error: shortened(error) };
+    source.put(space, scope.tenant, &scope.name)?;
+    Ok(DeliveryResponse { sources: vec![source], ..DeliveryResponse::default() })
+}

@@ -1,0 +1,127 @@
+//! Tests of the commands for messages and subscriptions that the simulator does not send: those
+//! after a restore, those of workers that pull, and those beyond a limit.
+
+use onebox_replica::Limits;
+use onebox_replica::limits::SUBSCRIPTIONS_MAX;
+use onebox_service::attempt::{Attempt, Command, Reply};
+use onebox_service::delivery::{
+    Acquire, BATCH_MAX, BatchedMessage, COMMAND_BYTES_MAX, DeliveryCommand, DeliveryResponse,
+    MessageBatch, Operation, Subscription, SubscriptionAction,
+};
+use onebox_service::message::Outbox;
+use onebox_service::timer::AnyRequest;
+use onebox_service::{Address, Code};
+use prost::Message;
+
+use crate::harness::{Harness, SECOND, touch};
+use crate::service::{PANICS, REFUSED, Request};
+
+fn execute(harness: &mut Harness, command: &DeliveryCommand) -> Result<DeliveryResponse, Code> {
+    let command = Command::Delivery { tenant: "default".into(), body: command.encode_to_vec() };
+    let session = harness.session();
+    match harness.execute(Attempt { command, ..touch(session, 1) }) {
+        Reply::Done { response, .. } | Reply::NoChange(response) => {
+            Ok(DeliveryResponse::decode(&response[..]).expect("the response is valid"))
+        }
+        Reply::Refused(refusal) => Err(refusal.code),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Delivers messages that set these cells. Returns whether each one succeeded.
+fn deliver(harness: &mut Harness, outbox: Outbox, keys: &[&str]) -> Result<Vec<bool>, Code> {
+    let message = |key: &&str| {
+        let request = Request { key: (*key).to_owned(), ..Request::default() }.encode_to_vec();
+        BatchedMessage {
+            request: AnyRequest::new("Request", request),
+            has_reply: false,
+            sent_at: 0,
+        }
+    };
+    let (from, messages) = (Address::new("orders", "default"), keys.iter().map(message).collect());
+    let receive = Operation::Receive(MessageBatch { from, outbox, messages });
+    let response = execute(harness, &DeliveryCommand::new("", receive))?;
+    Ok(response.receipts.iter().map(|receipt| receipt.refusal.is_empty()).collect())
+}
+
+fn after(delivered: u64) -> Outbox {
+    Outbox { epoch: 1, delivered, ..Outbox::default() }
+}
+
+fn events(harness: &Harness) -> u64 {
+    harness.event_counts().values().sum()
+}
+
+#[test]
+fn a_message_whose_feature_panics_waits_until_it_is_skipped() {
+    let mut harness = Harness::new(Limits::default());
+    let keys = ["a", REFUSED, PANICS, "b"];
+    assert_eq!(deliver(&mut harness, after(0), &keys), Ok(vec![true, false]));
+    let mut harness = harness.restarted(Limits::default());
+    let skipped = Outbox { skipped: 3, ..after(0) };
+    let results = deliver(&mut harness, skipped, &keys);
+    assert_eq!(results, Ok(vec![true, false, false, true]), "the first one was executed before");
+    assert_eq!(deliver(&mut harness, after(4), &[PANICS]), Err(Code::Internal));
+    assert_eq!(events(&harness), 4);
+}
+
+#[test]
+fn after_a_restore_messages_wait_for_a_new_epoch() {
+    let harness = &mut Harness::new(Limits::default());
+    assert_eq!(deliver(harness, after(5), &["x"]), Err(Code::DataLoss), "all messages are lost");
+    assert_eq!(deliver(harness, after(0), &["a"]), Ok(vec![true]));
+    assert_eq!(deliver(harness, after(1), &["b"]), Ok(vec![true]));
+    for delivered in [0, 1, 3, u64::MAX] {
+        assert_eq!(deliver(harness, after(delivered), &["x"]), Err(Code::DataLoss), "{delivered}");
+    }
+    let reset = Outbox { epoch: 2, before_epoch: 1, ..after(1) };
+    assert_eq!(deliver(harness, reset, &["x"]), Ok(vec![true]));
+    assert_eq!(deliver(harness, after(2), &["c"]), Err(Code::DataLoss), "the old epoch has ended");
+    assert_eq!(events(harness), 3);
+}
+
+#[test]
+fn a_batch_has_limits() {
+    let harness = &mut Harness::new(Limits::default());
+    let huge = "x".repeat(COMMAND_BYTES_MAX);
+    assert_eq!(deliver(harness, after(0), &[&huge]), Err(Code::ResourceExhausted));
+    assert_eq!(deliver(harness, after(0), &["a"; BATCH_MAX + 1]), Ok(vec![true; BATCH_MAX]));
+}
+
+/// Returns the epoch after an action.
+fn act(harness: &mut Harness, name: &str, action: SubscriptionAction) -> Result<u64, Code> {
+    Ok(execute(harness, &DeliveryCommand::subscription(name, action))?.subscriptions[0].epoch)
+}
+
+#[test]
+fn a_worker_gets_the_lease_only_after_the_previous_one_has_expired() -> Result<(), Code> {
+    let harness = &mut Harness::new(Limits::default());
+    let acquire = |epoch| {
+        SubscriptionAction::Acquire(Acquire {
+            epoch,
+            micros: SECOND,
+            pulled: "9".into(),
+            ..Acquire::default()
+        })
+    };
+    let ack = SubscriptionAction::Acknowledge;
+    let created = act(harness, "work", SubscriptionAction::Create(Subscription::default()))?;
+    let first = act(harness, "work", acquire(created))?;
+    assert_eq!(act(harness, "work", acquire(first)), Err(Code::Aborted));
+    harness.advance_clock(SECOND);
+    let second = act(harness, "work", acquire(first))?;
+    assert_eq!(act(harness, "work", ack(first)), Err(Code::Aborted));
+    act(harness, "work", ack(second))?;
+    assert_eq!(act(harness, "work", acquire(second)), Err(Code::Aborted), "an old position");
+    Ok(())
+}
+
+#[test]
+fn a_tenant_has_a_limited_number_of_subscriptions() {
+    let harness = &mut Harness::new(Limits::default());
+    for number in 0..=SUBSCRIPTIONS_MAX {
+        let create = SubscriptionAction::Create(Subscription::default());
+        let expected = (number == SUBSCRIPTIONS_MAX).then_some(Code::ResourceExhausted);
+        assert_eq!(act(harness, &number.to_string(), create).err(), expected);
+    }
+}
