@@ -15,15 +15,17 @@ mod quantiles;
 mod replay;
 mod scripts;
 mod server;
+mod subscribers;
 
 /// The names and descriptions of the benchmarks.
 const BENCHMARKS: &str = "\
-http      one node over HTTP/JSON and gRPC, fsync on (the default)
-disk      the raw rate of fdatasync
-executor  one partition in this process, with its log in memory
-scripts   a thousand tenants with scripts of their own
-replay    a restart that replays a long log
-etcd      a running etcd over gRPC; bench/etcd starts etcd and this benchmark";
+http         one node over HTTP/JSON and gRPC, fsync on (the default)
+disk         the raw rate of fdatasync
+executor     one partition in this process, with its log in memory
+scripts      a thousand tenants with scripts of their own
+subscribers  writes beside a thousand streams of events
+replay       a restart that replays a long log
+etcd         a running etcd over gRPC; bench/etcd starts etcd and this benchmark";
 
 fn main() -> ExitCode {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -39,6 +41,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         "scripts" => scripts::run(),
+        "subscribers" => subscribers::run(),
         "replay" => replay::run(&arguments),
         "etcd" => etcd::run(&arguments),
         "serve" => server::serve(),

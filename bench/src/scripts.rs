@@ -89,7 +89,7 @@ fn bench() -> Result<(), String> {
 }
 
 /// Adds the header with the name of the tenant to a request.
-fn for_tenant(request: Vec<u8>, tenant: &str) -> Vec<u8> {
+pub(crate) fn for_tenant(request: Vec<u8>, tenant: &str) -> Vec<u8> {
     let request = String::from_utf8(request).expect("the request is text");
     request.replacen("\r\n", &format!("\r\nonebox-tenant: {tenant}\r\n"), 1).into_bytes()
 }

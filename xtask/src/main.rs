@@ -22,7 +22,7 @@ Checks
   tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
 
 Benchmarks
-  bench [executor | replay | http | disk | scripts] [ARGUMENTS]
+  bench [executor | replay | http | disk | scripts | subscribers] [ARGUMENTS]
               Run one benchmark in a release build [default: http]. `http --nodes 3` measures a
               cluster. bench/postgres and bench/etcd measure those systems for comparison.
 
