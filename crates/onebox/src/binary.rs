@@ -256,7 +256,7 @@ fn settings_help() -> String {
     );
     for setting in SETTINGS {
         let default = setting.default_value();
-        let default = if default.is_empty() { "none" } else { &default };
+        let default = if default.is_empty() { "empty" } else { &default };
         let _ = write!(help, "\n  {} [default: {default}]", setting.name);
         let mut column = usize::MAX;
         for word in setting.about.split(' ') {

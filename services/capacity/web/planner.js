@@ -72,7 +72,7 @@ async function change(action) {
     say(await action())
   } catch (error) {
     const isTaken = error.refusal?.type === 'capacity.v1.CapacityIsTaken'
-    say(isTaken ? `${error.refusal.taken} are taken already. Tick the box to go below that.` : error.message, true)
+    say(isTaken ? `Already taken: ${error.refusal.taken}. To go below that, open the slot again and tick the box.` : error.message, true)
   }
   await refresh()
 }
@@ -171,7 +171,7 @@ function edit(pool) {
     }
     const changed = `Changed ${slots(meant.length - kept)}.`
     if (kept) return `${changed} ${slots(kept)} keep their capacity, because more is taken already.`
-    return overbooked ? `${changed} ${overbooked} reserved units are above the new capacity.` : changed
+    return overbooked ? `${changed} Reserved above the new capacity: ${overbooked}.` : changed
   }))
 }
 
