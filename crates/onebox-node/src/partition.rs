@@ -537,6 +537,10 @@ impl Host for EffectHost {
                 reason = if refusal.kind.is_empty() { &refusal.message } else { refusal.kind },
                 "the request of a timer was refused or has failed; see the command `timers`"
             ),
+            Notice::IndexFill { index, rows, next_tenant } => match next_tenant {
+                Some(tenant) => tracing::info!(rows, tenant = tenant.0, "filling {index}"),
+                None => tracing::info!(rows, "filled {index}"),
+            },
             Notice::EntriesUnreadable(fault) => tracing::error!(
                 %fault,
                 "cannot read old entries for a backup; back up another node, and replace this one"

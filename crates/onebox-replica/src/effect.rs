@@ -333,6 +333,15 @@ pub enum Notice {
         /// The reason.
         refusal: Refusal,
     },
+    /// This leader has added older rows to an index. The last step is not committed yet.
+    IndexFill {
+        /// The names of the index and its table.
+        index: String,
+        /// The number of rows since the previous notice.
+        rows: usize,
+        /// The tenant of the next step. `None` if the index is complete.
+        next_tenant: Option<TenantId>,
+    },
     /// Old entries could not be read for a peer or a backup. The peer asks another node.
     EntriesUnreadable(Fault),
     /// A received snapshot was corrupt. This replica requests a snapshot again.

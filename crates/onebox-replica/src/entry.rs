@@ -59,6 +59,9 @@ pub enum RecordKind {
     SetApiKey = 10,
     /// Executes the request of a timer. The first event states whether it succeeded.
     Timer = 11,
+    /// Adds older rows of a tenant to an index. `request` is an encoded
+    /// [`FillStep`](onebox_service::added_index::FillStep).
+    FillIndex = 12,
     /// Writes rows of subscriptions and messages. `request` contains the encoded
     /// [`RowChanges`](crate::delivery::RowChanges).
     Delivery = 13,
@@ -505,6 +508,7 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         9 => Ok(RecordKind::Refuse),
         10 => Ok(RecordKind::SetApiKey),
         11 => Ok(RecordKind::Timer),
+        12 => Ok(RecordKind::FillIndex),
         13 => Ok(RecordKind::Delivery),
         14 => Ok(RecordKind::Received),
         other => Err(format!("unknown record kind {other}")),

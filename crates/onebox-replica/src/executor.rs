@@ -11,6 +11,7 @@ mod delivery;
 
 use std::sync::Arc;
 
+use onebox_service::added_index::{self, AddedIndex, FillStep};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
@@ -198,9 +199,25 @@ impl Executor {
     /// The fault of reading a row.
     pub fn activate_version(&mut self, version: u32) -> Result<(), Fault> {
         self.assert_entry_has_begun();
-        version::set_active(&mut self.state, version)?;
+        added_index::activate_version(self.service.schema(), &mut self.state, version)?;
         self.add_platform_record(RecordKind::ActivateVersion, &version.to_be_bytes());
         Ok(())
+    }
+
+    /// Adds the next rows of a tenant to an index, in the open entry. Returns the number of rows.
+    pub(crate) fn fill_index(
+        &mut self,
+        index: &AddedIndex,
+        tenant: TenantId,
+    ) -> Result<usize, Fault> {
+        self.assert_entry_has_begun();
+        let step = index.step(self.limits.index_fill_rows_max, self.limits.index_fill_bytes_max);
+        let rows = index.fill(&mut self.state, tenant, step)?;
+        let (request, key) = (step.encode_to_vec(), self.hash_key(tenant)?);
+        let record = platform_record(RecordKind::FillIndex, &self.without_session());
+        let record = NewRecord { tenant, request: &request, ..record };
+        self.push_record(record, key.as_ref(), &RecordedEvents::default());
+        Ok(rows)
     }
 
     /// Begins a timeline that continues `ended`, in the open entry.
@@ -705,7 +722,17 @@ impl Executor {
                 let version =
                     version.map_err(|_| cannot_apply(index, "a version is not 4 bytes"))?;
                 self.check_is_supported(index, version)?;
-                version::set_active(&mut self.state, version).map_err(StopReason::Fault)?;
+                added_index::activate_version(self.service.schema(), &mut self.state, version)
+                    .map_err(StopReason::Fault)?;
+            }
+            RecordKind::FillIndex => {
+                has_session = false;
+                let step = FillStep::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "a step of an index fill is invalid"))?;
+                let added = added_index::find(self.service.schema(), step).ok_or_else(|| {
+                    cannot_apply(index, "it fills an index that this build lacks")
+                })?;
+                added.fill(&mut self.state, record.tenant, step).map_err(StopReason::Fault)?;
             }
             RecordKind::BeginTimeline => {
                 has_session = false;

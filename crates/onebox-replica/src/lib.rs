@@ -23,6 +23,7 @@ mod entries_transfer;
 pub mod entry;
 mod executor;
 mod history_transfer;
+mod index_fill;
 pub mod input;
 mod leader;
 mod leadership_transfer;

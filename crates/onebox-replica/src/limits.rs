@@ -25,6 +25,10 @@ pub struct Limits {
     /// Rows that the requests of one turn read, scan and write. A turn ends after the request that
     /// exceeds it. A longer turn would delay heartbeats, and this node could lose its leadership.
     pub turn_rows_max: u64,
+    /// Rows that one step adds to a new index; at least 1. Requests wait while a step runs.
+    pub index_fill_rows_max: u32,
+    /// Bytes of rows at which such a step ends early; at least 1.
+    pub index_fill_bytes_max: u32,
     /// Requests in the queue: about 100 ms of work. Further requests are rejected as overload.
     pub queue_requests_max: usize,
     /// Bytes of the requests in the queue.
@@ -186,6 +190,8 @@ impl Default for Limits {
             turn_requests_max: 256,
             turn_timers_max: 64,
             turn_rows_max: 50_000,
+            index_fill_rows_max: 1024,
+            index_fill_bytes_max: MIB as u32,
             queue_requests_max: 16 * KIB,
             queue_bytes_max: 64 * MIB,
             reads_waiting_max: 16 * KIB,

@@ -36,6 +36,7 @@ use crate::effect::{Effects, StopReason};
 use crate::entries_transfer::EntriesSender;
 use crate::executor::Executor;
 use crate::history_transfer::{HistoryReceiver, HistorySender};
+use crate::index_fill::IndexFill;
 use crate::input::{Clock, Input, Token};
 use crate::leader::Leader;
 use crate::limits::Limits;
@@ -83,6 +84,7 @@ pub struct Replica {
     draining: bool,
     /// A timer may be due. Checked at every tick, and at every turn while there are more.
     are_timers_due: bool,
+    index_fill: IndexFill,
     ticks: u64,
     /// The position at which the log writes its next frame.
     write_position: WritePosition,
@@ -206,6 +208,7 @@ impl Replica {
     fn advance(&mut self, clock: Clock) -> Result<(), StopReason> {
         self.commit()?;
         if self.is_leader() {
+            self.fill_index(clock).map_err(StopReason::Fault)?;
             self.fire_timers(clock)?;
             self.execute_queue(clock)?;
             self.seal_if_possible()?;

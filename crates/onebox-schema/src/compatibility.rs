@@ -42,6 +42,9 @@ pub(crate) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
         };
         keep(checked, &mut errors);
     }
+    for (id, table) in &new.tables {
+        keep(comparison.check_index_versions(*id, table), &mut errors);
+    }
     for old_method in &old.methods {
         keep(comparison.check_method(old_method), &mut errors);
     }
@@ -423,8 +426,8 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Checks that the key and all indexes are unchanged. Compares field numbers, so that fields
-    /// can be renamed.
+    /// Checks that the key and all old indexes are unchanged. Compares field numbers, so that
+    /// fields can be renamed.
     fn check_table(&self, old: &LockedTable, new: &LockedTable) -> Result<(), SchemaError> {
         let (Some(old_row), Some(new_row)) =
             (self.old.messages.get(&old.row), self.new.messages.get(&new.row))
@@ -456,12 +459,33 @@ impl Comparison<'_> {
                 )));
             }
         }
-        if let Some(added) = new.indexes.get(old.indexes.len()) {
-            return Err(fail(format!(
-                "index [{}] was added to the existing table `{name}`, but it would not contain the \
-                 stored rows; declare a new table with a new id and this index",
-                added.fields.join(", ")
-            )));
+        Ok(())
+    }
+
+    /// Checks the `since_version` of each index. Only the activation of a version begins a fill,
+    /// and each version in the old lock may be active already, even before its release.
+    fn check_index_versions(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
+        let (old, next) = (self.old.tables.get(&id), self.old.newest_version + 1);
+        for (position, index) in new.indexes.iter().enumerate() {
+            let since = index.since_version;
+            let problem = match old.map(|old| old.indexes.get(position)) {
+                Some(Some(was)) if was.since_version != since => format!(
+                    "changed its since_version from {} to {since}, so a replay would write other \
+                     rows; restore the since_version",
+                    was.since_version
+                ),
+                Some(None) if since < next => format!(
+                    "is new and would not contain the stored rows; set `since_version: {next}` in \
+                     the index, and newest_version of the service to {next}"
+                ),
+                None if since > 1 => {
+                    "has a since_version, but the table is new; remove the since_version".to_owned()
+                }
+                Some(_) | None => continue,
+            };
+            let fields = index.fields.join(", ");
+            let message = format!("index [{fields}] of table `{}` {problem}", new.name);
+            return Err(self.message(&new.row).option_error(options::TABLE, message));
         }
         Ok(())
     }

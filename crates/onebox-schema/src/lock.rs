@@ -16,6 +16,7 @@
 //! table 3 balances Balance
 //!   key location product
 //!   index 1 unique code
+//!   index 2 since 2 many name
 //! message Reserved
 //!   1 reservation uint64 single new_id
 //!   3 items ReservedItem repeated
@@ -71,6 +72,7 @@ pub(crate) struct LockedTable {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LockedIndex {
     pub(crate) unique: bool,
+    pub(crate) since_version: u32,
     pub(crate) fields: Vec<String>,
 }
 
@@ -153,6 +155,7 @@ impl Lock {
                 |fields: &[KeyField]| fields.iter().map(|field| field.name.clone()).collect();
             let index = |index: &crate::model::Index| LockedIndex {
                 unique: index.unique,
+                since_version: index.since_version,
                 fields: names(&index.fields),
             };
             let indexes = table.indexes.iter().map(index).collect();
@@ -262,9 +265,13 @@ impl Lock {
                 table.key.join(" ")
             );
             for (position, index) in table.indexes.iter().enumerate() {
-                let unique = if index.unique { "unique" } else { "many" };
+                let kind = match (index.unique, index.since_version) {
+                    (true, _) => "unique".to_owned(),
+                    (false, 1) => "many".to_owned(),
+                    (false, version) => format!("since {version} many"),
+                };
                 let _ =
-                    writeln!(text, "  index {} {unique} {}", position + 1, index.fields.join(" "));
+                    writeln!(text, "  index {} {kind} {}", position + 1, index.fields.join(" "));
             }
         }
         for (name, message) in &self.messages {
@@ -417,9 +424,17 @@ impl LockReader {
                 let table = self.lock.tables.get_mut(id)?;
                 match words {
                     ["key", fields @ ..] => table.key = owned(fields),
+                    ["index", _, "since", version, "many", fields @ ..] => {
+                        table.indexes.push(LockedIndex {
+                            unique: false,
+                            since_version: version.parse().ok()?,
+                            fields: owned(fields),
+                        });
+                    }
                     ["index", _, unique @ ("unique" | "many"), fields @ ..] => {
                         table.indexes.push(LockedIndex {
                             unique: *unique == "unique",
+                            since_version: 1,
                             fields: owned(fields),
                         });
                     }

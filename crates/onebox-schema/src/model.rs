@@ -122,6 +122,8 @@ pub(crate) struct Index {
     pub(crate) name: String,
     pub(crate) fields: Vec<KeyField>,
     pub(crate) unique: bool,
+    /// The first version of `apply` that writes the index; at least 1.
+    pub(crate) since_version: u32,
 }
 
 /// A field of a key or an index.
@@ -174,7 +176,7 @@ pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
         refusals.extend(keep(refusal, &mut errors));
     }
     let hooks = hooks::read(&messages, &mut errors);
-    let tables = tables::read(&messages, &mut errors);
+    let tables = tables::read(&messages, versions.1, &mut errors);
     let json_numbers = crate::options::service(&service).json_numbers;
     let model = Model {
         package,

@@ -66,6 +66,8 @@ pub(crate) struct IndexOptions {
     pub(crate) unique: bool,
     #[prost(string, tag = "3")]
     pub(crate) name: String,
+    #[prost(uint32, tag = "4")]
+    pub(crate) since_version: u32,
 }
 
 /// `(onebox.field)`.

@@ -13,6 +13,7 @@
 //! implements), [`execute`] (runs one request), [`table`] and [`keyspace`] (how rows are stored),
 //! [`attempt`] (the messages between clients and replicas).
 
+pub mod added_index;
 pub mod attempt;
 pub mod budget;
 pub mod buggify;
@@ -37,6 +38,7 @@ pub mod timestamp;
 pub mod tx;
 pub mod version;
 
+pub use added_index::AddedIndex;
 pub use budget::{Budget, Resource};
 pub use caller::{ANONYMOUS, Caller};
 pub use execute::{Context, Failure};

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use crate::added_index::AddedIndex;
 use crate::version::FIRST_VERSION;
 use crate::{Caller, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Spec, Tx};
 
@@ -247,6 +248,8 @@ pub struct TableInfo {
     pub key: &'static [FieldInfo],
     /// The indexes. The index at position `n` has the number `n + 1` in stored keys.
     pub indexes: &'static [IndexInfo],
+    /// The indexes that have a `since_version`.
+    pub added_indexes: &'static [AddedIndex],
 }
 
 /// An index of a table.

@@ -17,7 +17,7 @@ use foundationdb_tuple::TuplePack;
 use prost::Message;
 
 use crate::keyspace::{self, Bytes};
-use crate::{Read, Rows};
+use crate::{AddedIndex, Read, Rows};
 
 /// Number of rows in the first page of a scan. Each following page is four times larger.
 const SCAN_PAGE_FIRST: usize = 16;
@@ -36,6 +36,8 @@ pub trait Row: Message + Default {
     const NAME: &'static str;
     /// True if the table has indexes. Without indexes, a write does not need to read the old row.
     const INDEXED: bool;
+    /// The indexes that have a `since_version`.
+    const ADDED_INDEXES: &'static [AddedIndex] = &[];
     /// Appends the encoded primary key.
     fn pack_key(&self, out: &mut Vec<u8>);
     /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
@@ -107,6 +109,13 @@ impl<'t, R: Row> Table<'t, R> {
         Scan::between(self.read, index, from, to)
     }
 
+    /// Returns true if index number `index` contains all rows of the tenant, and can be read.
+    pub fn is_complete(&self, index: u32) -> bool {
+        added::<R>(index).is_none_or(|added| {
+            self.read.version() >= added.since_version && !self.read.is_filling(added)
+        })
+    }
+
     /// Iterates over all rows, ordered by primary key.
     pub fn all(&self) -> Scan<'t, R> {
         Scan::new(self.read, 0, &|_| {})
@@ -137,6 +146,9 @@ impl<'t, R: Row> Scan<'t, R> {
     }
 
     fn between(read: &'t dyn Read, index: u32, from: Vec<u8>, to: Vec<u8>) -> Scan<'t, R> {
+        if let Some(added) = added::<R>(index) {
+            added.require_complete(read);
+        }
         Scan {
             read,
             index,
@@ -191,8 +203,8 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
         let old = rows
             .get(R::TABLE, 0, &|out| out.extend_from_slice(&primary))
             .map(|value| decode::<R>(&value));
-        let stale = old.as_ref().map(|old| entries(old, &primary)).unwrap_or_default();
-        let fresh = entries(row, &primary);
+        let stale = old.as_ref().map(|old| entries(rows, old, &primary)).unwrap_or_default();
+        let fresh = entries(rows, row, &primary);
         for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
             rows.delete_raw(R::TABLE, entry.index, &entry.fields);
         }
@@ -222,7 +234,7 @@ pub(crate) fn delete<R: Row>(rows: &mut Rows<'_>, key: &impl Key) {
         let Some(old) = rows.get(R::TABLE, 0, &|out| out.extend_from_slice(&primary)) else {
             return;
         };
-        for entry in entries(&decode::<R>(&old), &primary) {
+        for entry in entries(rows, &decode::<R>(&old), &primary) {
             rows.delete_raw(R::TABLE, entry.index, &entry.fields);
         }
     }
@@ -237,9 +249,17 @@ struct Entry {
     fields: Vec<u8>,
 }
 
-fn entries<R: Row>(row: &R, primary: &[u8]) -> Vec<Entry> {
+fn added<R: Row>(index: u32) -> Option<&'static AddedIndex> {
+    R::ADDED_INDEXES.iter().find(|added| added.number == index)
+}
+
+/// Returns the entries of a row in the indexes of the active version.
+fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
     let mut entries = Vec::new();
     row.pack_indexes(&mut |index, unique, mut fields| {
+        if added::<R>(index).is_some_and(|added| read.version() < added.since_version) {
+            return;
+        }
         if !unique {
             fields.extend_from_slice(primary);
         }

@@ -9,6 +9,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 
+use crate::added_index::AddedIndex;
 use crate::budget::{Meter, Resource};
 use crate::execute::{Context, Failure, RecordedEvents};
 use crate::identifiers::check_tenant_name;
@@ -37,6 +38,8 @@ pub trait Read {
     /// Returns the active version of `apply`. All replicas switch to a new version at the same log
     /// entry.
     fn version(&self) -> u32;
+    /// Returns true while the older rows of this tenant are being added to an index.
+    fn is_filling(&self, index: &AddedIndex) -> bool;
     /// Returns the value of one key, or `None`. `fields` must append the encoded key fields to its
     /// argument.
     fn get(&self, table: u32, index: u32, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes>;
@@ -472,6 +475,10 @@ macro_rules! read_through {
             }
             fn version(&$self) -> u32 {
                 $self.access.version($keyspace)
+            }
+            fn is_filling(&$self, index: &AddedIndex) -> bool {
+                $self.access.charge(Resource::RowsRead, 1);
+                or_abort(index.is_filling($keyspace, $self.access.tenant))
             }
             fn get(&$self, table: u32, index: u32, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes> {
                 $self.access.get($keyspace, table, index, fields)

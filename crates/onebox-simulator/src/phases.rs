@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use onebox_replica::Bootstrap;
 use onebox_replica::limits::REQUEST_RESTART_AFTER;
 use onebox_service::buggify::FireCounts;
-use onebox_service::version;
+use onebox_service::{added_index, version};
 
 use crate::faults::Fault;
 use crate::gateway::Gateway;
@@ -129,10 +129,12 @@ impl Simulation {
             machine.running(partition).is_some_and(|running| {
                 let upgraded =
                     !self.plan.upgrades || version::active(running.replica.view()) == Ok(newest);
+                let fill = added_index::next_fill(self.service.schema(), running.replica.view());
                 let status = running.replica.status();
                 (status.applied, status.last) == (last, last)
                     && running.has_all_events()
                     && upgraded
+                    && matches!(fill, Ok(None))
             })
         };
         let all_vote = self.machines.iter().all(|machine| members.voters.contains(&machine.id().0))

@@ -177,6 +177,9 @@ impl Plan {
             has_webhooks: random.one_in(3),
         };
         plan.partitions = options.partitions.unwrap_or(plan.partitions);
+        // Tables are small, so only small steps let faults interrupt the fill of an index.
+        plan.limits.index_fill_rows_max = random.choose(&[1, 1, 3, 1024]);
+        plan.limits.index_fill_bytes_max = random.choose(&[16, 1024]);
         plan.gateways = plan.gateways.max(plan.partitions);
         plan
     }

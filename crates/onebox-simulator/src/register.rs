@@ -9,8 +9,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use onebox_service::added_index::AddedIndex;
 use onebox_service::keyspace::pack_onto;
 use onebox_service::mutant::mutant;
+use onebox_service::service::TableInfo;
 use onebox_service::{
     Apply, BadRequest, Code, Duration, Event, EventId, EventInfo, Feature, Method, MethodId,
     MethodInfo, Missed, Outcome, Read, Reader, Refusal, Request, Row, Rows, Schema, Service, Spec,
@@ -106,14 +108,39 @@ impl Request for Fired {
     const NAME: &'static str = "register.v1.Fired";
 }
 
+/// An index whose entries never move. Only the fill adds the entries of older rows.
+const BY_KEY: u32 = 1;
+/// An index whose entries move with each write, also during the fill.
+const BY_VALUE: u32 = 2;
+
 impl Row for Cell {
     const TABLE: u32 = 1;
     const NAME: &'static str = "cells";
-    const INDEXED: bool = false;
+    const INDEXED: bool = true;
+    const ADDED_INDEXES: &'static [AddedIndex] = &[
+        AddedIndex::of::<Cell>(BY_KEY, "by_key", 2),
+        AddedIndex::of::<Cell>(BY_VALUE, "by_value", 2),
+    ];
     fn pack_key(&self, out: &mut Vec<u8>) {
         pack_onto(&self.key, out);
     }
-    fn pack_indexes(&self, _: &mut dyn FnMut(u32, bool, Vec<u8>)) {}
+    fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>)) {
+        for (index, field) in [(BY_KEY, self.key), (BY_VALUE, self.value)] {
+            let mut fields = Vec::new();
+            pack_onto(&field, &mut fields);
+            each(index, false, fields);
+        }
+    }
+}
+
+/// Reads a register, through the added index as soon as that index is complete.
+fn find_cell(read: &dyn Read, key: u64) -> Option<Cell> {
+    let cells = Table::<Cell>::new(read);
+    if cells.is_complete(BY_KEY) {
+        cells.starting_with(BY_KEY, &key).next()
+    } else {
+        cells.get(&key)
+    }
 }
 
 /// A register was written.
@@ -135,7 +162,7 @@ impl Apply for Written {
     fn apply(self, rows: &mut Rows<'_>) {
         let writes = match rows.version() {
             1 => 0,
-            _ => Table::<Cell>::new(rows).get(&self.key).map_or(0, |cell| cell.writes) + 1,
+            _ => find_cell(rows, self.key).map_or(0, |cell| cell.writes) + 1,
         };
         rows.put(&Cell { key: self.key, value: self.value, writes });
     }
@@ -187,7 +214,14 @@ static SCHEMA: Schema = Schema {
         EventInfo { id: EventId(2), name: "Replaced" },
     ],
     refusals: &[],
-    tables: &[],
+    tables: &[TableInfo {
+        id: Cell::TABLE,
+        name: Cell::NAME,
+        row: "Cell",
+        key: &[],
+        indexes: &[],
+        added_indexes: Cell::ADDED_INDEXES,
+    }],
     draft: 1,
     descriptors: &[],
 };
@@ -244,7 +278,7 @@ impl Service for Registers {
             }
             return Ok(Vec::new());
         }
-        let value = Table::<Cell>::new(tx).get(&request.key).map_or(0, |cell| cell.value);
+        let value = find_cell(tx, request.key).map_or(0, |cell| cell.value);
         if method == WRITE_IF && value % DIVISOR != request.remainder {
             return refuse(Refusal {
                 kind: "Differs",
@@ -261,7 +295,7 @@ impl Service for Registers {
 
     fn query(&self, _: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         let request = Register::decode(request).expect("the request was encoded by the workload");
-        let value = Table::<Cell>::new(reader).get(&request.key).map_or(0, |cell| cell.value);
+        let value = find_cell(reader, request.key).map_or(0, |cell| cell.value);
         Ok(Value { value }.encode_to_vec())
     }
 
@@ -374,6 +408,21 @@ impl Workload for RegisterWorkload {
             read_only: false,
             always_writes: false,
         })
+    }
+
+    fn check_state(&self, reader: &Reader<'_>) -> Result<(), String> {
+        let cells = Table::<Cell>::new(reader);
+        for index in [BY_KEY, BY_VALUE].into_iter().filter(|index| cells.is_complete(*index)) {
+            let mut expected: Vec<Cell> = cells.all().collect();
+            expected.sort_by_key(|cell| if index == BY_KEY { cell.key } else { cell.value });
+            let found: Vec<Cell> = cells.starting_with(index, &()).collect();
+            if found != expected {
+                return Err(format!(
+                    "index {index} has the rows {found:?} instead of {expected:?}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn check_history(&self, operations: &[Operation]) -> Result<u64, String> {

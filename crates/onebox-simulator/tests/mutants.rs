@@ -51,6 +51,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("wiped node keeps its identity", 60),
     ("earlier attempt not withdrawn", 30),
     ("version activated that a member cannot run", 30),
+    ("index read before it is filled", 30),
     ("apply is not deterministic", 30),
     ("hashes not compared", 30),
     ("event numbers not undone", 30),

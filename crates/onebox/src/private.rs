@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
 
+pub use onebox_service::added_index::AddedIndex;
 pub use onebox_service::{
     Apply, BadRequest, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook, IndexInfo,
     Method, MethodId, MethodInfo, Outcome, Query, Read, Reader, Refusal, RefusalInfo,

@@ -22,6 +22,7 @@ use crate::effect::Effects;
 use crate::entries_transfer::EntriesSender;
 use crate::executor::Executor;
 use crate::history_transfer::{HistoryReceiver, HistorySender};
+use crate::index_fill::IndexFill;
 use crate::limits::{ELECTION_TICKS_MIN, Limits};
 use crate::membership::{Membership, PeerId};
 use crate::peers::Peers;
@@ -182,6 +183,7 @@ impl Replica {
             sync_stall: SyncStall::default(),
             draining: false,
             are_timers_due: false,
+            index_fill: IndexFill::default(),
             ticks: 0,
             write_position: log.writer.write_position(),
             persisted_at: 0,

@@ -13,7 +13,7 @@
 use onebox_service::attempt::{Attempt, Command, Reply};
 use onebox_service::buggify::{self, buggify};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Time};
+use onebox_service::{Code, Fault, Time, added_index};
 use onebox_store::log::Appended;
 use onebox_store::{LogIndex, Term};
 
@@ -146,6 +146,30 @@ impl Replica {
         Ok(())
     }
 
+    /// Executes one step of the fill of an added index, if this turn can seal an entry. Commits
+    /// thus pace the fill, and requests run between its steps.
+    pub(super) fn fill_index(&mut self, clock: Clock) -> Result<(), Fault> {
+        if !self.index_fill.is_due(self.ticks)
+            || !self.accepts_writes()
+            || self.is_disk_low()
+            || self.must_pause_execution()
+            || !self.has_room_for_entry()
+        {
+            return Ok(());
+        }
+        let schema = self.executor.service.schema();
+        let Some((index, tenant)) = added_index::next_fill(schema, &self.executor.state)? else {
+            self.index_fill.pause(self.ticks);
+            return Ok(());
+        };
+        self.begin_entry(clock)?;
+        let rows = self.executor.fill_index(index, tenant)?;
+        let next_tenant = index.next_tenant(&self.executor.state)?;
+        let report = self.index_fill.count_step(self.ticks, index, rows, next_tenant);
+        self.effects.notices.extend(report);
+        Ok(())
+    }
+
     /// Returns true while too many rows wait for a flush, or too many responses are held. Requests
     /// then fill the queue, and further requests are rejected.
     fn must_pause_execution(&self) -> bool {
@@ -231,11 +255,14 @@ impl Replica {
     }
 
     fn can_seal(&self) -> bool {
-        !self.executor.is_empty()
-            && self.leader().is_some_and(|leader| {
-                leader.entries_in_flight() < self.limits.entries_in_flight_max
-                    && leader.committed_unacknowledged() < self.limits.entries_unapplied_max
-            })
+        !self.executor.is_empty() && self.has_room_for_entry()
+    }
+
+    fn has_room_for_entry(&self) -> bool {
+        self.leader().is_some_and(|leader| {
+            leader.entries_in_flight() < self.limits.entries_in_flight_max
+                && leader.committed_unacknowledged() < self.limits.entries_unapplied_max
+        })
     }
 
     /// Seals the open entry and proposes it. Returns false if the entry was rejected and undone.

@@ -231,13 +231,14 @@ fn table_info(table: &Table) -> String {
         )
     };
     format!(
-        "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: &[{}] \
-         }},\n",
+        "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: &[{}], \
+         added_indexes: <{} as onebox_private::Row>::ADDED_INDEXES }},\n",
         table.id,
         table.name,
         table.row.full_name(),
         field_infos(&table.key),
         table.indexes.iter().map(index).collect::<String>(),
+        table.row.name(),
     )
 }
 

@@ -50,6 +50,7 @@ fn row_text(table: &Table) -> String {
          const TABLE: u32 = {id};\n\
          const NAME: &'static str = {name:?};\n\
          const INDEXED: bool = {indexed};\n\
+         {added}\
          fn pack_key(&self, out: &mut ::std::vec::Vec<u8>) {{ onebox_private::pack(&{key}, out); \
          }}\n\
          fn pack_indexes(&self, each: &mut dyn ::core::ops::FnMut(u32, bool, ::std::vec::Vec<u8>)) \
@@ -58,8 +59,28 @@ fn row_text(table: &Table) -> String {
         id = table.id,
         name = table.name,
         indexed = !table.indexes.is_empty(),
+        added = added_indexes_text(table),
         key = field_values(&table.key),
     )
+}
+
+fn added_indexes_text(table: &Table) -> String {
+    let mut added = String::new();
+    for (number, Index { name, since_version, .. }) in added_indexes(table) {
+        let _ = write!(
+            added,
+            "onebox_private::AddedIndex::of::<Self>({number}, {name:?}, {since_version}),"
+        );
+    }
+    if added.is_empty() {
+        return added;
+    }
+    format!("const ADDED_INDEXES: &'static [onebox_private::AddedIndex] = &[{added}];\n")
+}
+
+/// Returns the indexes that have a `since_version`, with their numbers.
+fn added_indexes(table: &Table) -> impl Iterator<Item = (u32, &Index)> {
+    (1..).zip(&table.indexes).filter(|(_, index)| index.since_version > 1)
 }
 
 /// A generated method that finds rows by field values.
@@ -108,6 +129,13 @@ fn accessor_text(table: &Table) -> String {
         if table.indexes.iter().all(|other| other.name != name) {
             methods.push_str(&range_text(row, &name, position + 1, &index.fields));
         }
+    }
+    for (number, Index { name, .. }) in added_indexes(table) {
+        let _ = writeln!(
+            methods,
+            "/// Returns true if the index `{name}` contains all rows, and can be read.\n\
+             pub fn {name}_is_complete(&self) -> bool {{ self.table.is_complete({number}) }}"
+        );
     }
     format!(
         "/// Read access to the table `{name}`.\n\

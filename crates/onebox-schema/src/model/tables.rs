@@ -19,12 +19,16 @@ const RESERVED_TABLE_NAMES: [&str; 12] = [
 /// Methods of every generated table accessor.
 const RESERVED_INDEX_NAMES: [&str; 4] = ["get", "all", "new", "range"];
 
-/// Returns all tables, sorted by id.
-pub(crate) fn read(messages: &[MessageDescriptor], errors: &mut Vec<SchemaError>) -> Vec<Table> {
+/// Returns all tables, sorted by id. `newest_version` is the newest version of `apply`.
+pub(crate) fn read(
+    messages: &[MessageDescriptor],
+    newest_version: u32,
+    errors: &mut Vec<SchemaError>,
+) -> Vec<Table> {
     let mut tables: Vec<Table> = Vec::new();
     for message in messages {
         let Some(options) = options::table(message) else { continue };
-        let table = read_one(message, options).map_err(|problem| {
+        let table = read_one(message, options, newest_version).map_err(|problem| {
             message.option_error(options::TABLE, format!("table of {}: {problem}", message.name()))
         });
         let Some(table) = keep(table, errors) else { continue };
@@ -61,7 +65,11 @@ pub(crate) fn read(messages: &[MessageDescriptor], errors: &mut Vec<SchemaError>
     tables
 }
 
-fn read_one(row: &MessageDescriptor, options: TableOptions) -> Result<Table, String> {
+fn read_one(
+    row: &MessageDescriptor,
+    options: TableOptions,
+    newest_version: u32,
+) -> Result<Table, String> {
     if options.id == 0 {
         return Err("the id is missing; add `id: N` with an N from 1 that no table has ever used"
             .to_owned());
@@ -118,9 +126,29 @@ fn read_one(row: &MessageDescriptor, options: TableOptions) -> Result<Table, Str
             ));
         }
         let fields = key_fields(row, &index.fields, "index")?;
-        indexes.push(Index { name, fields, unique: index.unique });
+        let since_version = index.since_version.max(1);
+        let index = Index { name, fields, unique: index.unique, since_version };
+        check_since_version(&index, newest_version)?;
+        indexes.push(index);
     }
     Ok(Table { id: options.id, name: options.name, row: row.clone(), key, indexes })
+}
+
+fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {
+    let (name, since) = (&index.name, index.since_version);
+    if since > 1 && index.unique {
+        return Err(format!(
+            "index `{name}` has a since_version and is unique, but stored rows may have equal \
+             values; remove `unique`, and refuse duplicates in the feature"
+        ));
+    }
+    if since > newest {
+        return Err(format!(
+            "index `{name}` has since_version {since}, but the newest version of apply is \
+             {newest}; set newest_version of the service to {since}"
+        ));
+    }
+    Ok(())
 }
 
 fn key_fields(

@@ -74,6 +74,64 @@ fn an_unchanged_schema_keeps_its_lock() {
 }
 
 #[test]
+fn an_added_index_needs_a_new_version() {
+    let schema = |newest: u32, index: &str| {
+        format!(
+            "service Shop {{ option (onebox.service) = {{ newest_version: {newest} }}; \
+             rpc Ask(AskRequest) returns (AskResponse); }} message AskRequest {{}} \
+             message AskResponse {{}} message Row {{ option (onebox.table) = \
+             {{ id: 3 name: 'rows' key: 'a' {index} }}; uint64 a = 1; uint64 b = 2; }}"
+        )
+    };
+    let check = |old: &str, new: &str, expected| check_change(old, old, new, expected);
+    let index = "index: { fields: 'b' since_version: 2 }";
+    let (without, with) = (schema(1, ""), schema(2, index));
+    check(&without, &with, expect!["new lock"]);
+    check(&with, &with, expect!["same lock"]);
+    check(
+        &schema(2, ""),
+        &with,
+        expect![[r#"
+        shop.proto:1: index [b] of table `rows` is new and would not contain the stored rows;
+        set `since_version: 3` in the index, and newest_version of the service to 3
+    "#]],
+    );
+    check(
+        &without,
+        &schema(1, index),
+        expect![[r#"
+        shop.proto:1: table of Row: index `by_b` has since_version 2, but the newest version
+        of apply is 1; set newest_version of the service to 2
+    "#]],
+    );
+    check(
+        &without,
+        &with.replace("'b'", "'b' unique: true"),
+        expect![[r#"
+        shop.proto:1: table of Row: index `by_b` has a since_version and is unique, but
+        stored rows may have equal values; remove `unique`, and refuse duplicates in the
+        feature
+    "#]],
+    );
+    check(
+        &with,
+        &schema(2, "index: { fields: 'b' }"),
+        expect![[r#"
+        shop.proto:1: index [b] of table `rows` changed its since_version from 2 to 1, so a
+        replay would write other rows; restore the since_version
+    "#]],
+    );
+    check(
+        without.split("message Row").next().unwrap(),
+        &with,
+        expect![[r#"
+        shop.proto:1: index [b] of table `rows` has a since_version, but the table is new;
+        remove the since_version
+    "#]],
+    );
+}
+
+#[test]
 fn additions_are_accepted() {
     check("string name = 2;", "string name = 2; string note = 9;", expect!["new lock"]);
     check("", "message More { option (onebox.event) = { id: 8 }; }", expect!["new lock"]);
@@ -403,8 +461,8 @@ fn keys_and_indexes_cannot_change() {
         "index: { fields: [\"c\", \"b\"] }",
         "index: { fields: [\"c\", \"b\"] } index: { fields: \"b\" }",
         expect![[r#"
-            shop.proto:8: index [b] was added to the existing table `rows`, but it would not
-            contain the stored rows; declare a new table with a new id and this index
+            shop.proto:8: index [b] of table `rows` is new and would not contain the stored rows;
+            set `since_version: 2` in the index, and newest_version of the service to 2
         "#]],
     );
     check(

@@ -9,7 +9,8 @@ use onebox::{
     Apply, Event, Feature, MethodId, Outcome, Query, Read, Reader, Refusal, Rows, Service, Spec,
     Tx, refuse,
 };
-use onebox_service::execute::{RecordedEvents, execute, query};
+use onebox_service::added_index;
+use onebox_service::execute::{RecordedEvents, execute, query, with_reader};
 use onebox_service::keyspace::EachRow;
 use onebox_service::{
     Budget, Bytes, Context, Failure, Fault, Keyspace, KeyspaceMut, TenantId, Time,
@@ -211,6 +212,9 @@ fn reading<T>(space: &Memory, read: impl Fn(&dyn Read) -> T) -> T {
         fn now(&self) -> Time {
             Time(0)
         }
+        fn is_filling(&self, _: &added_index::AddedIndex) -> bool {
+            false
+        }
         fn version(&self) -> u32 {
             onebox_service::version::FIRST_VERSION
         }
@@ -294,6 +298,38 @@ fn a_newer_field_needs_its_version_when_it_is_set() {
     ] {
         assert_eq!(newer.needed_version(), 2, "{newer:?}");
     }
+}
+
+#[test]
+fn an_added_index_is_readable_after_its_fill() {
+    let names = |space: &Memory| {
+        with_reader(space, &context(), |reader| {
+            reader.things().by_name_range(..).map(|thing| thing.name).collect::<String>()
+        })
+    };
+    let is_complete = |space: &Memory| {
+        with_reader(space, &context(), |reader| reader.things().by_name_is_complete()).unwrap()
+    };
+    let mut space = Memory::default();
+    register(&mut space, &["d", "b", "a", "e"]).unwrap();
+    assert!(!is_complete(&space));
+    assert!(matches!(names(&space), Err(Failure::Bug(why)) if why.contains("from version 2 on")));
+    added_index::activate_version(&SCHEMA, &mut space, 2).unwrap();
+    for (rows_max, bytes_max, rows) in [(2, 1000, 2), (9, 1, 1), (9, 1000, 1)] {
+        let message =
+            "cannot read index by_name of table things: it is still being filled; retry later";
+        let refusal = Refusal::platform(onebox_service::Code::Unavailable, message);
+        assert_eq!((is_complete(&space), names(&space)), (false, Err(Failure::Refused(refusal))));
+        let (index, tenant) = added_index::next_fill(&SCHEMA, &space).unwrap().unwrap();
+        assert_eq!(index.fill(&mut space, tenant, index.step(rows_max, bytes_max)), Ok(rows));
+    }
+    register(&mut space, &["c"]).unwrap();
+    assert_eq!(names(&space).unwrap(), "abcde");
+
+    // New clusters and specs begin with an empty state, which needs no fill.
+    let mut empty = Memory::default();
+    added_index::activate_version(&SCHEMA, &mut empty, 2).unwrap();
+    assert!(is_complete(&empty));
 }
 
 #[test]
@@ -572,6 +608,18 @@ fn schema_description() {
                             ],
                             unique: false,
                         },
+                        IndexInfo {
+                            name: "by_name",
+                            fields: [
+                                FieldInfo {
+                                    name: "name",
+                                },
+                            ],
+                            unique: false,
+                        },
+                    ],
+                    added_indexes: [
+                        index by_name of table things since version 2,
                     ],
                 },
                 TableInfo {
@@ -590,6 +638,7 @@ fn schema_description() {
                         },
                     ],
                     indexes: [],
+                    added_indexes: [],
                 },
                 TableInfo {
                     id: 3,
@@ -623,6 +672,7 @@ fn schema_description() {
                             unique: false,
                         },
                     ],
+                    added_indexes: [],
                 },
             ],
         )"#]]
