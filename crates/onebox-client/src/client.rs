@@ -70,7 +70,7 @@ pub enum Outcome {
         /// The response was returned before, to another request with the same idempotency key.
         repeated: bool,
     },
-    /// The request had no effect, unless the code is `UNKNOWN` or `DEADLINE_EXCEEDED`.
+    /// The request had no effect, unless the code is `UNKNOWN`, `DEADLINE_EXCEEDED` or `DATA_LOSS`.
     Refused(Refusal),
     /// The request had no effect because a queue is full.
     Overloaded,
@@ -286,6 +286,12 @@ impl Client {
             }
             // This attempt had no effect, but an earlier one may have.
             Reply::Overloaded if self.is_ambiguous(id) => self.retry_later(now, id, true),
+            // The request is in the log with an unconfirmed result, so a withdrawal is impossible.
+            Reply::Refused(refusal)
+                if refusal.code == Code::DataLoss && refusal.kind.is_empty() =>
+            {
+                self.finish(id, Outcome::Refused(refusal))
+            }
             Reply::Refused(refusal) => {
                 self.finish_without_effect(now, id, Outcome::Refused(refusal))
             }

@@ -16,6 +16,7 @@ mod authentication;
 mod awaiting_cluster;
 mod backend;
 pub mod backup;
+mod build_id;
 mod client_ids;
 mod clients;
 mod clocks;

@@ -33,7 +33,7 @@ pub fn read_offline<T>(
     let count = partitions::read_or_set_count(data, 0, None)?;
     // With `Join`, an empty directory does not become the first member of a new cluster. The seed
     // is 0, because reads do not use it.
-    let config = replica_config(settings, identity::node_id(data)?, Bootstrap::Join, 0, count);
+    let config = replica_config(settings, identity::node_id(data)?, Bootstrap::Join, 0, count)?;
     let open = |partition| {
         let disk: Arc<dyn Disk> =
             Arc::new(Folder::open(&partitions::folder_of(data, partition, count))?);

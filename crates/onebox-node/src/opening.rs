@@ -111,7 +111,7 @@ impl PartitionOpener<'_> {
         let joined = self.endpoint.is_some_and(|endpoint| endpoint.cluster.joined);
         let seed = u64::from_le_bytes(identity::entropy()?);
         let bootstrap = if joined { Bootstrap::Join } else { Bootstrap::Single };
-        let config = replica_config(self.settings, self.node, bootstrap, seed, partitions);
+        let config = replica_config(self.settings, self.node, bootstrap, seed, partitions)?;
         let mut opened = if self.endpoint.is_some() {
             open_or_rebuild(&data, &disk, self.service, config)?
         } else {
@@ -186,8 +186,8 @@ pub(crate) fn replica_config(
     bootstrap: Bootstrap,
     seed: u64,
     partitions: u32,
-) -> ReplicaConfig {
-    ReplicaConfig {
+) -> Result<ReplicaConfig, String> {
+    Ok(ReplicaConfig {
         limits: settings.limits(),
         node,
         seed,
@@ -196,8 +196,8 @@ pub(crate) fn replica_config(
         flush_bytes_target: settings.flush_bytes,
         election_ticks: ELECTION_TICKS,
         bootstrap,
-        ack_policy: settings.ack_policy.into(),
-    }
+        ack_policy: settings.ack_policy.try_into()?,
+    })
 }
 
 /// Opens a replica and logs the result.

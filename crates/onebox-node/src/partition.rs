@@ -529,6 +529,18 @@ impl Host for EffectHost {
                 "most voters have the same state as this node: its leader wrote wrong hashes into \
                  the log, test the memory of that machine; this node continues"
             ),
+            Notice::EntryDisputed { at, method, what } => tracing::error!(
+                entry = at.0,
+                method,
+                what,
+                "this node computed another result than the leader: check that the feature is \
+                 deterministic, and test the memory of both machines"
+            ),
+            Notice::EntryUnconfirmed { at } => tracing::error!(
+                entry = at.0,
+                "no majority confirmed the results of a committed entry: its events may be wrong \
+                 (see docs/operations.md#confirm-results)"
+            ),
             Notice::TimerFailed { tenant, method, refusal } => tracing::warn!(
                 %tenant,
                 method,

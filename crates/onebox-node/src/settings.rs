@@ -33,14 +33,21 @@ pub enum AckPolicySetting {
     Committed,
     /// A majority of the voters has also applied the write, with the same result.
     Applied,
+    /// A majority of the voters has also run the feature, with the same events and response.
+    Executed,
 }
 
-impl From<AckPolicySetting> for AckPolicy {
-    fn from(setting: AckPolicySetting) -> AckPolicy {
-        match setting {
+impl TryFrom<AckPolicySetting> for AckPolicy {
+    type Error = String;
+
+    fn try_from(setting: AckPolicySetting) -> Result<AckPolicy, String> {
+        Ok(match setting {
             AckPolicySetting::Committed => AckPolicy::Committed,
             AckPolicySetting::Applied => AckPolicy::Applied,
-        }
+            AckPolicySetting::Executed => {
+                AckPolicy::Executed { build: crate::build_id::build_id()? }
+            }
+        })
     }
 }
 
@@ -231,8 +238,9 @@ pub const SETTINGS: &[SettingDoc] = &[
     ),
     doc(
         "ack_policy",
-        "when to respond to a write: committed (a majority of the voters has synced it) or applied \
-         (a majority has also computed the same state)",
+        "when to respond to a write: committed (a majority of the voters has synced it), applied \
+         (a majority has also computed the same state) or executed (a majority has also run the \
+         feature with the same result)",
     ),
     doc(
         "log_format",

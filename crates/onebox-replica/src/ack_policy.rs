@@ -4,7 +4,7 @@
 //! A follower that applies an entry compares the hashes of the rows that it writes with those in
 //! the entry. It reports the entry as applied only if all are equal. [`AckPolicy::Applied`]
 //! therefore protects clients from a leader that computes wrong results. Reads see committed
-//! entries under either policy.
+//! entries under every policy.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +22,22 @@ pub enum AckPolicy {
     /// A majority has also applied the entry and computed the same state. This policy costs one
     /// more round trip. It protects clients from a leader with faulty memory or a faulty processor.
     Applied,
+    /// A majority has also run the features again and computed the same events and responses.
+    /// docs/operations.md states the limits of this guarantee.
+    Executed {
+        /// The id of this build. A follower only applies the entries of other builds.
+        build: u64,
+    },
+}
+
+impl AckPolicy {
+    /// Returns the id of the build if followers run the features again.
+    pub(crate) fn build(self) -> Option<u64> {
+        match self {
+            AckPolicy::Committed | AckPolicy::Applied => None,
+            AckPolicy::Executed { build } => Some(build),
+        }
+    }
 }
 
 /// The last entry that each peer has applied, as reported by the peer.
@@ -49,7 +65,7 @@ impl AppliedIndexes {
         match policy {
             AckPolicy::Committed => own.1,
             AckPolicy::Applied if mutant("ack policy ignored") => own.1,
-            AckPolicy::Applied => self.majority(own, members),
+            AckPolicy::Applied | AckPolicy::Executed { .. } => self.majority(own, members),
         }
     }
 

@@ -324,6 +324,20 @@ pub enum Notice {
         /// The first entry after which the state differs.
         at: LogIndex,
     },
+    /// This follower executed a request again, and computed another result than the leader.
+    EntryDisputed {
+        /// The entry of the request.
+        at: LogIndex,
+        /// The name of the method.
+        method: String,
+        /// The difference.
+        what: &'static str,
+    },
+    /// No majority confirmed the results in a committed entry of this leader.
+    EntryUnconfirmed {
+        /// The entry.
+        at: LogIndex,
+    },
     /// The request of a timer was refused or has failed.
     TimerFailed {
         /// The tenant of the timer.

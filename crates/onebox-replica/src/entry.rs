@@ -117,6 +117,8 @@ pub struct Private<'e> {
     pub fingerprint: u128,
     /// The new hash key of the tenant, if this is its first record.
     pub hash_key: Option<HashKey>,
+    /// The encoded inputs for a re-execution; empty if followers only apply the record.
+    pub inputs: &'e [u8],
     first_event: u64,
     /// The events as encoded fields of the private part.
     events: &'e [u8],
@@ -146,6 +148,7 @@ impl<'e> Record<'e> {
             idempotency_key: "",
             fingerprint: 0,
             hash_key: None,
+            inputs: &[],
             first_event: self.first_event,
             events: &[],
         };
@@ -167,6 +170,7 @@ impl<'e> Record<'e> {
                 (4, Value::Bytes(bytes)) => private.idempotency_key = decode_text(bytes)?,
                 (5, Value::Bytes(bytes)) => private.fingerprint = decode_hash(bytes)?,
                 (6, Value::Bytes(bytes)) => private.hash_key = Some(HashKey::decode(bytes)?),
+                (7, Value::Bytes(bytes)) => private.inputs = bytes,
                 (field, _) => {
                     return Err(format!("unknown field {field} in the private part of a record"));
                 }
@@ -249,6 +253,7 @@ pub struct NewRecord<'r> {
     pub idempotency_key: &'r str,
     pub fingerprint: u128,
     pub hash_key: Option<HashKey>,
+    pub inputs: &'r [u8],
 }
 
 impl EntryWriter {
@@ -328,6 +333,7 @@ impl EntryWriter {
         if let Some(key) = new.hash_key {
             put_bytes(out, 6, key.as_bytes());
         }
+        put_bytes(out, 7, new.inputs);
     }
 
     /// Returns the encoded entry and the hash chain after it. Removes all records.

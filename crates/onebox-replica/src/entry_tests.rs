@@ -354,6 +354,7 @@ fn encode(entry: &schema::Entry) -> Vec<u8> {
             idempotency_key: &private.idempotency_key,
             fingerprint: decode_hash(&private.fingerprint).unwrap_or(0),
             hash_key: HashKey::decode(&private.hash_key).ok(),
+            inputs: &[],
         };
         writer.push(&new, &recorded(&private.events));
     }
@@ -525,6 +526,7 @@ fn a_writer_can_be_reused() {
         idempotency_key: "",
         fingerprint: 0,
         hash_key: None,
+        inputs: &[],
     };
     writer.push(&new, &RecordedEvents::default());
     let (first, chain) = writer.seal(&header);

@@ -9,6 +9,7 @@
 
 mod delivery;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use onebox_service::added_index::{self, AddedIndex, FillStep};
@@ -32,6 +33,7 @@ use crate::entry::{
     Record, RecordKind,
 };
 use crate::limits::Limits;
+use crate::reexecution::{self, Reexecution};
 use crate::refusal_message::RefusalMessage;
 use crate::requests::{
     self, EffectiveRequest, KnownKey, KnownRequest, REFUSED, RequestTable, Retention, WITHDRAWN,
@@ -51,6 +53,7 @@ pub struct Executor {
     rows_used: u64,
     pub(crate) slow_requests: SlowRequests,
     pub(crate) running: Arc<RunningRequest>,
+    pub(crate) reexecution: Reexecution,
     /// The first difference between the entry that is being applied and its leader's result.
     difference: Option<String>,
     /// All timers up to this one have fired. Log time has reached it, so no new timer comes before
@@ -125,6 +128,7 @@ impl Executor {
             rows_used: 0,
             slow_requests: SlowRequests::default(),
             running: Arc::default(),
+            reexecution: Reexecution::default(),
             difference: None,
             timers_fired: DueTimer::end_of(Time(0)),
             timers_checked: Time(0),
@@ -296,11 +300,15 @@ impl Executor {
         let savepoint = self.state.savepoint();
         let mut recorded = std::mem::take(&mut self.open.recorded);
         let (method, result) = self.run_timer(tenant, &timer, id, &mut recorded);
+        let mut inputs = Vec::new();
         let failure = match result {
             Err(Failure::Fault(fault)) => return Err(fault),
             Err(Failure::Bug(message)) => Some(Refusal::platform(Code::Internal, message)),
             Err(Failure::Refused(refusal)) => Some(refusal),
-            Ok(_) => None,
+            Ok(encoded) => {
+                inputs = encoded;
+                None
+            }
         };
         if let Some(refusal) = &failure {
             self.state.rollback_to(savepoint);
@@ -313,6 +321,7 @@ impl Executor {
             tenant,
             method,
             request: timer.request.as_ref().map_or(&[][..], |request| &request.value),
+            inputs: &inputs,
             ..platform_record(RecordKind::Timer, &self.without_session())
         };
         let added = self.add_record(record, &recorded);
@@ -353,7 +362,8 @@ impl Executor {
         })
     }
 
-    /// Runs the request of a timer. Returns the name of its method and the result.
+    /// Runs the request of a timer. Returns the name of its method, and the failure or the encoded
+    /// inputs for a re-execution.
     fn run_timer(
         &mut self,
         tenant: TenantId,
@@ -391,7 +401,7 @@ impl Executor {
             execute::fire(&*self.service, method, timer, &mut self.state, &context, recorded);
         self.running.end();
         self.rows_used += recorded.rows_used();
-        (name, result)
+        (name, result.map(|_| self.reexecution.inputs(&tenant_name, &context)))
     }
 
     /// Searches all timers again, because an entry was undone.
@@ -782,6 +792,7 @@ impl Executor {
         record: &Record<'_>,
         private: &Private<'_>,
     ) -> Result<(), StopReason> {
+        reexecution::check(self, times.0, record, private).map_err(StopReason::Fault)?;
         let tenant = record.tenant;
         let events = private.events().map(|LoggedEvent { id, data, .. }| (id, data));
         execute::apply(&*self.service, events, &mut self.state, tenant, times.0)
@@ -883,8 +894,16 @@ impl Executor {
         self.running.end();
         self.rows_used += recorded.rows_used();
         let outcome = match result {
-            Ok(response) => {
-                let logged_response = self.service.redact_response(method, &response);
+            Ok(mut response) => {
+                // A service copies a message only to remove its secret fields.
+                let has_secrets = matches!(logged_request, Cow::Owned(_));
+                let mut logged_response = self.service.redact_response(method, &response);
+                let mut inputs = Vec::new();
+                if !has_secrets && matches!(logged_response, Cow::Borrowed(_)) {
+                    inputs = self.reexecution.inputs(tenant_name, &context);
+                    self.reexecution.buggify_response(&mut response);
+                    logged_response = Cow::Borrowed(&response);
+                }
                 let record = NewRecord {
                     tenant,
                     method: method_name,
@@ -893,6 +912,7 @@ impl Executor {
                     idempotency_key: key.unwrap_or(""),
                     fingerprint,
                     caller: &caller.name,
+                    inputs: &inputs,
                     ..platform_record(RecordKind::Call, attempt)
                 };
                 match self.record_call(record, &recorded, savepoint)? {
@@ -1227,6 +1247,7 @@ fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
         idempotency_key: "",
         fingerprint: 0,
         hash_key: None,
+        inputs: &[],
     }
 }
 

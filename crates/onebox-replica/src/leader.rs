@@ -106,6 +106,16 @@ impl Leader {
         time
     }
 
+    /// Replaces the successful responses of a committed entry with an error.
+    pub(crate) fn fail_entry(&mut self, index: LogIndex, error: &Reply) {
+        let entry = self.committed.iter_mut().find(|entry| entry.index == index);
+        for (_, reply) in entry.into_iter().flat_map(|entry| &mut entry.replies) {
+            if matches!(reply, Reply::Done { .. }) {
+                *reply = error.clone();
+            }
+        }
+    }
+
     /// Acknowledges the next committed entry, if it is not after `up_to`.
     pub(crate) fn acknowledge(&mut self, up_to: LogIndex) -> Option<SealedEntry> {
         let entry = self.committed.pop_front_if(|entry| entry.index <= up_to)?;

@@ -79,8 +79,8 @@ pub struct Limits {
     pub message_bytes_max: u64,
     /// Append messages to one peer that are not acknowledged yet.
     pub messages_in_flight_max: usize,
-    /// Committed entries that a majority has not applied yet. Applies only with
-    /// [`AckPolicy::Applied`](crate::AckPolicy::Applied). The default is about a second of work.
+    /// Committed entries that a majority has not applied yet. Does not apply with
+    /// [`AckPolicy::Committed`](crate::AckPolicy::Committed). The default is about a second of work.
     pub entries_unapplied_max: usize,
     /// Bytes of proposed entries that are not committed yet.
     pub uncommitted_bytes_max: u64,
@@ -147,6 +147,14 @@ pub const DELIVERY_ERROR_BYTES_MAX: usize = 300;
 pub const ACTIONS_IN_PROGRESS_MAX: usize = 128;
 /// Rows in the index of active outboxes and webhooks that one poll of the dispatcher reads.
 pub const ACTIVE_ROWS_PER_POLL_MAX: usize = 64;
+/// Ticks after a commit for which a leader waits for further voters to confirm a disputed entry.
+pub const CONFIRMATION_TICKS_MAX: u64 = 20;
+/// Ticks for which a replica declines leadership after a majority has disputed its entry.
+pub const OUTVOTED_TICKS: u64 = 1_200;
+/// Disputed entries in the report of a follower. The newest replaces the oldest.
+pub const DISPUTED_ENTRIES_MAX: usize = 64;
+/// Ids and idempotency keys of unconfirmed requests in memory. The newest replaces the oldest.
+pub const UNCONFIRMED_HASHES_MAX: usize = 65_536;
 /// Members of a partition, including learners.
 pub const MEMBERS_MAX: usize = 16;
 /// Committed entries that a learner may lack when it is promoted to voter.

@@ -40,6 +40,9 @@ pub struct PeerMessage {
     /// earlier has lost durable frames.
     #[prost(uint64, tag = "18")]
     pub known_write_position: u64,
+    /// The results of the sender's re-execution, with the ack policy `Executed`.
+    #[prost(message, optional, tag = "19")]
+    pub execution: Option<ExecutionReport>,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -57,9 +60,22 @@ impl PeerMessage {
             declines_leadership: false,
             write_position: 0,
             known_write_position: 0,
+            execution: None,
             body: Some(body),
         })
     }
+}
+
+/// Confirms the entries after `executed_after` up to [`PeerMessage::applied_index`], except for the
+/// disputed entries.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ExecutionReport {
+    /// The last entry for which the sender has no result, for example because of a restart.
+    #[prost(uint64, tag = "1")]
+    pub executed_after: u64,
+    /// The entries for which the sender computed other events or responses.
+    #[prost(uint64, repeated, tag = "2")]
+    pub disputed: Vec<u64>,
 }
 
 /// The payload of a [`PeerMessage`].

@@ -29,6 +29,7 @@ pub use self::write::LEADER_MEMORY_FAILS;
 use crate::ack_policy::AckPolicy;
 use crate::background_jobs::BackgroundJobs;
 use crate::clock::LogClock;
+use crate::confirmation::Confirmations;
 use crate::consensus::Consensus;
 use crate::disk_space::DiskSpace;
 use crate::divergence::Divergence;
@@ -71,6 +72,7 @@ pub struct Replica {
     entry_seed: u64,
     peers: Peers,
     comparison: StateComparison,
+    confirmations: Confirmations,
     position_reads: PositionReads,
     snapshot_receiver: SnapshotReceiver,
     snapshot_sender: SnapshotSender,

@@ -2,8 +2,8 @@
 //! dialect of Lua.
 //!
 //! A script decides from its input alone: it has no files, clocks, random numbers or variables from
-//! earlier calls. The number of its steps and its memory are limited. Only the leader runs scripts,
-//! while it executes a feature. Followers and replays apply the recorded events.
+//! earlier calls. The number of its steps and its memory are limited. Scripts run only within a
+//! feature. Replays apply the recorded events.
 
 mod convert;
 mod engine;

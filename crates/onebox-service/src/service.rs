@@ -70,6 +70,7 @@ pub trait Service: Send + Sync + 'static {
     fn request_from_binary(&self, method: MethodId, body: &[u8]) -> Result<Vec<u8>, BadRequest>;
 
     /// Returns an encoded request without its secret fields. The log stores this redacted request.
+    /// Both redactions return `Cow::Borrowed` only if the type of the message has no secret fields.
     fn redact_request<'r>(&self, method: MethodId, request: &'r [u8]) -> Cow<'r, [u8]>;
 
     /// Returns an encoded response without its secret fields. The log stores this redacted

@@ -307,5 +307,5 @@ fn client_time(now: u64) -> Now {
 
 /// Returns true if a refusal of the platform with this code leaves the outcome unknown.
 fn may_have_taken_effect(code: Code) -> bool {
-    matches!(code, Code::Unknown | Code::DeadlineExceeded)
+    matches!(code, Code::Unknown | Code::DeadlineExceeded | Code::DataLoss)
 }

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use onebox_replica::dispatcher::{Dispatcher, DispatcherConfig};
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
-use onebox_replica::{Bootstrap, Clock, Input, Job, JobDone, PeerId, PersistBatch, Replica, Token};
+use onebox_replica::{
+    AckPolicy, Bootstrap, Clock, Input, Job, JobDone, PeerId, PersistBatch, Replica, Token,
+};
 use onebox_service::attempt::RequestId;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, Service, Time};
@@ -307,7 +309,10 @@ impl Machine {
                 flush_bytes_target: plan.flush_bytes,
                 election_ticks: plan.election_ticks,
                 bootstrap: self.bootstrap.clone(),
-                ack_policy: plan.ack_policy,
+                ack_policy: match plan.ack_policy {
+                    AckPolicy::Executed { .. } => AckPolicy::Executed { build: self.build as u64 },
+                    AckPolicy::Committed | AckPolicy::Applied => plan.ack_policy,
+                },
             };
             let opened = self
                 .disk_of(partition, plan)

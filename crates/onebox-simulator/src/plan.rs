@@ -164,6 +164,10 @@ impl Plan {
                 AckPolicy::Committed,
                 AckPolicy::Committed,
                 AckPolicy::Applied,
+                AckPolicy::Committed,
+                // Each machine sets the id of its own build.
+                AckPolicy::Executed { build: 0 },
+                AckPolicy::Applied,
             ]),
             request_timeout: random.choose(&[SECOND, 3 * SECOND, 10 * SECOND]),
             cache_bytes: random.choose(&[128 * KIB, 4096 * KIB, 4096 * KIB]),

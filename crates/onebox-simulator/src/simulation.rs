@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
+use onebox_replica::LEADER_DECIDES_WRONGLY;
 use onebox_replica::dispatcher::{Action, Completion};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
@@ -624,6 +625,12 @@ impl Simulation {
             Notice::Diverged { at, what } => {
                 let message = format!("machine {machine} diverged at entry {at}: {what}");
                 self.violated("replicas agree", message);
+            }
+            Notice::EntryDisputed { at, method, what }
+                if !buggify::happened(LEADER_DECIDES_WRONGLY) =>
+            {
+                let message = format!("machine {machine} ran {method} of entry {at} again: {what}");
+                self.violated("features are deterministic", message);
             }
             Notice::LogScrubFailed(fault)
                 if fault.kind == FaultKind::Corruption && !self.machines[machine].corrupted =>

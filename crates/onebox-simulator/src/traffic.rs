@@ -9,7 +9,9 @@ use prost::Message;
 
 use crate::deliveries::Origin;
 use crate::gateway::{Completion, GatewayAction, ReadRequest};
-use crate::invariants::{Violation, reads_never_go_back, requests_take_effect_once};
+use crate::invariants::{
+    Violation, reads_never_go_back, requests_take_effect_once, wrong_results_fail,
+};
 use crate::machine::{PendingCaller, ReplicaId};
 use crate::partition::Partition;
 use crate::simulation::{Event, Packet, Phase, ReplicaReply, Simulation};
@@ -200,6 +202,12 @@ impl Simulation {
                 format!("machine {machine} replies to {token:?}, which is not pending"),
             );
         };
+        let incarnation = self.machines[machine].incarnation;
+        if let Err((invariant, message)) =
+            wrong_results_fail::check(&self.plan, incarnation, &reply)
+        {
+            return self.violated(invariant, message);
+        }
         let reply = match reply {
             // Replicas identify the leader by its peer id, gateways by its machine.
             Reply::NotLeader(Some(leader)) => Reply::NotLeader(
@@ -508,7 +516,7 @@ impl Simulation {
         match (&result, id) {
             (CallResult::Done(response), Some(id)) => {
                 *has_recovered |= began_in_recovery;
-                if self.plan.ack_policy == AckPolicy::Applied {
+                if self.plan.ack_policy != AckPolicy::Committed {
                     checker.positions.check(id, key, &checker.committed)?;
                 }
                 checker.request_acknowledged(

@@ -56,6 +56,8 @@ const MUTANTS: &[(&str, u64)] = &[
     ("hashes not compared", 30),
     ("event numbers not undone", 30),
     ("ack policy ignored", 30),
+    ("disputes ignored", 30),
+    ("disputed response repeated", 30),
     ("slow requests are repeated", 30),
     ("archived entries deleted", 30),
     ("history deleted by a snapshot", 60),

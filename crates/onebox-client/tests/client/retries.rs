@@ -122,6 +122,17 @@ fn a_retry_that_changes_nothing_is_withdrawn() {
 }
 
 #[test]
+fn an_unconfirmed_request_is_neither_retried_nor_withdrawn() {
+    let mut harness = Harness::with_session(1);
+    let call = harness.call(LONG);
+    let first = harness.sent_one();
+    harness.reply(&first, Reply::Unknown("leadership was lost".to_owned()));
+    let (_, second) = wait_for_attempt(&mut harness);
+    harness.reply(&second, Reply::refused(Code::DataLoss, "the request is in the log"));
+    harness.assert_refused(call, Code::DataLoss, "in the log");
+}
+
+#[test]
 fn a_refusal_ends_a_call() {
     let mut harness = Harness::with_session(1);
     let call = harness.call(LONG);

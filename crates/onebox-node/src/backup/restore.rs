@@ -211,7 +211,7 @@ impl NewData<'_> {
         let disk = self.disk(partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
         let config =
-            replica_config(self.settings, self.node, Bootstrap::Single, seed, self.partitions);
+            replica_config(self.settings, self.node, Bootstrap::Single, seed, self.partitions)?;
         let opened =
             Replica::open(&disk, Arc::clone(service), config).map_err(|fault| fault.to_string())?;
         execute_offline(opened, disk, |token| Input::BeginTimeline(token, ended))

@@ -40,6 +40,9 @@ impl Replica {
             return self.stop(StopReason::Fault(fault));
         }
         self.peers.record(&message, self.consensus.membership(), clock, self.ticks);
+        if self.ack_policy.build().is_some() {
+            self.confirmations.receive(&message, self.consensus.membership());
+        }
         let from = PeerId(message.from);
         let received = match message.body {
             Some(PeerBody::Raft(message)) => {
@@ -115,6 +118,7 @@ impl Replica {
             message.sent_at = clock.wall.0;
             message.service_version_max = newest_version;
             message.applied_index = applied;
+            message.execution = self.ack_policy.build().map(|_| self.confirmations.report());
             message.declines_leadership = unfit_to_lead;
             message.write_position = self.write_position.0;
             message.known_write_position = self.peers.write_position(PeerId(message.to)).0;
@@ -159,8 +163,9 @@ impl Replica {
         } else {
             Err(format!(
                 "cannot transfer leadership to node {to}: it is shutting down, short of disk \
-                 space, has a disk that hangs, a corrupt log or state or a wrong clock, or did not \
-                 take over lately; choose another node, or check the log of node {to}"
+                 space, has a disk that hangs, a corrupt log or state or a wrong clock, computed a \
+                 disputed result, or did not take over lately; choose another node, or check the \
+                 log of node {to}"
             ))
         };
         let reply = match result {
@@ -171,11 +176,12 @@ impl Replica {
     }
 
     /// Returns true if this leader must transfer leadership: its node is shutting down, its disk is
-    /// nearly full or hangs, or its log is corrupt.
+    /// nearly full or hangs, its log is corrupt, or a majority has disputed its results.
     fn must_resign(&self) -> bool {
         self.draining
             || self.is_disk_low()
             || self.jobs.is_log_corrupt()
+            || self.confirmations.is_outvoted(self.ticks)
             || self.sync_stall.is_stalled()
     }
 

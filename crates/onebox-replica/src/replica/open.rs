@@ -16,6 +16,7 @@ use super::{Replica, Role};
 use crate::ack_policy::AckPolicy;
 use crate::background_jobs::BackgroundJobs;
 use crate::clock::LogClock;
+use crate::confirmation::Confirmations;
 use crate::consensus::{Consensus, Start};
 use crate::disk_space::DiskSpace;
 use crate::effect::Effects;
@@ -27,6 +28,7 @@ use crate::limits::{ELECTION_TICKS_MIN, Limits};
 use crate::membership::{Membership, PeerId};
 use crate::peers::Peers;
 use crate::reads::PositionReads;
+use crate::reexecution::Reexecution;
 use crate::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
 use crate::state_comparison::StateComparison;
 use crate::sync_stall::SyncStall;
@@ -160,18 +162,21 @@ impl Replica {
         let view = state.publish();
         let mut comparison = StateComparison::default();
         comparison.applied(state.applied().index, state.committed_digests().1);
+        let mut executor = Executor::new(service, limits, state);
+        executor.reexecution = Reexecution::new(ack_policy.build());
         let replica = Replica {
             limits,
             ack_policy,
             node,
             role,
             consensus,
-            executor: Executor::new(service, limits, state),
+            executor,
             view,
             clock: LogClock::after(checkpoint.applied.time),
             entry_seed: seed,
             peers: Peers::default(),
             comparison,
+            confirmations: Confirmations::new(applied),
             position_reads: PositionReads::default(),
             snapshot_receiver: SnapshotReceiver::default(),
             snapshot_sender: SnapshotSender::default(),

@@ -19,6 +19,7 @@ use onebox_store::{LogIndex, Term};
 
 use super::{Replica, Role, STOPPED};
 use crate::clock::JumpLimits;
+use crate::confirmation::unconfirmed_reply;
 use crate::consensus::{CommittedEntry, CommittedPayload};
 use crate::divergence::Divergence;
 use crate::effect::{AppliedEntry, Effects, Notice, StopReason};
@@ -183,6 +184,14 @@ impl Replica {
         let is_disk_low = self.is_disk_low();
         let ended =
             self.begin_entry(clock).and_then(|()| self.executor.execute(attempt, is_disk_low));
+        let ended = ended.and_then(|outcome| {
+            let is_repeated =
+                matches!(outcome, ExecutionOutcome::NoEffect(Reply::Done { repeated: true, .. }));
+            if is_repeated && self.confirmations.is_unconfirmed(attempt, &self.executor.state)? {
+                return Ok(ExecutionOutcome::NoEffect(unconfirmed_reply()));
+            }
+            Ok(outcome)
+        });
         let ended = ended.map_err(|fault| {
             self.reply(token, Reply::Retry(STOPPED));
             StopReason::Fault(fault)
@@ -395,6 +404,10 @@ impl Replica {
             }
             CommittedPayload::Data(data) => {
                 bytes = data.len();
+                if self.is_leader() && self.ack_policy.build().is_some() {
+                    let added = self.confirmations.committed(index, &data, self.ticks);
+                    added.map_err(|what| StopReason::CannotApply { at: index, what })?;
+                }
                 let time = match &mut self.role {
                     Role::Leader(leader) => leader.mark_committed(index),
                     Role::Replaying { .. }
@@ -433,7 +446,12 @@ impl Replica {
         {
             self.executor.corrupt_state().map_err(StopReason::Fault)?;
         }
+        if matches!(self.role, Role::Follower) {
+            self.executor.reexecution.begin_entry();
+        }
         let (time, difference) = self.executor.apply_and_compare(index, data)?;
+        let results = self.executor.reexecution.finish_entry();
+        self.effects.notices.extend(self.confirmations.applied(index, results));
         self.clock.seen(time);
         self.jobs.add_log_bytes(data.len());
         Ok((time, difference))
@@ -557,6 +575,7 @@ impl Replica {
 
     /// Sends the responses whose entries are acknowledged, and runs the reads that no longer wait.
     pub(super) fn respond(&mut self) {
+        self.fail_unconfirmed_entries();
         let has_unacknowledged =
             self.leader().is_some_and(|leader| leader.committed_unacknowledged() > 0);
         let up_to = if has_unacknowledged { self.acknowledgeable() } else { LogIndex(0) };
@@ -583,11 +602,28 @@ impl Replica {
         self.run_reads();
     }
 
+    /// Gives an error to the callers of entries that no majority confirms.
+    fn fail_unconfirmed_entries(&mut self) {
+        let (own, ticks) = (self.consensus.id(), self.ticks);
+        while let Role::Leader(leader) = &mut self.role
+            && let Some(at) =
+                self.confirmations.next_unconfirmed(own, self.consensus.membership(), ticks)
+        {
+            leader.fail_entry(at, &unconfirmed_reply());
+            // A held response may repeat a response of the entry.
+            for held in leader.reads.take_held() {
+                self.reply(held.token(), Reply::Retry("no majority confirmed an earlier entry"));
+            }
+            self.effects.notices.push(Notice::EntryUnconfirmed { at });
+        }
+    }
+
     /// Returns the last entry whose responses may be sent.
     fn acknowledgeable(&self) -> LogIndex {
         let (own, members) = (self.consensus.id(), self.consensus.membership());
         let applied = self.consensus.applied_index();
-        self.peers.applied.acknowledgeable(self.ack_policy, (own, applied), members)
+        let last = self.peers.applied.acknowledgeable(self.ack_policy, (own, applied), members);
+        self.confirmations.decided_up_to(last)
     }
 }
 

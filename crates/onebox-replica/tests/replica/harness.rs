@@ -136,7 +136,7 @@ pub(crate) struct Harness {
     pub(crate) clock: Clock,
     pub(crate) segment_bytes: u64,
     flush_bytes: usize,
-    member: Member,
+    pub(crate) member: Member,
     tokens: u64,
     sequence: u64,
     /// Sizes of all entries that were written to the log.

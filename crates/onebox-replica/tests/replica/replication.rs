@@ -1,5 +1,7 @@
 //! Tests with three replicas. A test can change or drop their messages.
 
+mod confirmation;
+
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 

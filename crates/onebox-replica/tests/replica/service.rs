@@ -26,6 +26,12 @@ pub(crate) const SCHEDULE: MethodId = MethodId(7);
 pub(crate) const REFUSED: &str = "refused";
 /// `Set` panics at requests with this key.
 pub(crate) const PANICS: &str = "panics";
+/// `Set` records another value for this key with [`Replay::DecidesWrongly`].
+pub(crate) const FRAGILE: &str = "fragile";
+/// `Set` requires the role `clerk` for this key.
+pub(crate) const FOR_CLERKS: &str = "for clerks";
+/// The log omits requests that end with this value.
+pub(crate) const SECRET: &[u8] = b"secret";
 
 /// The request of every method.
 #[derive(Clone, PartialEq, Message)]
@@ -147,6 +153,8 @@ pub(crate) enum Replay {
     Panics,
     /// Cells get other values.
     OtherValues,
+    /// Correct writes, but the feature `Set` records a wrong event for the key [`FRAGILE`].
+    DecidesWrongly,
 }
 
 pub(crate) struct Cells(pub(crate) Replay);
@@ -160,6 +168,9 @@ impl Service for Cells {
         let request = Request::decode(request).expect("requests decode");
         let mut response = Response { value: vec![7; request.response_bytes as usize], number: 0 };
         match method {
+            SET if self.0 == Replay::DecidesWrongly && request.key == FRAGILE => {
+                set(tx, Request { value: b"wrong".to_vec(), ..request })?
+            }
             SET => set(tx, request)?,
             LARGE_RESPONSE => {
                 if request.flag {
@@ -227,7 +238,7 @@ impl Service for Cells {
             Written::ID => {
                 let mut written = Written::decode(bytes).map_err(|error| error.to_string())?;
                 match self.0 {
-                    Replay::Correct => {}
+                    Replay::Correct | Replay::DecidesWrongly => {}
                     Replay::Panics => panic!("this build cannot write cells"),
                     Replay::OtherValues => written.value.push(b'!'),
                 }
@@ -252,7 +263,7 @@ impl Service for Cells {
         Ok(body.to_vec())
     }
     fn redact_request<'r>(&self, _: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {
-        Cow::Borrowed(request)
+        if request.ends_with(SECRET) { Cow::Owned(Vec::new()) } else { Cow::Borrowed(request) }
     }
     fn redact_response<'r>(&self, _: MethodId, response: &'r [u8]) -> Cow<'r, [u8]> {
         Cow::Borrowed(response)
@@ -272,7 +283,7 @@ fn set(tx: &mut Tx<'_>, request: Request) -> Outcome<()> {
     if request.flag && Table::<Cell>::new(tx).get(&request.key.as_str()).is_some() {
         return refuse(Refusal::platform(Code::AlreadyExists, "the cell exists"));
     }
-    if request.key == REFUSED {
+    if request.key == REFUSED || (request.key == FOR_CLERKS && !tx.caller().has_role("clerk")) {
         return refuse(Refusal {
             kind: "cells.v1.NotAllowed",
             ..Refusal::platform(Code::FailedPrecondition, "not allowed")

@@ -99,7 +99,7 @@ impl Cluster {
             ("ONEBOX_HOST", host),
             ("ONEBOX_WEBHOOK_TIMEOUT_MS", &WEBHOOK_TIMEOUT.as_millis().to_string()),
             ("ONEBOX_PARTITIONS", self.partitions),
-            ("ONEBOX_ACK_POLICY", if self.partitions == "1" { "committed" } else { "applied" }),
+            ("ONEBOX_ACK_POLICY", if self.partitions == "1" { "committed" } else { "executed" }),
         ];
         let data = self.data(number);
         let is_first = running.is_empty() && !data.exists();

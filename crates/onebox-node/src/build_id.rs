@@ -1,0 +1,28 @@
+//! Identifies the running build by a hash of its executable file.
+
+use std::sync::LazyLock;
+use std::{fs, io};
+
+/// Returns the id of this build. The first call reads the executable file.
+///
+/// # Errors
+/// The executable file is unreadable.
+pub(crate) fn build_id() -> Result<u64, String> {
+    static ID: LazyLock<io::Result<u64>> = LazyLock::new(hash_executable);
+    ID.as_ref().copied().map_err(|error| {
+        format!(
+            "cannot read the executable file of this process: {error}; make the file readable, \
+             or use another ack_policy than \"executed\""
+        )
+    })
+}
+
+fn hash_executable() -> io::Result<u64> {
+    // On Linux, this path opens the running build even after an upgrade has replaced the file.
+    let file = fs::read("/proc/self/exe").or_else(|_| fs::read(std::env::current_exe()?))?;
+    let mut bytes = [0; 8];
+    blake3::Hasher::new().update(&file).finalize_xof().fill(&mut bytes);
+    let id = u64::from_le_bytes(bytes);
+    tracing::info!(build = format!("{id:016x}"), "this node confirms results of the same build");
+    Ok(id)
+}
