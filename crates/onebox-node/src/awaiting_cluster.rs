@@ -1,6 +1,6 @@
 //! The state of a node with `peer_listen` that belongs to no cluster. The node reports that it is
 //! not ready, and probes its peers. When a peer belongs to a cluster, the node joins that cluster.
-//! An operator can also create a cluster on the node.
+//! An operator can also create a cluster on the node. [`Discovery`] makes these decisions.
 //!
 //! Such a node never creates a cluster by itself. Its data directory may be empty because a disk
 //! was lost or not mounted, while the other nodes still run the cluster. A second cluster would
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use onebox_gateway::{Answer, Backend, Call, EventsQuery, Health, Pending, RequestOutcome, Tls};
 use onebox_replica::PeerId;
+use onebox_replica::formation::{Action, Discovery, Outcome, PeerState};
 use onebox_service::attempt::Reply;
 use onebox_service::delivery::EventsPage;
 use onebox_service::{Caller, Code, Refusal, Service, Time};
@@ -66,7 +67,7 @@ impl AwaitingCluster<'_> {
         clients: &ClientPort,
         peer_listener: &TcpListener,
     ) -> Result<Cluster, StartError> {
-        let (sender, mut commands) = mpsc::channel(1);
+        let (sender, commands) = mpsc::channel(1);
         let waiting = Arc::new(WaitingNodeHandler {
             service: Arc::clone(self.service),
             node: PeerId::of(self.node).0,
@@ -93,31 +94,8 @@ impl AwaitingCluster<'_> {
             Arc::clone(&waiting) as Arc<dyn Acceptor>,
         );
         let mut serving = std::pin::pin!(serving);
-        let joined_or_created = async {
-            loop {
-                let probes = self.probe_peers().await;
-                if let Some(cluster) = self.join(registry, &probes)? {
-                    return Ok(cluster);
-                }
-                waiting.set_reason(self.reason(&probes));
-                let command = tokio::time::timeout(PROBE_INTERVAL, commands.recv()).await;
-                let Ok(Some((command, responder))) = command else { continue };
-                waiting.is_creating.store(true, Ordering::SeqCst);
-                let (reply, cluster) = match self.create(command).await {
-                    Ok(cluster) => {
-                        (Reply::Done { response: Vec::new(), repeated: false }, Some(cluster))
-                    }
-                    Err(message) => (Reply::refused(Code::FailedPrecondition, message), None),
-                };
-                respond(&responder, reply);
-                if let Some(cluster) = cluster {
-                    return Ok(cluster);
-                }
-                waiting.is_creating.store(false, Ordering::SeqCst);
-            }
-        };
         let cluster = tokio::select! {
-            cluster = joined_or_created => cluster,
+            cluster = self.discover(registry, &waiting, commands) => cluster,
             ended = &mut serving => {
                 let error = ended.err().unwrap_or_default();
                 Err(format!("the port for other nodes failed: {error}").into())
@@ -125,6 +103,52 @@ impl AwaitingCluster<'_> {
         };
         drop(close);
         cluster
+    }
+
+    /// Performs the actions of a [`Discovery`] until the node has joined or created a cluster.
+    async fn discover(
+        &self,
+        registry: &mut PeerRegistry,
+        waiting: &WaitingNodeHandler,
+        mut commands: mpsc::Receiver<(CreateClusterMessage, Responder)>,
+    ) -> Result<Cluster, StartError> {
+        let (mut discovery, mut action) = (Discovery::default(), Action::Probe);
+        let (mut probes, mut init) = (Vec::new(), None);
+        loop {
+            let outcome = match action {
+                Action::Probe => {
+                    waiting.is_creating.store(discovery.is_creating(), Ordering::SeqCst);
+                    probes = self.probe_peers().await;
+                    Outcome::Probed(probes.iter().map(peer_state).collect())
+                }
+                Action::AwaitCommand => {
+                    waiting.set_reason(self.reason(&probes));
+                    let received = tokio::time::timeout(PROBE_INTERVAL, commands.recv()).await;
+                    init = received.ok().flatten();
+                    match &init {
+                        Some((command, _)) => Outcome::Init { force: command.force },
+                        None => Outcome::NoCommand,
+                    }
+                }
+                Action::Join(peer) => return Ok(self.join(registry, &probes[peer])?),
+                Action::Reject(peer) => {
+                    let (_, responder) = init.take().expect("a command has arrived");
+                    reject_init(&responder, obstacle(&probes[peer]))
+                }
+                Action::Create => {
+                    let (command, responder) = init.take().expect("a command has arrived");
+                    match self.create(command.partitions) {
+                        Ok(cluster) => {
+                            let done = Reply::Done { response: Vec::new(), repeated: false };
+                            respond(&responder, done);
+                            return Ok(cluster);
+                        }
+                        Err(reason) => reject_init(&responder, reason),
+                    }
+                }
+            };
+            action = discovery.step(outcome);
+        }
     }
 
     /// Requests the hello of each peer.
@@ -147,31 +171,18 @@ impl AwaitingCluster<'_> {
         probes
     }
 
-    /// Joins the cluster of a peer, if a peer belongs to a cluster.
+    /// Joins the cluster of a peer.
     fn join(
         &self,
         registry: &mut PeerRegistry,
-        probes: &[Probe],
-    ) -> Result<Option<Cluster>, String> {
-        let member = probes.iter().find_map(|(address, hello)| {
-            let hello = hello.as_ref().ok().filter(|hello| !hello.cluster.is_empty())?;
-            Some((&address[..], hello))
-        });
-        let Some((address, hello)) = member else { return Ok(None) };
+        (address, hello): &Probe,
+    ) -> Result<Cluster, String> {
         let Settings { data, partitions, .. } = self.settings;
-        cluster::join(data, self.node, registry, *partitions, (address, hello)).map(Some)
+        cluster::join(data, self.node, registry, *partitions, (address, hello.as_ref()?))
     }
 
-    /// Creates a cluster, unless a peer belongs to a cluster or may belong to one. With `force`,
-    /// ignores peers that it cannot reach.
-    ///
-    /// Two nodes cannot create a cluster at the same time: each node sets `is_creating` before it
-    /// probes the other node. At least one of them therefore finds the other's flag set.
-    async fn create(&self, command: CreateClusterMessage) -> Result<Cluster, String> {
-        let CreateClusterMessage { partitions, force } = command;
-        if let Some(obstacle) = obstacle(&self.probe_peers().await, force) {
-            return Err(obstacle);
-        }
+    /// Creates a cluster. With 0 `partitions`, the settings select the number.
+    fn create(&self, partitions: u32) -> Result<Cluster, String> {
         partitions::discard_partition_count(&self.settings.data)?;
         let count = Some(partitions).filter(|partitions| *partitions > 0);
         partitions::check_count(self.settings, count)?;
@@ -203,22 +214,33 @@ impl AwaitingCluster<'_> {
     }
 }
 
-/// Returns the reason why this node must not create a cluster, if there is one.
-fn obstacle(probes: &[Probe], force: bool) -> Option<String> {
-    probes.iter().find_map(|(peer, hello)| match hello {
-        Ok(hello) if !hello.cluster.is_empty() => Some(format!(
+fn peer_state((_, hello): &Probe) -> PeerState {
+    match hello {
+        Ok(hello) if !hello.cluster.is_empty() => PeerState::Member,
+        Ok(hello) if hello.is_creating => PeerState::Creating,
+        Ok(_) => PeerState::Waiting,
+        Err(_) => PeerState::Unreachable,
+    }
+}
+
+/// Explains why a peer prevents the creation of a cluster.
+fn obstacle((peer, hello): &Probe) -> String {
+    match hello {
+        Ok(hello) if !hello.cluster.is_empty() => format!(
             "the node at {peer} belongs to the cluster {} already; this node joins it automatically",
             hello.cluster
-        )),
-        Ok(hello) if hello.is_creating => {
-            Some(format!("the node at {peer} is creating a cluster; check its status"))
-        }
-        Err(error) if !force => Some(format!(
+        ),
+        Ok(_) => format!("the node at {peer} is creating a cluster; check its status"),
+        Err(error) => format!(
             "cannot reach the node at {peer}, which may belong to a cluster: {error}; start it, or \
              use --force if none of the nodes ever belonged to a cluster"
-        )),
-        Ok(_) | Err(_) => None,
-    })
+        ),
+    }
+}
+
+fn reject_init(responder: &Responder, reason: String) -> Outcome {
+    respond(responder, Reply::refused(Code::FailedPrecondition, reason));
+    Outcome::InitFailed
 }
 
 fn respond(responder: &Responder, reply: Reply) {
@@ -355,24 +377,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_created_only_if_no_peer_can_belong_to_one() {
-        let free = Hello { node: 2, ..Hello::default() };
-        let member = Hello { cluster: "c1".to_owned(), ..free.clone() };
-        let creating = Hello { is_creating: true, ..free.clone() };
-        let check = |hello: Result<&Hello, &str>, force: bool, expected: Option<&str>| {
-            let hello = hello.cloned().map_err(str::to_owned);
-            let probes = [("one:1".to_owned(), Ok(free.clone())), ("two:1".to_owned(), hello)];
-            let found = obstacle(&probes, force);
-            match (&found, expected) {
-                (None, None) => {}
-                (Some(found), Some(words)) if found.contains(words) => {}
-                (found, expected) => panic!("{found:?} instead of {expected:?}"),
-            }
+    fn a_probe_yields_the_state_of_the_peer_and_an_explanation() {
+        let check = |hello, state, words: &str| {
+            let probe = ("two:1".to_owned(), hello);
+            assert_eq!(peer_state(&probe), state);
+            assert!(obstacle(&probe).contains(words), "{}", obstacle(&probe));
         };
-        check(Ok(&free), false, None);
-        check(Ok(&member), true, Some("at two:1 belongs to the cluster c1 already"));
-        check(Ok(&creating), true, Some("at two:1 is creating a cluster"));
-        check(Err("refused"), false, Some("cannot reach the node at two:1"));
-        check(Err("refused"), true, None);
+        let member = Hello { cluster: "c1".to_owned(), ..Hello::default() };
+        let creating = Hello { is_creating: true, ..Hello::default() };
+        check(Ok(member), PeerState::Member, "at two:1 belongs to the cluster c1 already");
+        check(Ok(creating), PeerState::Creating, "at two:1 is creating a cluster");
+        check(Err("refused".to_owned()), PeerState::Unreachable, "cannot reach the node at two:1");
     }
 }

@@ -11,7 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_replica::{Membership, PeerId};
+use onebox_replica::PeerId;
+use onebox_replica::formation::JoinStep;
 use onebox_service::attempt::Reply;
 use onebox_store::names::NodeId;
 
@@ -191,26 +192,6 @@ fn store(data: &Path, cluster: &Cluster) -> Result<(), String> {
     written.map_err(|error| format!("cannot write {}: {error}", data.join("cluster").display()))
 }
 
-/// Returns the next membership command that this node needs, if any. `members` is empty until the
-/// node has received the state of its cluster. If `members` lists only other nodes, this node was
-/// removed, or has not applied the entry that adds it. It then needs no command.
-fn next_membership_command(
-    local_node: PeerId,
-    members: &Membership,
-    vote: bool,
-) -> Option<AdminCommand> {
-    let command = |kind: AdminCommandKind| AdminCommand {
-        kind: kind as i32,
-        node: local_node.0,
-        allow_same_host: false,
-    };
-    if members.is_empty() {
-        return Some(command(AdminCommandKind::AddLearner));
-    }
-    let is_learner = members.learners.contains(&local_node.0);
-    (vote && is_learner).then(|| command(AdminCommandKind::Promote))
-}
-
 /// Sends membership commands until this node is a voter, or a learner if it should not vote. A
 /// voter then removes the node that it replaces. A removed node does not join again by itself.
 pub(crate) async fn become_member(
@@ -223,16 +204,20 @@ pub(crate) async fn become_member(
     loop {
         tokio::time::sleep(MEMBERSHIP_INTERVAL).await;
         let Some(status) = handle.status() else { continue };
-        if status.members.is_voter(local_node) {
-            tracing::info!(node = %local_node, "this node is a voter of its cluster");
-            break;
-        }
-        if !vote && status.members.learners.contains(&local_node.0) {
-            return tracing::info!(node = %local_node, "this node is a learner of its cluster");
-        }
-        let Some(command) = next_membership_command(local_node, &status.members, vote) else {
-            continue;
+        let kind = match JoinStep::next(local_node, &status.members, vote) {
+            JoinStep::AddLearner => AdminCommandKind::AddLearner,
+            JoinStep::Promote => AdminCommandKind::Promote,
+            JoinStep::Wait => continue,
+            JoinStep::IsLearner => {
+                return tracing::info!(node = %local_node, "this node is a learner of its cluster");
+            }
+            JoinStep::IsVoter => {
+                tracing::info!(node = %local_node, "this node is a voter of its cluster");
+                break;
+            }
         };
+        let command =
+            AdminCommand { kind: kind as i32, node: local_node.0, allow_same_host: false };
         let reply = tokio::time::timeout(MEMBERSHIP_TIMEOUT, handle.admin_command(command)).await;
         let refusal = match reply {
             Ok(Ok(Reply::Refused(refusal))) => refusal.message,
@@ -282,24 +267,5 @@ mod tests {
         for invalid in ["", "c1", "c1 found", "x joined", "c1 joined x"] {
             assert_eq!(parse(invalid), None, "{invalid}");
         }
-    }
-
-    #[test]
-    fn a_new_node_becomes_a_learner_and_then_a_voter() {
-        let node = PeerId(7);
-        let next = |voters: &[u64], learners: &[u64]| {
-            let members = Membership {
-                voters: voters.to_vec(),
-                learners: learners.to_vec(),
-                ..Membership::default()
-            };
-            next_membership_command(node, &members, true).map(|command| command.kind())
-        };
-        assert_eq!(next(&[], &[]), Some(AdminCommandKind::AddLearner));
-        assert_eq!(next(&[1, 2], &[7]), Some(AdminCommandKind::Promote));
-        assert_eq!(next(&[1, 2], &[]), None, "a removed node does not join again");
-        assert_eq!(next(&[1, 2, 7], &[]), None);
-        let learner = Membership { voters: vec![1, 2], learners: vec![7], ..Membership::default() };
-        assert_eq!(next_membership_command(node, &learner, false), None);
     }
 }

@@ -23,6 +23,7 @@ pub mod effect;
 mod entries_transfer;
 pub mod entry;
 mod executor;
+pub mod formation;
 mod history_transfer;
 mod index_fill;
 pub mod input;

@@ -13,6 +13,7 @@ mod deliveries;
 pub mod endless;
 pub mod faults;
 mod folder;
+pub mod formation;
 mod gateway;
 mod inject;
 mod invariants;

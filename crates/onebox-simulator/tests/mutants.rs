@@ -136,3 +136,13 @@ fn the_simulator_finds_every_mutant() {
     enable_mutant("");
     assert!(missed.is_empty(), "not found within {seeds_max} seeds: {missed:?}");
 }
+
+#[test]
+fn the_simulation_of_cluster_formation_finds_its_mutants() {
+    for name in ["cluster init not announced", "cluster init ignores unreachable peers"] {
+        enable_mutant(name);
+        let mut verdicts = (1..=100).map(onebox_simulator::formation::run);
+        assert!(verdicts.any(|verdict| matches!(verdict, Verdict::Violated(_))), "{name}");
+    }
+    enable_mutant("");
+}

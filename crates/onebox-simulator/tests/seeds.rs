@@ -231,3 +231,10 @@ fn a_panic_in_the_workload_is_reported_in_the_verdict() {
         failed.message
     );
 }
+
+#[test]
+fn nodes_form_exactly_one_cluster() {
+    for seed in 1..=2_000 {
+        assert_eq!(onebox_simulator::formation::run(seed), Verdict::Passed, "seed {seed}");
+    }
+}
