@@ -29,19 +29,25 @@ use crate::limits::{HEALTH_WATCH_INTERVAL, UNAUTHENTICATED_REQUEST_BYTES_MAX};
 /// # Panics
 /// If the schema's descriptors do not decode, which is a bug in the build of the service.
 pub(crate) fn mount(router: Router, gateway: &Arc<Gateway>) -> Router {
-    let builder = || {
+    let builder = |version: &str| {
+        // The descriptors also declare imported services, which this gateway does not serve.
         let builder = Builder::configure()
+            .with_service_name(gateway.schema.service)
+            .with_service_name("grpc.health.v1.Health")
+            .with_service_name(format!("grpc.reflection.{version}.ServerReflection"))
             .register_encoded_file_descriptor_set(gateway.schema.descriptors)
             .register_encoded_file_descriptor_set(events::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
         match &gateway.specs {
-            Some(specs) => builder.register_encoded_file_descriptor_set(specs.descriptors()),
+            Some(specs) => builder
+                .with_service_name(crate::specs::SERVICE)
+                .register_encoded_file_descriptor_set(specs.descriptors()),
             None => builder,
         }
     };
-    let v1 = builder().build_v1().expect("the build has checked the schema's descriptors");
+    let v1 = builder("v1").build_v1().expect("the build has checked the schema's descriptors");
     let v1alpha =
-        builder().build_v1alpha().expect("the build has checked the schema's descriptors");
+        builder("v1alpha").build_v1alpha().expect("the build has checked the schema's descriptors");
     let health = HealthServer::new(NodeHealth { gateway: gateway.clone() })
         .max_decoding_message_size(UNAUTHENTICATED_REQUEST_BYTES_MAX);
     let v1 = v1.max_decoding_message_size(UNAUTHENTICATED_REQUEST_BYTES_MAX);

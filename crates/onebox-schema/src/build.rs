@@ -23,26 +23,40 @@ const LOCK_NAME: &str = "schema.lock";
 /// error.
 ///
 /// If the schema is invalid, the function prints all errors and exits the process with code 1.
+pub fn build(proto: impl AsRef<Path>) {
+    build_with_imports(proto, &[]);
+}
+
+/// Compiles a schema like [`build`]. Searches imported files beside `proto`, and then in `folders`,
+/// which are relative to the crate's folder.
+///
+/// ```no_run
+/// // orders.proto contains `import "inventory.proto";`.
+/// onebox_schema::build_with_imports("orders.proto", &["../inventory"]);
+/// ```
+///
+/// The messages of an imported service are in a module with the name of the service, for example
+/// `inventory::ReserveRequest`. The crate needs no dependency on that service.
 #[expect(
     clippy::disallowed_methods,
     reason = "a build script reports failure through its exit code"
 )]
 #[expect(clippy::print_stderr, reason = "cargo shows the stderr of a failed build script")]
-pub fn build(proto: impl AsRef<Path>) {
-    if let Err(error) = run(proto.as_ref()) {
+pub fn build_with_imports(proto: impl AsRef<Path>, folders: &[&str]) {
+    if let Err(error) = run(proto.as_ref(), folders) {
         eprintln!("{error}");
         process::exit(1);
     }
 }
 
 #[expect(clippy::print_stdout, reason = "cargo reads instructions from stdout")]
-fn run(proto: &Path) -> Result<(), SchemaErrors> {
+fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     let lock_path = proto.with_file_name(LOCK_NAME);
     println!("cargo::rerun-if-changed={}", proto.display());
     println!("cargo::rerun-if-changed={}", lock_path.display());
     println!("cargo::rerun-if-env-changed=CI");
     let lock = read_lock(&lock_path)?;
-    let compiled = compile(proto, lock.as_deref())?;
+    let compiled = compile(proto, folders, lock.as_deref())?;
     for file in &compiled.files {
         println!("cargo::rerun-if-changed={}", file.display());
     }

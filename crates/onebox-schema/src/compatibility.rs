@@ -492,17 +492,17 @@ impl Comparison<'_> {
 
     /// Returns the enum `name` of the new schema, even if no stored message uses it.
     fn new_enum(&self, name: &str) -> Option<EnumDescriptor> {
-        self.model
-            .service
-            .parent_file()
-            .parent_pool()
-            .get_enum_by_name(&format!("{}.{name}", self.model.package))
+        let pool = self.model.service.parent_pool();
+        let own = pool.get_enum_by_name(&format!("{}.{name}", self.model.package));
+        own.or_else(|| pool.get_enum_by_name(name))
     }
 
+    /// Returns a message of the new lock. Imported messages have their full name in the lock.
     fn message(&self, name: &str) -> MessageDescriptor {
-        let full = format!("{}.{name}", self.model.package);
-        let found = self.model.messages.iter().find(|message| message.full_name() == full);
-        found.expect("the new lock was made from this model").clone()
+        let pool = self.model.service.parent_pool();
+        let own = pool.get_message_by_name(&format!("{}.{name}", self.model.package));
+        own.or_else(|| pool.get_message_by_name(name))
+            .expect("the new lock was made from this model")
     }
 
     fn field(&self, message: &str, number: u32) -> prost_reflect::FieldDescriptor {

@@ -5,16 +5,18 @@
 //! `onebox` crate. Equal schemas generate identical bytes.
 
 use prost_build::Module;
+use prost_reflect::ServiceDescriptor;
 use prost_types::FileDescriptorProto;
 
 use crate::SchemaError;
 use crate::declaration::Declaration;
-use crate::model::{DURATION, Model, TIMESTAMP};
+use crate::model::{DURATION, Model, TIMESTAMP, names};
 use crate::source::Sources;
 
 mod debug;
 mod messages;
 mod rules;
+mod sendable;
 mod service;
 mod tables;
 
@@ -25,14 +27,15 @@ const PROST_PATH: &str = "::onebox::private::prost";
 pub(crate) fn module(model: &Model, sources: &Sources, draft: u32) -> Result<String, SchemaError> {
     let failed =
         |error: std::io::Error| sources.main.error(format!("cannot generate code: {error}"));
-    let files = own_files(model, sources);
-    let mut text = String::new();
-    text.push_str(&head(&model.package));
-    text.push_str(&prost_text(model, &files, sources).map_err(failed)?);
-    text.push_str(&pbjson_text(model, &files, sources).map_err(failed)?);
-    text.push_str(&debug::text(model));
+    let mut text = head(&model.package);
+    for import in &model.imports {
+        text.push_str(&import_text(import, sources).map_err(failed)?);
+    }
+    text.push_str(&types_text(model, sources).map_err(failed)?);
     text.push_str(&messages::text(model));
     text.push_str(&rules::text(model));
+    text.push_str(&sendable::text(model));
+    text.push_str(&sendable::replies_text(model));
     text.push_str(&tables::text(model));
     text.push_str(&service::text(model, draft));
     text.push_str("}\n#[allow(unused_imports)]\npub use schema::*;\n");
@@ -55,6 +58,27 @@ fn head(package: &str) -> String {
          use ::onebox::private as onebox_private;\n\
          use ::onebox::private::{{pbjson, prost, serde}};\n"
     )
+}
+
+/// Returns the module with the messages of an imported service.
+fn import_text(import: &Model, sources: &Sources) -> std::io::Result<String> {
+    Ok(format!(
+        "/// The messages of the imported schema `{}`.\npub mod {} {{\n\
+         use super::{{onebox_private, pbjson, prost, serde}};\n{}{}{}{}}}\n",
+        import.package,
+        import.name(),
+        types_text(import, sources)?,
+        messages::imported_text(import),
+        rules::imported_text(import),
+        sendable::text(import),
+    ))
+}
+
+/// Returns the types of one package, with their JSON form.
+fn types_text(model: &Model, sources: &Sources) -> std::io::Result<String> {
+    let files = own_files(model, sources);
+    let types = prost_text(model, &files, sources)?;
+    Ok(types + &pbjson_text(model, &files, sources)? + &debug::text(model))
 }
 
 fn own_files(model: &Model, sources: &Sources) -> Vec<FileDescriptorProto> {
@@ -86,13 +110,14 @@ fn prost_text(
     sources: &Sources,
 ) -> std::io::Result<String> {
     let module = Module::from_protobuf_package_name(&model.package);
-    let times =
-        time_files(sources).map(|file| (Module::from_protobuf_package_name(file.package()), file));
+    let external = external_files(model, sources)
+        .into_iter()
+        .map(|file| (Module::from_protobuf_package_name(file.package()), file));
     let own = files.iter().map(|file| (module.clone(), file.clone()));
-    let requests = own.chain(times).collect();
+    let requests = own.chain(external).collect();
     let mut config = prost_build::Config::new();
-    for name in [TIMESTAMP, DURATION] {
-        config.extern_path(format!(".{name}"), rust_time(name));
+    for (proto, rust) in external_paths(model) {
+        config.extern_path(proto, rust);
     }
     config.prost_path(PROST_PATH).btree_map(["."]).skip_debug(debug::without_derived(model));
     let mut modules = config.generate(requests)?;
@@ -101,9 +126,28 @@ fn prost_text(
 
 /// Returns the files with the types of other packages. prost and pbjson look up the types of all
 /// fields, and generate nothing for external ones.
-fn time_files(sources: &Sources) -> impl Iterator<Item = FileDescriptorProto> {
-    let files = sources.pool.files().filter(|file| file.package_name() == "google.protobuf");
-    files.map(|file| file.file_descriptor_proto().clone())
+fn external_files(model: &Model, sources: &Sources) -> Vec<FileDescriptorProto> {
+    let is_external = |package: &str| {
+        package == "google.protobuf"
+            || other_services(model).any(|service| service.package_name() == package)
+    };
+    let files = sources.pool.files().filter(|file| is_external(file.package_name()));
+    files.map(|file| file.file_descriptor_proto().clone()).collect()
+}
+
+/// Returns the proto path and the Rust path of each external type or package. The Rust paths are
+/// absolute, because prost also uses them in the modules of nested messages.
+fn external_paths(model: &Model) -> impl Iterator<Item = (String, String)> {
+    let times = [TIMESTAMP, DURATION].map(|name| (format!(".{name}"), rust_time(name)));
+    let module = |service: ServiceDescriptor| {
+        let path = format!("crate::schema::{}", names::service(&service));
+        (format!(".{}", service.package_name()), path)
+    };
+    other_services(model).map(module).chain(times)
+}
+
+fn other_services(model: &Model) -> impl Iterator<Item = ServiceDescriptor> {
+    model.service.parent_pool().services().filter(|service| *service != model.service)
 }
 
 /// Returns the Rust type of a google.protobuf type, for example `::onebox::Timestamp`.
@@ -134,10 +178,10 @@ fn pbjson_text(
     let package = format!(".{}", model.package);
     let mut builder = pbjson_build::Builder::new();
     builder.btree_map([package.as_str()]).emit_fields();
-    for name in [TIMESTAMP, DURATION] {
-        builder.extern_path(format!(".{name}"), rust_time(name));
+    for (proto, rust) in external_paths(model) {
+        builder.extern_path(proto, rust);
     }
-    for file in files.iter().cloned().chain(time_files(sources)) {
+    for file in files.iter().cloned().chain(external_files(model, sources)) {
         builder.register_file_descriptor(file);
     }
     let mut text = Vec::new();

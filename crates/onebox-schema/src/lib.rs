@@ -22,7 +22,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use build::build;
+pub use build::{build, build_with_imports};
 
 /// The result of compiling a schema.
 #[derive(Debug)]
@@ -106,16 +106,20 @@ fn keep<T>(result: Result<T, SchemaError>, errors: &mut Vec<SchemaError>) -> Opt
     result.map_err(|error| errors.push(error)).ok()
 }
 
-/// Compiles the schema file `proto`. Imports are resolved relative to its folder.
+/// Compiles the schema file `proto`. Searches imports in its folder, and then in `folders`.
 ///
 /// `lock` is the contents of the committed `schema.lock`, if the file exists. A schema that could
 /// not decode stored events, rows, requests or responses is rejected.
 ///
 /// # Errors
 /// All errors in the schema, or the syntax error that prevents their search.
-pub fn compile(proto: &Path, lock: Option<&str>) -> Result<Compiled, SchemaErrors> {
+pub fn compile(
+    proto: &Path,
+    folders: &[&str],
+    lock: Option<&str>,
+) -> Result<Compiled, SchemaErrors> {
     let (folder, name) = source::split(proto)?;
-    compile_sources(source::from_folder(folder), &name, lock)
+    compile_sources(source::from_folders(folder, folders), &name, lock)
 }
 
 fn compile_sources(

@@ -12,9 +12,11 @@ use crate::{SchemaError, keep};
 
 mod events;
 mod hooks;
+mod imports;
 mod messages;
 pub(crate) mod names;
 mod refusals;
+mod replies;
 mod routes;
 mod rules;
 mod secrets;
@@ -24,6 +26,7 @@ pub(crate) use messages::{
     DURATION, TIMESTAMP, is_optional, is_scalar, is_singular, is_time, map_value_field,
 };
 pub(crate) use refusals::CODE_NAMES;
+pub(crate) use replies::ReplyFields;
 pub(crate) use rules::contains_rules;
 pub(crate) use secrets::{contains_newer_field, contains_secret};
 
@@ -46,6 +49,25 @@ pub(crate) struct Model {
     pub(crate) hooks: Vec<Hook>,
     /// Sorted by id.
     pub(crate) tables: Vec<Table>,
+    /// The schemas of other services that this schema imports, directly or indirectly. Empty in an
+    /// imported schema.
+    pub(crate) imports: Vec<Model>,
+}
+
+impl Model {
+    /// Returns the short name of the service, for example `inventory`.
+    pub(crate) fn name(&self) -> String {
+        names::service(&self.service)
+    }
+
+    /// Returns the Rust path of an own or imported type, for code in the module of this schema.
+    pub(crate) fn rust_path(&self, full_name: &str) -> String {
+        let declares = |import: &&Model| names::is_inside(&import.package, full_name);
+        match self.imports.iter().find(declares) {
+            Some(import) => format!("{}::{}", import.name(), import.rust_path(full_name)),
+            None => names::rust_path(&self.package, full_name),
+        }
+    }
 }
 
 /// A method.
@@ -55,6 +77,8 @@ pub(crate) struct Method {
     /// The roles that may call the method.
     pub(crate) allow: Vec<String>,
     pub(crate) routes: Vec<Route>,
+    /// The short name of the imported service, if the request is an event of that service.
+    pub(crate) follows: Option<String>,
 }
 
 /// An HTTP route of a method.
@@ -147,14 +171,26 @@ pub(crate) enum KeyKind {
     Time,
 }
 
-/// Validates the schema. Returns all errors.
+/// Validates the schema and the schemas that it imports. Returns all errors.
 pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
-    let package = sources.main.package_name().to_owned();
+    let mut model = read_package(sources, &sources.main)?;
+    for file in sources.pool.files().filter(|file| file.services().len() > 0) {
+        if file.package_name() != model.package {
+            let import = read_package(sources, &file)?;
+            imports::check_names(&model, &import).map_err(|error| vec![error])?;
+            // All parts of a JSON response have the same format.
+            model.imports.push(Model { json_numbers: model.json_numbers, ..import });
+        }
+    }
+    Ok(model)
+}
+
+/// Validates the package of the file `main`.
+fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<SchemaError>> {
+    let package = main.package_name().to_owned();
     if package.is_empty() {
         return Err(vec![
-            sources
-                .main
-                .error("the schema has no package; add a line like `package inventory.v1;`"),
+            main.error("the schema has no package; add a line like `package inventory.v1;`"),
         ]);
     }
     let files = package_files(sources, &package).map_err(|error| vec![error])?;
@@ -189,7 +225,9 @@ pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
         refusals,
         hooks,
         tables,
+        imports: Vec::new(),
     };
+    imports::check_stored(&model, &mut errors);
     secrets::check(&model, &mut errors);
     rules::check(&model, &mut errors);
     names::check(&model, &files, &mut errors);
@@ -253,7 +291,9 @@ fn read_method(package: &str, method: MethodDescriptor) -> Result<Method, Schema
             method.name()
         )));
     }
-    for message in [method.input(), method.output()] {
+    let follows = imports::followed_service(&method)?;
+    let own_request = follows.is_none().then(|| method.input());
+    for message in own_request.into_iter().chain([method.output()]) {
         if message.parent_file().package_name() != package {
             return Err(method.error(format!(
                 "method {}: message {} belongs to another package; declare a message in package \
@@ -265,8 +305,11 @@ fn read_method(package: &str, method: MethodDescriptor) -> Result<Method, Schema
     }
     let read_only = crate::options::read_only(&method);
     let routes = routes::read(&method, read_only)?;
-    let allow = crate::options::allow(&method);
-    Ok(Method { descriptor: method, read_only, allow, routes })
+    let allow = match &follows {
+        Some(service) => vec![format!("service:{service}")],
+        None => crate::options::allow(&method),
+    };
+    Ok(Method { descriptor: method, read_only, allow, routes, follows })
 }
 
 /// Rejects two methods with the same request message. The type of a request must identify its
@@ -277,9 +320,12 @@ fn check_requests(methods: &[Method], errors: &mut Vec<SchemaError>) {
         if let Some(other) =
             methods[..position].iter().find(|other| other.descriptor.input() == request)
         {
+            let advice = match method.follows {
+                Some(_) => "follow each event with one method",
+                None => "declare a separate request message for each method",
+            };
             errors.push(method.descriptor.error(format!(
-                "methods {} and {} have the same request message {}; declare a separate request \
-                 message for each method",
+                "methods {} and {} have the same request message {}; {advice}",
                 other.descriptor.name(),
                 method.descriptor.name(),
                 request.name()

@@ -43,9 +43,13 @@ pub(crate) fn split(proto: &Path) -> Result<(PathBuf, String), SchemaError> {
     Ok((folder.to_owned(), name.to_owned()))
 }
 
-/// Resolves imports relative to `folder`.
-pub(crate) fn from_folder(folder: PathBuf) -> impl FileResolver + 'static {
-    IncludeFileResolver::new(folder)
+/// Resolves imports relative to `own`, and then to each of `others`.
+pub(crate) fn from_folders(own: PathBuf, others: &[&str]) -> ChainFileResolver {
+    let mut chain = ChainFileResolver::new();
+    for folder in std::iter::once(own).chain(others.iter().map(PathBuf::from)) {
+        chain.add(IncludeFileResolver::new(folder));
+    }
+    chain
 }
 
 /// Compiles the file `name` and its imports.
@@ -99,11 +103,13 @@ fn located(error: &protox::Error, name: &str) -> SchemaError {
         .strip_prefix(&file)
         .map(|rest| rest.trim_start_matches(':'))
         .and_then(|rest| rest.split(':').next()?.parse().ok());
-    SchemaError {
-        file,
-        line: line.unwrap_or(0),
-        message: format!("{error}{}", allowed_fields(&error.to_string())),
-    }
+    let advice = match error.is_file_not_found() {
+        true => "; copy the file beside the schema, or pass its folder to \
+                 `onebox_schema::build_with_imports`"
+            .to_owned(),
+        false => allowed_fields(&error.to_string()),
+    };
+    SchemaError { file, line: line.unwrap_or(0), message: format!("{error}{advice}") }
 }
 
 /// Lists the fields of an option whose value is invalid. The compiler's message names only the type

@@ -13,6 +13,7 @@ use crate::{Compiled, SchemaErrors, compile, compile_sources};
 mod compatibility;
 mod compatibility_of_calls;
 mod errors;
+mod imports;
 
 /// Files in memory.
 struct Files(BTreeMap<String, String>);
@@ -70,7 +71,7 @@ fn wrapped_text(error: &str) -> String {
 #[test]
 fn generated_code_equals_the_committed_files() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/everything");
-    let compiled = compile(&folder.join("everything.proto"), None).unwrap();
+    let compiled = compile(&folder.join("everything.proto"), &[], None).unwrap();
     let descriptors = folder.join("onebox.everything.v1.descriptors");
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&descriptors, &compiled.descriptors).unwrap();
@@ -81,11 +82,11 @@ fn generated_code_equals_the_committed_files() {
         fs::read(&descriptors).unwrap() == compiled.descriptors,
         "the descriptors differ from the committed file; run the tests with UPDATE_EXPECT=1"
     );
-    assert!(compile(&folder.join("everything.proto"), Some(&compiled.lock)).is_ok());
+    assert!(compile(&folder.join("everything.proto"), &[], Some(&compiled.lock)).is_ok());
 }
 
 #[test]
 fn a_missing_file_is_an_error() {
-    let error = compile(Path::new("nowhere/shop.proto"), None).unwrap_err();
+    let error = compile(Path::new("nowhere/shop.proto"), &[], None).unwrap_err();
     expect_test::expect!["nowhere/shop.proto: file not found"].assert_eq(&error.to_string());
 }

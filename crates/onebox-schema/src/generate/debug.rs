@@ -62,7 +62,7 @@ fn message_text(model: &Model, message: &MessageDescriptor) -> String {
         "impl ::core::fmt::Debug for {path} {{\n\
          fn fmt(&self, formatter: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {{\n\
          let mut debug = formatter.debug_struct({name:?});\n{fields}debug.{finish}()\n}}\n}}\n",
-        path = names::rust_path(&model.package, message.full_name()),
+        path = model.rust_path(message.full_name()),
         name = message.name(),
     )
 }
@@ -72,6 +72,6 @@ fn enum_text(model: &Model, enumeration: &EnumDescriptor) -> String {
         "impl ::core::fmt::Debug for {path} {{\n\
          fn fmt(&self, formatter: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {{ \
          formatter.write_str(self.as_str_name()) }}\n}}\n",
-        path = names::rust_path(&model.package, enumeration.full_name()),
+        path = model.rust_path(enumeration.full_name()),
     )
 }

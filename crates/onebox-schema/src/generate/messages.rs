@@ -31,6 +31,28 @@ pub(crate) fn text(model: &Model) -> String {
             text.push_str(&variables_text(model, &request));
         }
     }
+    text + &field_options_text(model)
+}
+
+/// Returns the generated code of the messages of an imported schema. A feature can neither record
+/// imported events nor return imported refusals.
+pub(crate) fn imported_text(import: &Model) -> String {
+    let mut text = field_options_text(import);
+    for Refusal { message, .. } in &import.refusals {
+        let _ = writeln!(
+            text,
+            "impl {} {{\n/// The value of the field `refusal` in a reply.\n\
+             pub const KIND: &'static str = {:?};\n}}",
+            message.name(),
+            message.full_name()
+        );
+    }
+    text
+}
+
+/// Generates the code for the field options `secret` and `since_version`.
+fn field_options_text(model: &Model) -> String {
+    let mut text = String::new();
     for message in model.messages.iter().filter(|message| contains_secret(message)) {
         text.push_str(&secrets_text(model, message));
     }
@@ -94,7 +116,7 @@ fn refusal_text(refusal: &Refusal) -> String {
 }
 
 fn hook_text(model: &Model, hook: &Hook) -> String {
-    let path = |message: &MessageDescriptor| names::rust_path(&model.package, message.full_name());
+    let path = |message: &MessageDescriptor| model.rust_path(message.full_name());
     format!(
         "impl onebox_private::Hook for {input} {{\n\
          const NAME: &'static str = {name:?};\n\
@@ -122,7 +144,7 @@ fn variables_text(model: &Model, request: &MessageDescriptor) -> String {
          onebox_private::VariableError> {{\n\
          match name {{\n{arms}_ => \
          ::core::result::Result::Err(onebox_private::VariableError::Unknown),\n}}\n}}\n}}\n",
-        path = names::rust_path(&model.package, request.full_name()),
+        path = model.rust_path(request.full_name()),
     )
 }
 
@@ -150,7 +172,7 @@ fn setter(model: &Model, field: &FieldDescriptor) -> String {
     };
     match field.kind() {
         Kind::Enum(enumeration) => {
-            let path = names::rust_path(&model.package, enumeration.full_name());
+            let path = model.rust_path(enumeration.full_name());
             format!("onebox_private::set_enumeration({place}, text, {path}::from_str_name)")
         }
         _ => format!("onebox_private::set_scalar({place}, text)"),
@@ -180,7 +202,7 @@ fn secrets_text(model: &Model, message: &MessageDescriptor) -> String {
     format!(
         "impl onebox_private::Secrets for {path} {{\nfn clear_secrets(&mut self) \
          {{\n{lines}}}\n}}\n",
-        path = names::rust_path(&model.package, message.full_name()),
+        path = model.rust_path(message.full_name()),
     )
 }
 
@@ -218,6 +240,6 @@ fn newer_fields_text(model: &Model, message: &MessageDescriptor) -> String {
     format!(
         "impl onebox_private::NewerFields for {path} {{\nfn newest_field(&self) -> u32 {{\n\
          let mut newest = 1;\n{lines}newest\n}}\n}}\n",
-        path = names::rust_path(&model.package, message.full_name()),
+        path = model.rust_path(message.full_name()),
     )
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{Model, contains_rules, is_optional, map_value_field, names};
+use crate::model::{Model, ReplyFields, contains_rules, is_optional, map_value_field, names};
 use crate::options::{self, FieldOptions};
 
 /// Implements the trait `Rules` for all requests, and for the messages in them that have rules.
@@ -17,8 +17,18 @@ pub(crate) fn text(model: &Model) -> String {
     with_rules.map(|message| message_text(model, message)).collect()
 }
 
+/// Implements the trait `Rules` for the messages of an imported schema. A followed event is already
+/// committed, so no rule rejects it.
+pub(crate) fn imported_text(import: &Model) -> String {
+    let text = |message: &MessageDescriptor| match options::event(message) {
+        Some(_) => Some(format!("impl onebox_private::Rules for {} {{}}\n", message.name())),
+        None => contains_rules(message).then(|| message_text(import, message)),
+    };
+    import.messages.iter().filter_map(text).collect()
+}
+
 fn message_text(model: &Model, message: &MessageDescriptor) -> String {
-    let path = names::rust_path(&model.package, message.full_name());
+    let path = model.rust_path(message.full_name());
     if !contains_rules(message) {
         return format!("impl onebox_private::Rules for {path} {{}}\n");
     }
@@ -28,7 +38,10 @@ fn message_text(model: &Model, message: &MessageDescriptor) -> String {
         if rules.has_rules() {
             checks.push_str(&field_text(&field, &rules));
         }
-        checks.push_str(&nested_text(&field));
+        // Rules do not apply to responses, so they must not reject a reply either.
+        if field.name() != "response" || ReplyFields::of(message).is_none() {
+            checks.push_str(&nested_text(&field));
+        }
     }
     format!(
         "impl onebox_private::Rules for {path} {{\n\

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use prost_reflect::MessageDescriptor;
 
-use crate::model::{Index, KeyField, Method, Model, Table, Verb, contains_secret, names};
+use crate::model::{Index, KeyField, Method, Model, Table, Verb, contains_secret};
 
 /// Returns the generated code of the service.
 pub(crate) fn text(model: &Model, draft: u32) -> String {
@@ -36,8 +36,8 @@ fn method_text(model: &Model, position: usize, method: &Method) -> String {
         } else {
             ""
         },
-        request = names::rust_path(&model.package, method.descriptor.input().full_name()),
-        response = names::rust_path(&model.package, method.descriptor.output().full_name()),
+        request = model.rust_path(method.descriptor.input().full_name()),
+        response = model.rust_path(method.descriptor.output().full_name()),
     )
 }
 
@@ -93,12 +93,13 @@ fn service_text(model: &Model) -> String {
             refusal.message.name()
         );
     }
+    let followed = followed_events_text(model);
     let versions = versions_text(model.versions);
     format!(
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
          impl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
-         {versions}\
+         {versions}{followed}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
          request: &[u8]) \
          -> onebox_private::Outcome<::std::vec::Vec<u8>> {{\nmatch method.0 {{\n{execute}}}\n}}\n\
@@ -150,6 +151,19 @@ fn specs_text(model: &Model) -> String {
     model.methods.iter().map(of).collect()
 }
 
+fn followed_events_text(model: &Model) -> String {
+    let followed = |method: &Method| {
+        Some((method.follows.clone()?, method.descriptor.input().full_name().to_owned()))
+    };
+    let events: Vec<(String, String)> = model.methods.iter().filter_map(followed).collect();
+    if events.is_empty() {
+        return String::new();
+    }
+    format!(
+        "fn followed_events(&self) -> &'static [(&'static str, &'static str)] {{ &{events:?} }}\n"
+    )
+}
+
 fn versions_text(versions: (u32, u32)) -> String {
     match versions {
         (1, 1) => String::new(),
@@ -191,7 +205,7 @@ fn schema_text(model: &Model, draft: u32) -> String {
          methods: &[\n{methods}],\nevents: &[\n{events}],\nrefusals: &[\n{refusals}],\ntables: \
          &[\n{tables}],\n\
          draft: {draft},\ndescriptors: ::core::include_bytes!({descriptors:?}),\n}};\n",
-        name = model.service.name().to_ascii_lowercase(),
+        name = model.name(),
         service = model.service.full_name(),
         descriptors = super::descriptors_file(&model.package),
     )

@@ -1,5 +1,6 @@
 //! Collects the messages of the package and checks rules that hold for every field: the name must
-//! convert to Rust and JSON without ambiguity, and the type must belong to the schema's package.
+//! convert to Rust and JSON without ambiguity, and the type must belong to the schema's package
+//! or to an imported service.
 
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
@@ -83,10 +84,13 @@ fn check_field(field: &FieldDescriptor) -> Result<(), SchemaError> {
     }
     let kind = if field.is_map() { map_value_field(field).kind() } else { field.kind() };
     let package = field.parent_message().package_name();
+    let is_unknown = |other: &str| {
+        other != package && super::imports::service_of(field.parent_pool(), other).is_none()
+    };
     let foreign = match &kind {
         Kind::Message(message) if is_time(message) => None,
-        Kind::Message(message) if message.package_name() != package => Some(message.full_name()),
-        Kind::Enum(enumeration) if enumeration.package_name() != package => {
+        Kind::Message(message) if is_unknown(message.package_name()) => Some(message.full_name()),
+        Kind::Enum(enumeration) if is_unknown(enumeration.package_name()) => {
             Some(enumeration.full_name())
         }
         _ => None,

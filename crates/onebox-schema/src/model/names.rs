@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use prost_reflect::FileDescriptor;
+use prost_reflect::{FileDescriptor, ServiceDescriptor};
 
 use super::{Method, Model};
 use crate::declaration::Declaration;
@@ -41,6 +41,23 @@ pub(crate) fn is_keyword(name: &str) -> bool {
     KEYWORDS.contains(&name) || ["self", "super", "crate", "extern", "gen"].contains(&name)
 }
 
+/// Returns true if the generated module cannot contain a module with this name.
+pub(crate) fn is_reserved_module(name: &str) -> bool {
+    is_keyword(name)
+        || RESERVED_MODULE_NAMES.contains(&name)
+        || ["std", "onebox", "schema"].contains(&name)
+}
+
+/// Returns the short name of a service.
+pub(crate) fn service(service: &ServiceDescriptor) -> String {
+    service.name().to_ascii_lowercase()
+}
+
+/// Returns true if the full name of a type or a package begins with `package`.
+pub(crate) fn is_inside(package: &str, full_name: &str) -> bool {
+    full_name.strip_prefix(package).is_some_and(|rest| rest.starts_with('.'))
+}
+
 /// Returns the Rust name of a field.
 pub(crate) fn field(name: &str) -> String {
     if KEYWORDS.contains(&name) { format!("r#{name}") } else { name.to_owned() }
@@ -58,7 +75,7 @@ pub(crate) fn upper_camel(name: &str) -> String {
 }
 
 /// Converts `TwoWords` to `two_words`.
-fn snake(name: &str) -> String {
+pub(crate) fn snake(name: &str) -> String {
     let mut snake = String::new();
     for character in name.chars() {
         if character.is_ascii_uppercase() && !snake.is_empty() {

@@ -1,0 +1,111 @@
+//! Validates the use of imported services: their names, their types, and followed events.
+//!
+//! Events and rows contain no imported types. A change of an imported schema therefore never changes
+//! the result of `apply`.
+
+use std::collections::BTreeSet;
+
+use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+
+use super::{Model, is_time, map_value_field, names};
+use crate::declaration::Declaration;
+use crate::{SchemaError, options};
+
+/// Returns the short name of the service that a package declares.
+pub(super) fn service_of(pool: &DescriptorPool, package: &str) -> Option<String> {
+    let service = pool.services().find(|service| service.package_name() == package)?;
+    Some(names::service(&service))
+}
+
+/// Returns the short name of the service whose event is the request of this method.
+pub(super) fn followed_service(method: &MethodDescriptor) -> Result<Option<String>, SchemaError> {
+    let input = method.input();
+    if input.package_name() == method.parent_service().package_name() {
+        return Ok(None);
+    }
+    let Some(service) = service_of(method.parent_pool(), input.package_name()) else {
+        return Ok(None);
+    };
+    let problem = if options::event(&input).is_none() {
+        "the message is not an event; follow an event, or declare a request in this package"
+    } else if options::read_only(method) {
+        "the method is read-only; remove `read_only`"
+    } else if options::http(method).is_some() {
+        "the method has an HTTP route; remove `google.api.http`"
+    } else if !options::allow(method).is_empty() {
+        "only the followed service may call the method; remove `allow`"
+    } else {
+        return Ok(Some(service));
+    };
+    Err(method.error(format!(
+        "method {} cannot follow {}: {problem}",
+        method.name(),
+        input.full_name()
+    )))
+}
+
+/// Rejects an import whose module or package conflicts with the schema or with an earlier import.
+pub(super) fn check_names(model: &Model, import: &Model) -> Result<(), SchemaError> {
+    let name = import.name();
+    let known = || std::iter::once(model).chain(&model.imports);
+    let is_nested = |other: &&Model| {
+        names::is_inside(&other.package, &import.package)
+            || names::is_inside(&import.package, &other.package)
+    };
+    let has_same_module = |message: &&MessageDescriptor| {
+        let has_module = message.child_messages().any(|child| !child.is_map_entry())
+            || message.child_enums().len() > 0
+            || message.oneofs().any(|oneof| !oneof.is_synthetic());
+        has_module && message.parent_message().is_none() && names::snake(message.name()) == name
+    };
+    let problem = if let Some(other) = known().find(|other| other.name() == name) {
+        format!("{} has the same short name; rename one service", other.service.full_name())
+    } else if let Some(other) = known().find(is_nested) {
+        format!("its package and package {} are nested; rename one package", other.package)
+    } else if let Some(message) = model.messages.iter().find(has_same_module) {
+        format!("{} also generates the module `{name}`; rename the message", message.full_name())
+    } else if names::is_reserved_module(&name) {
+        format!("the module name `{name}` is reserved; rename the service")
+    } else {
+        return Ok(());
+    };
+    Err(import.service.error(format!("cannot import {}: {problem}", import.service.full_name())))
+}
+
+/// Rejects imported types in events and rows, at any depth.
+pub(super) fn check_stored(model: &Model, errors: &mut Vec<SchemaError>) {
+    let events = model.events.iter().map(|event| ("event", &event.message));
+    let rows = model.tables.iter().map(|table| ("table row", &table.row));
+    for (role, message) in events.chain(rows) {
+        if let Some(field) = imported_field(message, &mut BTreeSet::new()) {
+            errors.push(field.error(format!(
+                "field `{}` has a type that another service can change, but {role} {} would \
+                 store it; declare the type in package {}",
+                field.name(),
+                message.name(),
+                model.package
+            )));
+        }
+    }
+}
+
+fn imported_field(
+    message: &MessageDescriptor,
+    seen: &mut BTreeSet<String>,
+) -> Option<FieldDescriptor> {
+    if !seen.insert(message.full_name().to_owned()) {
+        return None;
+    }
+    let is_imported = |package: &str| {
+        package != message.package_name() && service_of(message.parent_pool(), package).is_some()
+    };
+    message.fields().find_map(|field| {
+        let kind = if field.is_map() { map_value_field(&field).kind() } else { field.kind() };
+        match kind {
+            Kind::Enum(inner) if is_imported(inner.package_name()) => Some(field),
+            Kind::Message(inner) if is_imported(inner.package_name()) => Some(field),
+            Kind::Message(inner) if !is_time(&inner) => imported_field(&inner, seen),
+            _ => None,
+        }
+    })
+}

@@ -1,0 +1,27 @@
+//! Recognizes requests that can receive the result of a message.
+
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+
+use super::{is_singular, is_time};
+
+/// The fields of a request that receive the result of a message.
+pub(crate) struct ReplyFields {
+    /// The type of the field `response`.
+    pub(crate) received: MessageDescriptor,
+    /// The numbers of `response`, `refusal` and `reason`. The last is 0 without such a field.
+    pub(crate) numbers: (u32, u32, u32),
+}
+
+impl ReplyFields {
+    /// Returns `None` unless the request has a message field `response` and a string `refusal`.
+    pub(crate) fn of(request: &MessageDescriptor) -> Option<ReplyFields> {
+        let field = |name: &str| request.get_field_by_name(name).filter(is_singular);
+        let string =
+            |field: FieldDescriptor| (field.kind() == Kind::String).then(|| field.number());
+        let response = field("response")?;
+        let received = response.kind().as_message().filter(|message| !is_time(message))?.clone();
+        let refusal = field("refusal").and_then(string)?;
+        let reason = field("reason").and_then(string).unwrap_or(0);
+        Some(ReplyFields { received, numbers: (response.number(), refusal, reason) })
+    }
+}
