@@ -1,8 +1,9 @@
 //! The service `ledger`: accounts, and transfers between them.
 //!
 //! `ledger.proto` defines the API, events and tables. `features/` implements one method per file, and
-//! `money.rs` moves and holds amounts.
+//! `money.rs` moves and holds amounts. `clearing.rs` has the accounts for transfers between tenants.
 
+mod clearing;
 mod features;
 mod money;
 mod simulation;

@@ -6,7 +6,7 @@ use onebox::prelude::*;
 use crate::{
     Account, BalanceTooLarge, CurrenciesDiffer, ExpireTransferRequest, Held, HoldIsOver,
     HoldTooLong, Line, NotEnoughMoney, NothingHeld, SameAccount, Tables, TransferDiffers,
-    TransferRecord, TransferRequest, Transferred, UnknownAccount, UnknownTransfer,
+    TransferRecord, TransferRequest, Transferred, UnknownAccount, UnknownTransfer, clearing,
 };
 
 /// Returns an account.
@@ -38,6 +38,8 @@ pub(crate) fn transfer(tx: &mut Tx<'_>, request: TransferRequest) -> Outcome<Tim
         return Ok(earlier.at.unwrap_or_default());
     }
     let TransferRequest { id, from, to, amount, hold, note } = request;
+    clearing::require_ordinary(&from)?;
+    clearing::require_ordinary(&to)?;
     if from == to {
         return refuse(SameAccount { transfer: id });
     }

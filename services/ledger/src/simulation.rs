@@ -59,7 +59,14 @@ impl Workload for LedgerWorkload {
                 account: random.choose(&ACCOUNTS).into(),
                 ..ListTransfersRequest::default()
             }),
-            15..60 => Call::write::<Transfer>(&request(random, id(self.transfers))),
+            15..30 => Call::write::<SendTransfer>(&SendTransferRequest {
+                id: id(self.transfers).to_string(),
+                from: random.choose(&ACCOUNTS).into(),
+                tenant: random.choose(&["default", "other"]).into(),
+                to: random.choose(&["ann", "bob", "unknown"]).into(),
+                amount: random.below(50) as i64 + 1,
+            }),
+            30..60 => Call::write::<Transfer>(&request(random, id(self.transfers))),
             60..75 => {
                 let mut transfers = Vec::new();
                 for _ in 0..1 + random.below(5) {
@@ -89,6 +96,7 @@ impl Workload for LedgerWorkload {
     /// Checks that the balances add up to zero, that each one is the sum of its lines, and that
     /// held amounts belong to transfers whose time is not over.
     fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
+        check_in_flight(state)?;
         let mut held: BTreeMap<String, i64> = BTreeMap::new();
         for transfer in state.transfers().all().filter(|transfer| transfer.held > 0) {
             // Timers fire at the next tick of a leader.
@@ -120,5 +128,17 @@ impl Workload for LedgerWorkload {
             }
         }
         if total == 0 { Ok(()) } else { Err(format!("the balances add up to {total}")) }
+    }
+}
+
+/// Checks that the in-flight account has the sum of the transfers without a reply.
+fn check_in_flight(state: &Reader<'_>) -> Result<(), String> {
+    let waiting = state.sent_transfers().all().filter(|sent| sent.state() == SentState::InFlight);
+    let sum: i64 = waiting.map(|sent| sent.amount).sum();
+    let account = state.accounts().get(&clearing::in_flight("EUR")).unwrap_or_default();
+    if account.balance == sum {
+        Ok(())
+    } else {
+        Err(format!("{account:?}, but {sum} is in flight"))
     }
 }

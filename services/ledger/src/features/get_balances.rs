@@ -4,7 +4,8 @@ use onebox::prelude::*;
 
 use super::given;
 use crate::{
-    Account, Balance, GetBalances, GetBalancesRequest, GetBalancesResponse, UnknownAccount, money,
+    Account, Balance, GetBalances, GetBalancesRequest, GetBalancesResponse, TransferArrived,
+    TransferRefunded, TransferSent, UnknownAccount, money,
 };
 
 impl Query for GetBalances {
@@ -31,6 +32,25 @@ impl Query for GetBalances {
                 .when(GetBalancesRequest { accounts: vec!["ann".into(), "bank".into()] })
                 .returns(GetBalancesResponse {
                     balances: vec![balance("ann", 100, 30), balance("bank", -100, 0)],
+                }),
+            spec("a sent amount is in flight, with the other tenant, or refunded")
+                .given(given::accounts())
+                .given(events![
+                    given::sent(),
+                    TransferSent { id: "a".into(), amount: 5, ..given::sent() },
+                    TransferSent { id: "b".into(), amount: 7, ..given::sent() },
+                    TransferArrived { id: "a".into() },
+                    TransferRefunded { id: "b".into(), reason: String::new() },
+                ])
+                .when(GetBalancesRequest {
+                    accounts: ["ann", "@in-flight/EUR", "@tenant/acme/EUR"].map(Into::into).into(),
+                })
+                .returns(GetBalancesResponse {
+                    balances: vec![
+                        balance("ann", 65, 0),
+                        balance("@in-flight/EUR", 30, 0),
+                        balance("@tenant/acme/EUR", 5, 0),
+                    ],
                 }),
             spec("an unknown account has no balance")
                 .given(given::accounts())

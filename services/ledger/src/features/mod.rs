@@ -5,6 +5,9 @@ mod get_balances;
 mod list_transfers;
 mod open_accounts;
 mod post_transfer;
+mod receive_transfer;
+mod send_transfer;
+mod settle_transfer;
 mod transfer;
 mod transfer_batch;
 mod void_transfer;
@@ -13,7 +16,7 @@ mod void_transfer;
 mod given {
     use onebox::prelude::*;
 
-    use crate::{AccountOpened, Held, TransferRequest, Transferred};
+    use crate::{AccountOpened, Held, TransferRequest, TransferSent, Transferred};
 
     /// The time of most specs.
     pub(super) fn now() -> Timestamp {
@@ -41,6 +44,18 @@ mod given {
     pub(super) fn transfer(id: &str, from: &str, to: &str, amount: i64) -> TransferRequest {
         let (id, from, to) = (id.into(), from.into(), to.into());
         TransferRequest { id, from, to, amount, hold: None, note: String::new() }
+    }
+
+    /// Ann has sent 30 to Zoe, whose account belongs to the tenant `acme`.
+    pub(super) fn sent() -> TransferSent {
+        TransferSent {
+            id: "rent".into(),
+            from: "ann".into(),
+            tenant: "acme".into(),
+            to: "zoe".into(),
+            currency: "EUR".into(),
+            amount: 30,
+        }
     }
 
     /// Holds 30 for Ann's order for a day.

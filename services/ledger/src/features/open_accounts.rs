@@ -5,13 +5,14 @@ use onebox::prelude::*;
 use super::given;
 use crate::{
     Account, AccountDiffers, AccountOpened, NewAccount, OpenAccounts, OpenAccountsRequest,
-    OpenAccountsResponse, Tables,
+    OpenAccountsResponse, ReservedAccount, Tables, clearing,
 };
 
 impl Feature for OpenAccounts {
     fn run(tx: &mut Tx<'_>, request: OpenAccountsRequest) -> Outcome<OpenAccountsResponse> {
         let mut opened = 0;
         for NewAccount { id, currency, may_be_negative } in request.accounts {
+            clearing::require_ordinary(&id)?;
             match tx.accounts().get(&id) {
                 None => {
                     tx.record(AccountOpened { id, currency, may_be_negative });
@@ -49,6 +50,9 @@ impl Feature for OpenAccounts {
                 .given(given::accounts())
                 .when(open(vec![new("cem", "EUR"), new("ann", "USD")]))
                 .refused(AccountDiffers { account: "ann".into() }),
+            spec("a client cannot open a clearing account")
+                .when(open(vec![new("@in-flight/EUR", "EUR")]))
+                .refused(ReservedAccount { account: "@in-flight/EUR".into() }),
             spec("a currency has capital letters")
                 .when(open(vec![new("ann", "eur")]))
                 .refused(Refusal::platform(Code::InvalidArgument, "")),

@@ -5,8 +5,9 @@ use onebox::prelude::*;
 use super::given;
 use crate::{
     AccountOpened, BalanceTooLarge, CurrenciesDiffer, ExpireTransferRequest, Held, HoldEnded,
-    HoldIsOver, HoldTooLong, NotEnoughMoney, SameAccount, Transfer, TransferDiffers,
-    TransferRecord, TransferRequest, TransferResponse, Transferred, UnknownAccount, money,
+    HoldIsOver, HoldTooLong, NotEnoughMoney, ReservedAccount, SameAccount, Transfer,
+    TransferDiffers, TransferRecord, TransferRequest, TransferResponse, Transferred,
+    UnknownAccount, money,
 };
 
 impl Feature for Transfer {
@@ -91,6 +92,11 @@ impl Feature for Transfer {
                 .given(given::accounts())
                 .when(given::transfer("order", "ann", "eve", 1))
                 .refused(UnknownAccount { account: "eve".into() }),
+            spec("an amount in flight cannot be spent")
+                .given(given::accounts())
+                .given([given::sent()])
+                .when(given::transfer("order", "@in-flight/EUR", "bob", 1))
+                .refused(ReservedAccount { account: "@in-flight/EUR".into() }),
             spec("both accounts must differ")
                 .given(given::accounts())
                 .when(given::transfer("order", "ann", "ann", 1))
