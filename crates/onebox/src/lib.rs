@@ -14,6 +14,7 @@ pub use onebox_service::{
     Tx, refuse, spec,
 };
 pub use onebox_simulator::{Call, CallResult, Operation, Random, Record, SentMessage, Workload};
+pub use scenario::{Check, Scenario, ServiceClients};
 pub use services::Services;
 pub use testing::{check_specs, uncovered_by_specs};
 pub use web::WebFile;
@@ -26,6 +27,7 @@ mod logging;
 #[doc(hidden)]
 pub mod private;
 mod rules;
+mod scenario;
 mod services;
 mod testing;
 mod web;

@@ -9,7 +9,8 @@ use onebox_service::Schema;
 use tokio::sync::{mpsc, watch};
 
 use crate::binary::{self, Binary, exit_code};
-use crate::{logging, web};
+use crate::commands::demo;
+use crate::{Scenario, logging, web};
 
 /// Several services in one process. Each one has a log and a cluster of its own.
 ///
@@ -21,13 +22,14 @@ use crate::{logging, web};
 pub struct Services {
     name: &'static str,
     services: Vec<Binary>,
+    scenario: Option<Arc<dyn Scenario>>,
 }
 
 impl Services {
     /// Creates the binary, with the name of its command.
     #[must_use]
     pub fn new(name: &'static str) -> Services {
-        Services { name, services: Vec::new() }
+        Services { name, services: Vec::new(), scenario: None }
     }
 
     /// Adds a service. Its position determines its peer port, so append new services at the end.
@@ -35,6 +37,12 @@ impl Services {
     pub fn with(mut self, service: Binary) -> Services {
         self.services.push(service);
         self
+    }
+
+    /// Adds the command `demo`, which runs this scenario on three nodes and kills nodes meanwhile.
+    #[must_use]
+    pub fn demo(self, scenario: impl Scenario) -> Services {
+        Services { scenario: Some(Arc::new(scenario)), ..self }
     }
 
     /// Parses the command line. `serve` runs all services, and `NAME COMMAND` a command of one
@@ -46,10 +54,15 @@ impl Services {
             .subcommand_required(true)
             .arg_required_else_help(true)
             .subcommand(binary::serve_command().about("Runs a node of all services"))
+            .subcommands(self.scenario.is_some().then(demo::services::command))
             .subcommands(names.map(binary::command));
         let matches = command.get_matches();
         match matches.subcommand().expect("clap requires a subcommand") {
             ("serve", arguments) => exit_code(self.name, self.serve(arguments)),
+            ("demo", arguments) if let Some(scenario) = self.scenario.clone() => {
+                let schemas = self.services.iter().map(|binary| binary.service.schema()).collect();
+                exit_code(self.name, demo::services::run(self.name, schemas, scenario, arguments))
+            }
             (name, arguments) => {
                 let is_meant = |binary: &Binary| binary.service.schema().name == name;
                 let position = self.services.iter().position(is_meant);

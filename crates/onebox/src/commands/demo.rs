@@ -25,6 +25,7 @@ use crate::commands::terminal::{grouped, print};
 mod clients;
 mod nodes;
 mod page;
+pub(crate) mod services;
 mod timeline;
 
 pub use crate::commands::http_client::ServiceClient;
@@ -89,21 +90,29 @@ pub(crate) fn run(
         return Err("--duration must be at least 1s and at most 5m".to_owned());
     }
     let rate = *arguments.get_one::<u32>("rate").expect("it has a default");
+    let is_stopped = Notify::new();
+    let demo = demo(service.schema(), load, duration, rate, &is_stopped);
+    let outcome = run_until_second_signal(demo, &is_stopped)?;
+    Ok(if outcome.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn run_until_second_signal<T>(
+    demo: impl Future<Output = Result<T, String>>,
+    is_stopped: &Notify,
+) -> Result<T, String> {
     let runtime =
         Runtime::new().map_err(|error| format!("cannot start the demo's threads: {error}"))?;
     let outcome = runtime.block_on(async {
-        let is_stopped = Notify::new();
         tokio::select! {
-            outcome = demo(service.schema(), load, duration, rate, &is_stopped) => outcome,
-            () = second_signal(&is_stopped) => {
+            outcome = demo => outcome,
+            () = second_signal(is_stopped) => {
                 Err("interrupted before the checks were complete".to_owned())
             }
         }
     });
     // A request of the load may still wait for its response.
     runtime.shutdown_background();
-    let outcome = outcome?;
-    Ok(if outcome.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    outcome
 }
 
 /// Sends a notification at the first Ctrl-C or SIGTERM, and returns at the second.
@@ -120,14 +129,13 @@ async fn demo(
     rate: u32,
     is_stopped: &Notify,
 ) -> Result<Outcome, String> {
-    let nodes = Nodes::new(schema.name, |nodes| {
-        let shown = nodes.iter().map(|node| (node.name(), node.listen));
-        Timeline::new(schema.name, duration, shown)
-    })?;
-    let nodes = Arc::new(nodes);
+    let nodes = Arc::new(Nodes::new(schema.name, vec![schema], duration)?);
     let _cleanup = Cleanup(Arc::clone(&nodes));
     let timeline = Arc::clone(nodes.timeline());
-    let page = page::serve(Arc::clone(&timeline))?;
+    let shown = Arc::clone(&timeline);
+    let page = page::serve(include_str!("demo/page.html"), move |_, path| {
+        (path == "/timeline").then(|| shown.json())
+    })?;
     print(&format!(
         "Three nodes run on this machine. Every {} s the leader is killed.\n\
          Live page: http://{page}\n\
@@ -137,10 +145,7 @@ async fn demo(
     ))?;
 
     timeline.set_phase("starting");
-    nodes.start_dead()?;
-    nodes.create_cluster(schema).await?;
-    nodes.watch(schema);
-    nodes.await_ready().await?;
+    nodes.start_clusters().await?;
     let client = HttpClient::new(nodes.addresses());
     let codec = Codec::new(schema);
     let service =
@@ -190,7 +195,7 @@ async fn demo(
     let held = counted.await.map_err(|panic| panic.to_string())??;
     // Do this last, because repeating a lost write makes it take effect.
     let unknown = clients::count_unknown(&client, writes).await?;
-    let replicas = nodes.compare_replicas().await;
+    let replicas = nodes.compare_replicas(0).await;
 
     let outcome = Outcome::new(totals.acknowledged, unknown, held, replicas.is_ok());
     timeline.set_outcome(outcome.clone());
@@ -225,7 +230,7 @@ async fn kill_leaders(nodes: &Nodes) -> Result<(), String> {
     loop {
         tokio::time::sleep_until(kill_at.into()).await;
         nodes.check_processes()?;
-        if nodes.kill_leader().is_some() {
+        if nodes.leader(0).is_some_and(|leader| nodes.kill(leader)) {
             kill_at = Instant::now() + KILL_EVERY;
             tokio::time::sleep(DEAD_FOR).await;
             nodes.start_dead()?;

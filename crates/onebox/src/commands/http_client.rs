@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -57,6 +58,8 @@ pub(crate) struct HttpResponse {
 pub(crate) struct HttpClient {
     client: Client<HttpConnector, Full<Bytes>>,
     nodes: Arc<[SocketAddr]>,
+    /// Selects one of several services behind the same port.
+    service: Option<&'static str>,
 }
 
 /// The reason why an attempt failed.
@@ -69,7 +72,16 @@ enum Failure {
 
 impl HttpClient {
     pub(crate) fn new(nodes: Arc<[SocketAddr]>) -> HttpClient {
-        HttpClient { client: Client::builder(TokioExecutor::new()).build_http(), nodes }
+        HttpClient {
+            client: Client::builder(TokioExecutor::new()).build_http(),
+            nodes,
+            service: None,
+        }
+    }
+
+    /// Returns a client for one of several services behind the same port.
+    pub(crate) fn of_service(&self, name: &'static str) -> HttpClient {
+        HttpClient { service: Some(name), ..self.clone() }
     }
 
     /// Sends a request, starting with `node`, until a node responds. Sets `node` to the number of
@@ -118,6 +130,9 @@ impl HttpClient {
             .method(&request.method)
             .uri(format!("http://{address}{}", request.path))
             .header(header::CONTENT_TYPE, "application/json");
+        if let Some(service) = self.service {
+            builder = builder.header(header::HOST, format!("{service}.localhost"));
+        }
         if let Some(key) = key {
             builder = builder.header("Idempotency-Key", key);
         }
@@ -165,10 +180,13 @@ impl ServiceClient {
     /// The part of [`call`](Self::call) that does not depend on the types of the method. Otherwise
     /// each service would compile the HTTP client again.
     fn call_encoded(&self, id: MethodId, name: &str, request: &[u8]) -> Result<Vec<u8>, String> {
+        /// Distinguishes the keys of threads that read the same time.
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let call = CALLS.fetch_add(1, Ordering::Relaxed);
         let request = self.codec.request(id, request)?;
         // Without a key, a retry after a lost response would execute the request again.
-        let key = format!("{name}-{:?}", std::time::SystemTime::now());
-        let key = (request.method != HttpMethod::GET).then_some(&*key);
+        let key = format!("{name}-{call}-{:?}", std::time::SystemTime::now());
+        let key = (!self.codec.0.schema.info(id).read_only).then_some(&*key);
         let response = self.runtime.block_on(self.client.send(&request, key, &mut 0))?;
         self.codec.response(id, &response.body)
     }

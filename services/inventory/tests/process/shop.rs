@@ -36,7 +36,7 @@ impl Shop {
             nodes: [None, None, None],
         };
         (0..NODES).for_each(|node| shop.start_node(node));
-        for (port, service) in [(7400, "ledger"), (7401, "capacity"), (7402, "inventory")] {
+        for (port, service) in (7400..).zip(["ledger", "capacity", "inventory", "orders"]) {
             let at = SocketAddr::new(shop.addresses[0], port).to_string();
             await_condition("the cluster is created", || {
                 let mut init = command_of(&[], &binary(), &[]);
@@ -165,7 +165,7 @@ fn reserve(mut client: Client, slot: &Value, stop: &AtomicBool) -> i64 {
 }
 
 #[test]
-fn three_services_in_one_process_survive_the_loss_of_nodes() {
+fn four_services_in_one_process_survive_the_loss_of_nodes() {
     let _turn = turn();
     let mut shop = Shop::start();
     let mut client = Client::new(&shop);

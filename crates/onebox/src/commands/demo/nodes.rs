@@ -2,6 +2,7 @@
 //! Dropping [`Cleanup`] ends the processes and removes the data.
 
 use std::net::{SocketAddr, TcpListener};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Child;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -11,6 +12,7 @@ use std::time::{Duration, Instant};
 use onebox_node::Settings;
 use onebox_node::admin::{self, ClusterStatus};
 use onebox_service::Schema;
+use serde::Serialize;
 
 use super::timeline::{Role, Timeline};
 use crate::commands::local_node::LocalNode;
@@ -23,6 +25,21 @@ const STATUS_EVERY: Duration = Duration::from_millis(50);
 const LAG_MAX: u64 = 1_000;
 /// The time limit for the nodes to form a cluster, or to reach equal states.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The ports of the nodes. They are below the ephemeral range, so that no outgoing connection takes
+/// the port of a killed node.
+const PORTS: Range<u16> = 10_000..20_000;
+
+/// A node, for a page.
+#[derive(Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NodeState {
+    name: String,
+    address: SocketAddr,
+    is_running: bool,
+    has_started: bool,
+    /// The names of the services that the node leads.
+    leads: Vec<&'static str>,
+}
 
 /// Ends the processes and removes their data on drop, also after an error.
 pub(super) struct Cleanup(pub(super) Arc<Nodes>);
@@ -36,6 +53,8 @@ impl Drop for Cleanup {
 /// The nodes, their processes and their data.
 pub(super) struct Nodes {
     directory: PathBuf,
+    /// The services of each process. The timeline has the roles in the first service.
+    schemas: Vec<&'static Schema>,
     nodes: Vec<LocalNode>,
     timeline: Arc<Timeline>,
     /// One item for each node; empty after the cleanup.
@@ -46,8 +65,8 @@ pub(super) struct Nodes {
 #[derive(Default)]
 struct Slot {
     process: Option<Child>,
-    /// `None` while the process does not respond.
-    status: Option<ClusterStatus>,
+    /// One status for each service. Empty while the process does not respond.
+    statuses: Vec<ClusterStatus>,
     /// True once the process has caught up with the leader. If the process later has no leader, it
     /// takes part in an election and is not starting.
     has_started: bool,
@@ -59,23 +78,26 @@ impl Nodes {
     /// # Errors
     /// Returns a description if there is no free port.
     pub(super) fn new(
-        service: &'static str,
-        timeline: impl FnOnce(&[LocalNode]) -> Timeline,
+        name: &'static str,
+        schemas: Vec<&'static Schema>,
+        duration: Duration,
     ) -> Result<Nodes, String> {
-        let directory = std::env::temp_dir().join(format!("{service}-demo-{}", std::process::id()));
-        let ports = free_addresses(2 * NODES)?;
+        let directory = std::env::temp_dir().join(format!("{name}-demo-{}", std::process::id()));
+        let ports = free_addresses((1 + schemas.len()) * NODES)?;
+        let peers: Vec<_> = ports[NODES..].iter().copied().step_by(schemas.len()).collect();
         let nodes: Vec<LocalNode> = (0..NODES)
             .map(|node| LocalNode {
                 number: node as u16 + 1,
                 data: directory.join(format!("node-{}", node + 1)),
                 listen: ports[node],
-                peer_listen: ports[NODES + node],
-                peers: ports[NODES..].to_vec(),
+                peer_listen: peers[node],
+                peers: peers.clone(),
             })
             .collect();
-        let timeline = Arc::new(timeline(&nodes));
+        let shown = nodes.iter().map(|node| (node.name(), node.listen));
+        let timeline = Arc::new(Timeline::new(name, duration, shown));
         let slots = Mutex::new((0..NODES).map(|_| Slot::default()).collect());
-        Ok(Nodes { directory, nodes, timeline, slots })
+        Ok(Nodes { directory, schemas, nodes, timeline, slots })
     }
 
     pub(super) fn timeline(&self) -> &Arc<Timeline> {
@@ -118,30 +140,63 @@ impl Nodes {
         (0..NODES).filter(is_dead).try_for_each(|node| self.start(node))
     }
 
-    /// Kills the leader with SIGKILL. Returns its index. Returns `None`, and kills nothing, if
-    /// another node is down or catching up, because then no majority would be left.
-    pub(super) fn kill_leader(&self) -> Option<usize> {
-        let mut slots = self.slots();
-        if !slots.iter().all(|slot| is_caught_up(slot, &slots)) {
-            return None;
-        }
-        let leader = leader(&slots)?;
-        let process = slots[leader].process.as_mut()?;
-        let _ = process.kill();
-        self.timeline.killed(leader);
-        let _ = process.wait();
-        slots[leader] = Slot::default();
-        Some(leader)
+    /// Returns the node that leads the service at this position.
+    pub(super) fn leader(&self, service: usize) -> Option<usize> {
+        leader(&self.slots(), service)
     }
 
-    /// Creates a cluster of the new nodes.
+    /// Returns the current state of each node.
+    pub(super) fn describe(&self) -> Vec<NodeState> {
+        let slots = self.slots();
+        let describe = |(node, slot): (usize, &Slot)| {
+            let led =
+                (0..self.schemas.len()).filter(|service| leader(&slots, *service) == Some(node));
+            NodeState {
+                name: self.nodes[node].name(),
+                address: self.nodes[node].listen,
+                is_running: slot.process.is_some(),
+                has_started: slot.has_started,
+                leads: led.map(|service| self.schemas[service].name).collect(),
+            }
+        };
+        slots.iter().enumerate().map(describe).collect()
+    }
+
+    /// Kills a node with SIGKILL. Returns false, and kills nothing, if another node is down or
+    /// catching up, because then no majority would be left.
+    pub(super) fn kill(&self, node: usize) -> bool {
+        let mut slots = self.slots();
+        if !slots.iter().all(|slot| is_caught_up(slot, &slots)) {
+            return false;
+        }
+        let Some(process) = slots.get_mut(node).and_then(|slot| slot.process.as_mut()) else {
+            return false;
+        };
+        let _ = process.kill();
+        self.timeline.killed(node);
+        let _ = process.wait();
+        slots[node] = Slot::default();
+        true
+    }
+
+    /// Starts the new nodes, creates a cluster for each service, and waits until all are ready.
     ///
     /// # Errors
     /// Returns a description if a node exits, or after the time limit.
-    pub(super) async fn create_cluster(&self, schema: &'static Schema) -> Result<(), String> {
+    pub(super) async fn start_clusters(self: &Arc<Nodes>) -> Result<(), String> {
+        self.start_dead()?;
+        for service in 0..self.schemas.len() {
+            self.create_cluster(service).await?;
+        }
+        self.watch();
+        self.await_ready().await
+    }
+
+    async fn create_cluster(&self, service: usize) -> Result<(), String> {
+        let (schema, first) = (self.schemas[service], &self.nodes[service % NODES]);
         let started = Instant::now();
         loop {
-            let node = self.nodes[0].clone();
+            let node = LocalNode { peer_listen: peer_address(first, service), ..first.clone() };
             let create = move || node.create_cluster(schema, &Settings::default());
             let created = tokio::task::spawn_blocking(create).await;
             // The attempt to create the cluster fails while the nodes start.
@@ -157,7 +212,8 @@ impl Nodes {
     /// Returns true when there is a leader, and all nodes vote, know a leader and are caught up.
     fn are_ready(&self) -> bool {
         let slots = self.slots();
-        leader(&slots).is_some() && slots.iter().all(|slot| is_caught_up(slot, &slots))
+        (0..self.schemas.len()).all(|service| leader(&slots, service).is_some())
+            && slots.iter().all(|slot| is_caught_up(slot, &slots))
     }
 
     /// Waits until all nodes are ready.
@@ -191,13 +247,13 @@ impl Nodes {
 
     /// Compares the state digests of all replicas at one log index. Returns the index and the
     /// digest, or the digests that differ.
-    pub(super) async fn compare_replicas(&self) -> Result<(u64, u64), String> {
+    pub(super) async fn compare_replicas(&self, service: usize) -> Result<(u64, u64), String> {
         let started = Instant::now();
         loop {
             let states: Vec<Option<(u64, u64)>> = self
                 .slots()
                 .iter()
-                .map(|slot| slot.status.as_ref().map(|status| (status.applied, status.digest)))
+                .map(|slot| slot.statuses.get(service).map(|one| (one.applied, one.digest)))
                 .collect();
             if let Some(Some(first)) = states.first().copied()
                 && states.iter().all(|state| *state == Some(first))
@@ -218,33 +274,36 @@ impl Nodes {
     }
 
     /// Starts a thread for each node, which updates the node's role and status until the cleanup.
-    pub(super) fn watch(self: &Arc<Nodes>, schema: &'static Schema) {
-        for (node, local) in self.nodes.iter().enumerate() {
-            let (nodes, address) = (Arc::downgrade(self), local.peer_listen.to_string());
+    fn watch(self: &Arc<Nodes>) {
+        for (node, local) in self.nodes.iter().cloned().enumerate() {
+            let (nodes, schemas) = (Arc::downgrade(self), self.schemas.clone());
             thread::spawn(move || {
                 let settings = Settings::default();
+                let status = |service: usize| {
+                    let address = peer_address(&local, service).to_string();
+                    admin::status(schemas[service], &settings, &address, 0).ok()
+                };
                 while let Some(process) = process_id(&nodes, node) {
-                    let status =
-                        process.and_then(|_| admin::status(schema, &settings, &address, 0).ok());
+                    let statuses = process.and_then(|_| (0..schemas.len()).map(status).collect());
                     let Some(nodes) = nodes.upgrade() else { return };
-                    nodes.note_status(node, process, status);
+                    nodes.note_status(node, process, statuses.unwrap_or_default());
                     drop(nodes);
-                    thread::sleep(STATUS_EVERY);
+                    thread::sleep(STATUS_EVERY * schemas.len() as u32);
                 }
             });
         }
     }
 
-    fn note_status(&self, node: usize, process: Option<u32>, status: Option<ClusterStatus>) {
+    fn note_status(&self, node: usize, process: Option<u32>, statuses: Vec<ClusterStatus>) {
         let mut slots = self.slots();
         let current = slots.get(node).and_then(|slot| slot.process.as_ref()).map(Child::id);
         // The node was killed or started since the status was read.
         if process.is_none() || current != process {
             return;
         }
-        slots[node].status = status;
+        slots[node].statuses = statuses;
         slots[node].has_started |= is_caught_up(&slots[node], &slots);
-        let role = if leader(&slots) == Some(node) {
+        let role = if leader(&slots, 0) == Some(node) {
             Role::Leader
         } else if slots[node].has_started {
             Role::Follower
@@ -280,33 +339,41 @@ fn process_id(nodes: &Weak<Nodes>, node: usize) -> Option<Option<u32>> {
     slots.get(node).map(|slot| slot.process.as_ref().map(Child::id))
 }
 
-/// Returns the leader in the highest term.
-fn leader(slots: &[Slot]) -> Option<usize> {
+/// Returns the peer address of the service at this position. The services of a process have
+/// consecutive ports.
+fn peer_address(node: &LocalNode, service: usize) -> SocketAddr {
+    SocketAddr::new(node.peer_listen.ip(), node.peer_listen.port() + service as u16)
+}
+
+/// Returns the leader of a service in the highest term.
+fn leader(slots: &[Slot], service: usize) -> Option<usize> {
     let statuses = slots.iter().enumerate().filter_map(|(node, slot)| {
-        let status = slot.status.as_ref()?;
+        let status = slot.statuses.get(service)?;
         (status.leader == Some(status.node)).then_some((status.term, node))
     });
-    let highest = slots.iter().filter_map(|slot| slot.status.as_ref()).map(|one| one.term).max();
+    let highest = slots.iter().filter_map(|slot| Some(slot.statuses.get(service)?.term)).max();
     statuses.max().filter(|(term, _)| Some(*term) == highest).map(|(_, node)| node)
 }
 
-/// Returns true if a node votes, follows a leader and has nearly all entries.
+/// Returns true if a node votes, follows a leader and has nearly all entries, in every service.
 fn is_caught_up(slot: &Slot, all: &[Slot]) -> bool {
-    let committed = all.iter().filter_map(|slot| slot.status.as_ref()).map(|one| one.committed);
-    let newest = committed.max().unwrap_or(0);
-    slot.status.as_ref().is_some_and(|status| {
+    let is_current = |(service, status): (usize, &ClusterStatus)| {
+        let committed = all.iter().filter_map(|slot| Some(slot.statuses.get(service)?.committed));
         status.leader.is_some()
             && status.voters.len() == NODES
             && status.voters.contains(&status.node)
-            && status.applied + LAG_MAX >= newest
-    })
+            && status.applied + LAG_MAX >= committed.max().unwrap_or(0)
+    };
+    !slot.statuses.is_empty() && slot.statuses.iter().enumerate().all(is_current)
 }
 
-/// Returns free addresses on this machine.
+/// Returns free addresses with consecutive ports on this machine.
 fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
-    // Keep all of them open until the end, so that they are different.
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
-    let listeners = listeners.collect::<Result<Vec<_>, _>>();
-    let addresses = listeners.and_then(|open| open.iter().map(TcpListener::local_addr).collect());
-    addresses.map_err(|error| format!("cannot find a free port on 127.0.0.1: {error}"))
+    let addresses: Vec<_> = PORTS.map(|port| SocketAddr::from(([127, 0, 0, 1], port))).collect();
+    let blocks = addresses.chunks_exact(count);
+    // Demos that start at the same time begin their search at different ports.
+    let first = std::process::id() as usize % blocks.len();
+    let mut candidates = blocks.clone().skip(first).chain(blocks.take(first));
+    let free = candidates.find(|block| block.iter().all(|at| TcpListener::bind(at).is_ok()));
+    free.map(<[_]>::to_vec).ok_or_else(|| format!("cannot find {count} free ports on 127.0.0.1"))
 }

@@ -1,0 +1,18 @@
+//! The service `orders`: an order takes stock, a delivery slot and money from three other services.
+//!
+//! `orders.proto` defines the API, events and tables. `features/` implements one method per file.
+//! `order.rs` describes the steps of an order.
+
+mod features;
+mod order;
+mod simulation;
+
+pub use order::{SHOP_ACCOUNT, SLOT_RESOURCE};
+pub use simulation::OrdersWorkload;
+
+onebox::schema!("orders.v1");
+
+/// Returns the binary of the service.
+pub fn binary() -> onebox::Binary {
+    onebox::Binary::new(Orders).simulation_workload(OrdersWorkload::default)
+}
