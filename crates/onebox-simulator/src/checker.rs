@@ -4,15 +4,17 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::AppliedEntry;
-use onebox_replica::entry::{Entry, RecordKind};
-use onebox_service::TenantId;
+use onebox_replica::entry::{Entry, Private, Record, RecordKind};
+use onebox_service::Event;
 use onebox_service::attempt::{RequestId, RequestStatus};
+use onebox_service::message::DeliveryRefused;
+use onebox_service::timer::TimerFailed;
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 
 use crate::invariants::applied_by_a_majority::AppliedPositions;
 use crate::invariants::events_are_numbered::EventNumbers;
-use crate::invariants::messages_execute_once::Messages;
+use crate::invariants::messages_execute_once::{Messages, position_of};
 use crate::invariants::one_leader_per_term::Leaders;
 use crate::invariants::refusals_change_nothing::RefusedRequests;
 use crate::invariants::replicas_agree::AppliedEntries;
@@ -20,7 +22,7 @@ use crate::invariants::requests_take_effect_once::{CommittedRequests, Key};
 use crate::invariants::timers_fire_once::Timers;
 use crate::invariants::webhooks_get_all_events::Webhook;
 use crate::invariants::{Violation, acknowledged_writes_survive, reads_never_go_back};
-use crate::workload::Workload;
+use crate::workload::{Call, Workload};
 
 #[derive(Default)]
 pub(crate) struct Checker {
@@ -86,15 +88,14 @@ impl Checker {
             self.timers.add(decoded.header.time, &record, &private)?;
             self.messages.add(&record, &private);
             self.webhook.add(&record, &private)?;
-            if record.kind != RecordKind::Call {
-                continue;
+            if record.kind == RecordKind::Call {
+                self.committed.add(entry.index, &record, &private)?;
+                self.refused.check_committed(&record, private.idempotency_key)?;
             }
-            self.committed.add(entry.index, &record, &private)?;
-            self.refused.check_committed(&record, private.idempotency_key)?;
-            let workload = (record.tenant.0 - TenantId::DEFAULT.0) as usize;
-            workloads[workload]
-                .committed(&record)
-                .map_err(|message| ("the workload's checks", message))?;
+            compare_with_model(&record, &private, workloads).map_err(|message| {
+                let place = format!("{} in entry {}", record.method, entry.index);
+                ("the workload's checks", format!("{place}: {message}"))
+            })?;
         }
         Ok(())
     }
@@ -141,4 +142,22 @@ impl Checker {
     ) -> Result<(), Violation> {
         self.refused.add(id, key, &self.committed)
     }
+}
+
+/// Passes a record to the workload of its tenant, if the record is that of a successful feature.
+fn compare_with_model(
+    record: &Record<'_>,
+    private: &Private<'_>,
+    workloads: &mut [Box<dyn Workload>],
+) -> Result<(), String> {
+    if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
+        || private.events().any(|event| [TimerFailed::ID, DeliveryRefused::ID].contains(&event.id))
+    {
+        return Ok(());
+    }
+    let workload = &mut workloads[position_of(record.tenant)];
+    let Some(method) = workload.service().schema().method(record.method) else { return Ok(()) };
+    let body = private.request.to_vec();
+    let call = Call { method, body, read_only: false, always_writes: false };
+    workload.committed(&call, private.response)
 }

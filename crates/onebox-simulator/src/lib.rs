@@ -43,7 +43,6 @@ pub mod workload;
 
 pub use faults::{FAULTS, Fault, Injection};
 pub use invariants::{FailedInvariant, Verdict};
-pub use onebox_replica::entry::Record;
 pub use plan::{Options, PARTITIONS_MAX};
 pub use random::Random;
 pub use simulation::{Report, run};

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use onebox_replica::Consistency;
-use onebox_replica::entry::Record;
 use onebox_service::timer::AnyRequest;
 use onebox_service::{Code, Method, MethodId, Outcome, Reader, Refusal, Sendable, Service};
 use prost::Message;
@@ -69,12 +68,12 @@ pub trait Workload {
     /// Called when a client receives the response to a call, or a refusal.
     fn completed(&mut self, _call: &Call, _result: Result<&[u8], &Refusal>) {}
 
-    /// Called for each committed request of the tenant, in the order of the log. The workload can compare the
-    /// request with a reference model.
+    /// Called for each successful request of the tenant, in the order of the log, for comparison with
+    /// a reference model. The response is empty for timers, and for messages without a reply.
     ///
     /// # Errors
     /// A description of the difference.
-    fn committed(&mut self, _record: &Record<'_>) -> Result<(), String> {
+    fn committed(&mut self, _call: &Call, _response: &[u8]) -> Result<(), String> {
         Ok(())
     }
 

@@ -13,7 +13,7 @@ pub use onebox_service::{
     Scan, Schema, ScriptInstalled, Sendable, Service, Spec, Table, TenantId, Time, Timestamp, To,
     Tx, refuse, spec,
 };
-pub use onebox_simulator::{Call, CallResult, Operation, Random, Record, SentMessage, Workload};
+pub use onebox_simulator::{Call, CallResult, Operation, Random, SentMessage, Workload};
 pub use scenario::{Check, Scenario, ServiceClients};
 pub use services::Services;
 pub use testing::{check_specs, uncovered_by_specs};

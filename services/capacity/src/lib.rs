@@ -4,6 +4,7 @@
 //! and `pool.rs` holds the rules that several methods share.
 
 mod features;
+mod model;
 mod pool;
 mod simulation;
 

@@ -15,6 +15,7 @@ const RESERVATIONS_MAX: usize = 20;
 #[derive(Debug, Clone, Default)]
 pub struct CapacityWorkload {
     has_pools: bool,
+    model: model::Model,
     reservations: Vec<u64>,
 }
 
@@ -60,6 +61,10 @@ impl Workload for CapacityWorkload {
                 may_overbook: false,
             }),
         }
+    }
+
+    fn committed(&mut self, call: &Call, response: &[u8]) -> Result<(), String> {
+        self.model.execute(call, response).ok_or_else(|| "the model decides otherwise".to_owned())
     }
 
     fn completed(&mut self, call: &Call, result: Result<&[u8], &Refusal>) {

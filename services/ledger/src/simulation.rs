@@ -15,6 +15,7 @@ const ACCOUNTS: [&str; 5] = ["bank", "ann", "bob", "cem", "eve"];
 #[derive(Debug, Clone, Default)]
 pub struct LedgerWorkload {
     has_accounts: bool,
+    model: model::Model,
     transfers: u64,
 }
 
@@ -86,6 +87,10 @@ impl Workload for LedgerWorkload {
             90..97 => Call::write::<VoidTransfer>(&VoidTransferRequest { id: earlier.to_string() }),
             _ => Call::write::<ExpireTransfer>(&ExpireTransferRequest { id: earlier.to_string() }),
         }
+    }
+
+    fn committed(&mut self, call: &Call, response: &[u8]) -> Result<(), String> {
+        self.model.execute(call, response).ok_or_else(|| "the model decides otherwise".to_owned())
     }
 
     fn completed(&mut self, call: &Call, result: Result<&[u8], &Refusal>) {
