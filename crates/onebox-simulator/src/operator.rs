@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use onebox_replica::{Input, MembershipChange, PeerId};
 
+use crate::faults::Fault;
 use crate::machine::{Build, Machine, ReplicaId};
 use crate::simulation::{Event, Phase, Simulation};
 use crate::trace::TraceEventKind;
@@ -18,6 +19,7 @@ impl Simulation {
     pub(crate) fn run_operator(&mut self) {
         self.at(self.now + OPERATOR_INTERVAL, Event::Operator);
         self.rehearse_recovery();
+        self.continue_upgrade();
         for partition in 0..self.partitions.len() {
             self.change_members(partition);
             if !self.partitions[partition].has_second_tenant {
@@ -26,6 +28,27 @@ impl Simulation {
                 self.add_followed_events(partition);
                 self.operate_webhook(partition);
             }
+        }
+    }
+
+    /// Returns true while faults of this kind are injected.
+    pub(crate) fn injects(&self, fault: Fault) -> bool {
+        self.phase == Phase::Faults
+            && self.options.faults.contains(&fault)
+            && !self.options.is_without_faults()
+    }
+
+    /// Upgrades one machine after the other in the second half of a run. Faults then also interrupt
+    /// the activation, and the fill of added indexes.
+    fn continue_upgrade(&mut self) {
+        let is_old = |machine: &Machine| machine.build == Build::Old && machine.process.is_some();
+        if self.injects(Fault::Upgrade)
+            && self.now > self.options.micros / 2
+            && let Some(machine) = self.machines.iter().position(is_old)
+            && self.random.one_in(4)
+        {
+            self.machines[machine].build = Build::New;
+            self.drain(machine);
         }
     }
 

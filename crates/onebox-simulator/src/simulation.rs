@@ -22,7 +22,7 @@ use onebox_store::{Disk, LogIndex, NodeId, Term};
 
 use crate::deliveries::Origin;
 use crate::endless::take_endless_call;
-use crate::faults::Counts;
+use crate::faults::{Counts, Fault};
 use crate::gateway::{Gateway, ReadRequest};
 use crate::invariants::Verdict;
 use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
@@ -644,6 +644,12 @@ impl Simulation {
                 if !buggify::happened("a peer sends a wrong block") =>
             {
                 self.violated("peer messages are valid", format!("from {from}: {fault}"))
+            }
+            // A fill is so short that other faults hardly ever interrupt it.
+            Notice::IndexFill { next_tenant: Some(_), .. } if self.injects(Fault::PowerLoss) => {
+                self.trace.add(self.now, location, TraceEventKind::Note(format!("{notice:?}")));
+                let when = self.now + self.random.below(self.plan.tick);
+                self.at(when, Event::PowerLoss(machine, self.machines[machine].incarnation));
             }
             Notice::ServicePanicked { method, what } => {
                 self.violated("the service has no bugs", format!("{method}: {what}"))

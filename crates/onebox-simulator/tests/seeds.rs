@@ -66,14 +66,18 @@ fn a_replica_with_a_memory_failure_recovers() {
 #[test]
 fn another_leader_continues_the_fill_of_an_index() {
     let has_two_leaders = |seed| {
-        let report =
-            simulate(&Options { trace: true, partitions: Some(1), ..Options::of_seed(seed) });
+        let report = simulate(&Options {
+            trace: true,
+            partitions: Some(1),
+            micros: 30_000_000,
+            ..Options::of_seed(seed)
+        });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         let mut steps =
             report.trace.events.iter().filter(|event| event.to_string().contains("IndexFill"));
         steps.next().is_some_and(|first| steps.any(|step| step.location != first.location))
     };
-    assert!((1..=200).any(has_two_leaders), "leadership changes during some fill");
+    assert!((1..=60).any(has_two_leaders), "leadership changes during some fill");
 }
 
 #[test]
