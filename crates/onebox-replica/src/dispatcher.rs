@@ -41,8 +41,8 @@ pub struct DispatcherConfig {
     pub batch_max: usize,
     /// Microseconds between two attempts to reach a service.
     pub service_retry_max: u64,
-    /// Microseconds between two attempts to deliver an event to a webhook.
-    pub webhook_retry_max: u64,
+    /// Microseconds between two attempts to reach a webhook, or a tenant that does not exist.
+    pub slow_retry_max: u64,
 }
 
 impl Default for DispatcherConfig {
@@ -50,7 +50,7 @@ impl Default for DispatcherConfig {
         DispatcherConfig {
             batch_max: BATCH_MAX,
             service_retry_max: 5_000_000,
-            webhook_retry_max: 60_000_000,
+            slow_retry_max: 60_000_000,
         }
     }
 }

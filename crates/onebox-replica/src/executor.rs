@@ -401,7 +401,7 @@ impl Executor {
             execute::fire(&*self.service, method, timer, &mut self.state, &context, recorded);
         self.running.end();
         self.rows_used += recorded.rows_used();
-        (name, result.map(|_| self.reexecution.inputs(&tenant_name, &context)))
+        (name, result.map(|_| self.reexecution.inputs(&tenant_name, &context, recorded)))
     }
 
     /// Searches all timers again, because an entry was undone.
@@ -900,8 +900,10 @@ impl Executor {
                 let mut logged_response = self.service.redact_response(method, &response);
                 let mut inputs = Vec::new();
                 if !has_secrets && matches!(logged_response, Cow::Borrowed(_)) {
-                    inputs = self.reexecution.inputs(tenant_name, &context);
-                    self.reexecution.buggify_response(&mut response);
+                    inputs = self.reexecution.inputs(tenant_name, &context, &recorded);
+                    if !inputs.is_empty() {
+                        self.reexecution.buggify_response(&mut response);
+                    }
                     logged_response = Cow::Borrowed(&response);
                 }
                 let record = NewRecord {

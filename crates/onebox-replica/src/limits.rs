@@ -80,7 +80,7 @@ pub struct Limits {
     /// Append messages to one peer that are not acknowledged yet.
     pub messages_in_flight_max: usize,
     /// Committed entries that a majority has not applied yet. Does not apply with
-    /// [`AckPolicy::Committed`](crate::AckPolicy::Committed). The default is about a second of work.
+    /// [`AckPolicy::Committed`](crate::AckPolicy::Committed). The default is about 1 s of work.
     pub entries_unapplied_max: usize,
     /// Bytes of proposed entries that are not committed yet.
     pub uncommitted_bytes_max: u64,

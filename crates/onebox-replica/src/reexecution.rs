@@ -60,8 +60,16 @@ impl Reexecution {
     }
 
     /// Encodes the inputs of a request for its record. Returns no bytes under other ack policies.
-    pub(crate) fn inputs(&self, tenant_name: &str, context: &Context<'_>) -> Vec<u8> {
-        let Some(build) = self.build else { return Vec::new() };
+    pub(crate) fn inputs(
+        &self,
+        tenant_name: &str,
+        context: &Context<'_>,
+        recorded: &RecordedEvents,
+    ) -> Vec<u8> {
+        // Otherwise a tenant could cause disputes, which fail the writes of other tenants.
+        let Some(build) = self.build.filter(|_| !recorded.has_run_script()) else {
+            return Vec::new();
+        };
         let inputs = ExecutionInputs {
             build,
             seed: context.seed,

@@ -39,6 +39,7 @@ pub struct RecordedEvents {
     bytes: Vec<u8>,
     events: Vec<(EventId, Range<usize>)>,
     rows_used: u64,
+    pub(crate) has_run_script: bool,
 }
 
 impl RecordedEvents {
@@ -47,6 +48,13 @@ impl RecordedEvents {
         self.bytes.clear();
         self.events.clear();
         self.rows_used = 0;
+        self.has_run_script = false;
+    }
+
+    /// Returns true if the request ran a script of its tenant. Such a script can give another result
+    /// on each node, for example from the address of a table.
+    pub fn has_run_script(&self) -> bool {
+        self.has_run_script
     }
 
     /// Returns the number of rows that the request read, scanned and wrote, even if it failed.

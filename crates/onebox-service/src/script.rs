@@ -6,7 +6,7 @@
 use prost::Message;
 
 use crate::keyspace::{PLATFORM_TABLE, pack_onto};
-use crate::{Apply, Read, Rows, Schema};
+use crate::{Apply, Read, Rows, Schema, Tx};
 
 /// The index of the platform table that contains the scripts of a tenant.
 const SCRIPT: u32 = 6;
@@ -50,9 +50,10 @@ impl Apply for ScriptInstalled {
     }
 }
 
-/// Returns the script of a hook, if the tenant has one.
-pub fn source(rows: &impl Read, hook: &str) -> Option<String> {
-    let source = rows.get(PLATFORM_TABLE, SCRIPT, &|out| pack_onto(&hook, out))?;
+/// Returns the script of a hook, if the tenant has one. Records that the request runs it.
+pub fn source(tx: &mut Tx<'_>, hook: &str) -> Option<String> {
+    let source = tx.get(PLATFORM_TABLE, SCRIPT, &|out| pack_onto(&hook, out))?;
+    tx.recorded.has_run_script = true;
     Some(String::from_utf8_lossy(&source).into_owned())
 }
 

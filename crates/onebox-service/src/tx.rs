@@ -197,7 +197,7 @@ pub struct Tx<'a> {
     ids: Ids,
     seed: u64,
     random_calls: u64,
-    recorded: &'a mut RecordedEvents,
+    pub(crate) recorded: &'a mut RecordedEvents,
 }
 
 impl<'a> Tx<'a> {

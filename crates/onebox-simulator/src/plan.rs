@@ -176,7 +176,7 @@ impl Plan {
             dispatcher: DispatcherConfig {
                 batch_max: random.choose(&[3, 16]),
                 service_retry_max: SECOND / 2,
-                webhook_retry_max: SECOND,
+                slow_retry_max: SECOND,
             },
             has_webhooks: random.one_in(3),
         };

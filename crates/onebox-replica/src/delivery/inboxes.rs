@@ -12,6 +12,9 @@ use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 
 use super::{CommandError, refuse};
 
+/// The end of the error that allows a reset of the outbox.
+pub(super) const RESTORED: &str = "one side was restored (see docs/messages.md#after-a-restore)";
+
 /// An inbox while it receives a batch.
 pub(crate) struct OpenInbox {
     tenant: TenantId,
@@ -85,7 +88,7 @@ impl OpenInbox {
 fn numbers_differ<T>(number: u64, executed: u64) -> Result<T, CommandError> {
     let message = format!(
         "message {number} does not continue the {executed} messages that the destination has \
-         executed: one side was restored (see docs/messages.md#after-a-restore)"
+         executed: {RESTORED}"
     );
     refuse(Code::DataLoss, message)
 }

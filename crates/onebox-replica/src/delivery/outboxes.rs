@@ -10,6 +10,7 @@ use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Keyspace, KeyspaceMut};
 
+use super::inboxes::RESTORED;
 use super::{CommandError, Scope, refuse, shortened};
 
 /// Stores the result of a delivery. `service` is the name of this service.
@@ -67,9 +68,9 @@ pub(crate) fn reset(
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find(space, scope)?;
-    if !outbox.error.starts_with(Code::DataLoss.name()) {
+    if !outbox.error.ends_with(RESTORED) {
         let message = format!(
-            "cannot reset the outbox {}: its destination has not reported DATA_LOSS, and a reset \
+            "cannot reset the outbox {}: its destination has not reported a restore, and a reset \
              can execute messages twice",
             outbox.to
         );

@@ -2,13 +2,13 @@
 //!
 //! The task needs no lease, because the destination recognizes repeated messages by their numbers.
 
-use onebox_service::Fault;
 use onebox_service::delivery::{
     BATCH_BYTES, BatchedMessage, Delivered, DeliveryCommand, MessageBatch, Operation,
     ProgressAction,
 };
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{MessageSent, Outbox};
+use onebox_service::{Code, Fault};
 use prost::Message;
 
 use super::{Action, Backoff, Completion, Step, Task, TaskContext};
@@ -37,10 +37,13 @@ impl Task for OutboxTask {
             let action = ProgressAction::Delivered(delivered);
             return Ok(context.execute(DeliveryCommand::progress(name, action)));
         }
-        if let Some(until) = self.backoff.waits_until(now, config.service_retry_max) {
+        let outbox = Outbox::get(state, tenant, &name)?.unwrap_or_default();
+        // A missing tenant is often a typing error, so the failure can last for ever.
+        let is_missing = outbox.error.starts_with(Code::NotFound.name());
+        let delay_max = if is_missing { config.slow_retry_max } else { config.service_retry_max };
+        if let Some(until) = self.backoff.waits_until(now, delay_max) {
             return Ok(Step::SleepUntil(until));
         }
-        let outbox = Outbox::get(state, tenant, &name)?.unwrap_or_default();
         let messages = oldest_messages(context, &outbox)?;
         if messages.is_empty() {
             return Ok(Step::End);

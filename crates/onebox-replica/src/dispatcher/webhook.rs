@@ -59,7 +59,7 @@ impl Task for WebhookTask {
             return Ok(self.command(context, SubscriptionAction::Advance(advance)));
         }
         let delay_max =
-            if self.lease.is_some() { config.webhook_retry_max } else { config.service_retry_max };
+            if self.lease.is_some() { config.slow_retry_max } else { config.service_retry_max };
         if let Some(until) = self.backoff.waits_until(now, delay_max) {
             return Ok(Step::SleepUntil(until.min(now + CHECK_INTERVAL)));
         }
