@@ -30,6 +30,14 @@ pub(crate) fn require_ordinary(account: &str) -> Outcome<()> {
     Ok(())
 }
 
+/// Returns the tenant that sent a message. Refuses clients, which have all roles without
+/// authentication.
+pub(crate) fn sender(tx: &Tx<'_>) -> Outcome<String> {
+    let reason = "this method accepts only messages; call SendTransfer";
+    let sender = tx.caller().service().map(|sender| sender.tenant);
+    sender.ok_or_else(|| Refusal::platform(Code::PermissionDenied, reason))
+}
+
 /// One step of a transfer between tenants: an amount moves from or to a clearing account.
 pub(crate) struct Posting<'p> {
     pub(crate) transfer: &'p str,

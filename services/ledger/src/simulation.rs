@@ -60,7 +60,12 @@ impl Workload for LedgerWorkload {
                 account: random.choose(&ACCOUNTS).into(),
                 ..ListTransfersRequest::default()
             }),
-            15..30 => Call::write::<SendTransfer>(&SendTransferRequest {
+            15..17 => Call::write::<SetCreditLimit>(&SetCreditLimitRequest {
+                tenant: random.choose(&["default", "other"]).into(),
+                currency: "EUR".into(),
+                limit: random.below(2_000) as i64,
+            }),
+            17..30 => Call::write::<SendTransfer>(&SendTransferRequest {
                 id: id(self.transfers).to_string(),
                 from: random.choose(&ACCOUNTS).into(),
                 tenant: random.choose(&["default", "other"]).into(),

@@ -7,6 +7,7 @@ mod open_accounts;
 mod post_transfer;
 mod receive_transfer;
 mod send_transfer;
+mod set_credit_limit;
 mod settle_transfer;
 mod transfer;
 mod transfer_batch;
@@ -16,7 +17,7 @@ mod void_transfer;
 mod given {
     use onebox::prelude::*;
 
-    use crate::{AccountOpened, Held, TransferRequest, TransferSent, Transferred};
+    use crate::{AccountOpened, CreditLimitSet, Held, TransferRequest, TransferSent, Transferred};
 
     /// The time of most specs.
     pub(super) fn now() -> Timestamp {
@@ -44,6 +45,11 @@ mod given {
     pub(super) fn transfer(id: &str, from: &str, to: &str, amount: i64) -> TransferRequest {
         let (id, from, to) = (id.into(), from.into(), to.into());
         TransferRequest { id, from, to, amount, hold: None, note: String::new() }
+    }
+
+    /// The tenant `acme` may send this amount.
+    pub(super) fn credit(currency: &str, limit: i64) -> CreditLimitSet {
+        CreditLimitSet { tenant: "acme".into(), currency: currency.into(), limit }
     }
 
     /// Ann has sent 30 to Zoe, whose account belongs to the tenant `acme`.

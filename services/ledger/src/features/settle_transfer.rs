@@ -14,6 +14,7 @@ use crate::{
 impl Feature for SettleTransfer {
     fn run(tx: &mut Tx<'_>, request: SettleTransferRequest) -> Outcome<SettleTransferResponse> {
         let SettleTransferRequest { id, response, reason, .. } = request;
+        clearing::sender(tx)?;
         let sent = tx.sent_transfers().get(&id).filter(|sent| sent.state() == SentState::InFlight);
         let Some(sent) = sent else { return refuse(NothingHeld { transfer: id }) };
         if response.is_some() {
@@ -39,18 +40,21 @@ impl Feature for SettleTransfer {
             spec("a credited amount is no longer in flight")
                 .given(given::accounts())
                 .given([given::sent()])
+                .sent_by("ledger", "default")
                 .when(SettleTransferRequest { id: id(), response, ..Default::default() })
                 .returns(SettleTransferResponse {})
                 .records([TransferArrived { id: id() }]),
             spec("a refused amount is refunded")
                 .given(given::accounts())
                 .given([given::sent()])
+                .sent_by("ledger", "default")
                 .when(refused.clone())
                 .returns(SettleTransferResponse {})
                 .records([TransferRefunded { id: id(), reason: reason() }]),
             spec("an amount that has arrived is not refunded")
                 .given(given::accounts())
                 .given(events![given::sent(), TransferArrived { id: id() }])
+                .sent_by("ledger", "default")
                 .when(refused)
                 .refused(NothingHeld { transfer: id() }),
         ]
