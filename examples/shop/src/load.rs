@@ -41,7 +41,8 @@ pub(crate) const BANK: &str = "bank";
 
 const BUYERS: usize = 3;
 const BUY_EVERY: Duration = Duration::from_millis(100);
-const SHIP_EVERY: Duration = Duration::from_millis(200);
+const PICKERS: usize = 4;
+const SHIP_EVERY: Duration = Duration::from_millis(500);
 const REFILL_EVERY: Duration = Duration::from_secs(1);
 const QUANTITY_MAX: i64 = 3;
 const RESTOCK_PIECES: i64 = 150;
@@ -83,7 +84,7 @@ pub(crate) fn run(services: &ServiceClients, is_stopped: &AtomicBool) -> Result<
         Ok::<(), String>(())
     };
     let mut activities: Vec<Activity> = vec![(BUY_EVERY, |load, random| load.buy(random)); BUYERS];
-    activities.push((SHIP_EVERY, |load, _| load.ship()));
+    activities.resize(BUYERS + PICKERS, (SHIP_EVERY, |load, _| load.ship()));
     activities.push((REFILL_EVERY, |load, random| load.refill(|| random.one_in(2))));
     thread::scope(|scope| {
         let spawn = |(number, activity)| scope.spawn(move || repeat(number, activity));
@@ -145,7 +146,7 @@ impl Load<'_> {
     fn ship(&self) -> Result<(), String> {
         let confirmed = ListOrdersRequest { state: State::Confirmed.into(), after: 0 };
         for order in self.services.of(Orders).call::<ListOrders>(&confirmed)?.orders {
-            // An order stays confirmed until its event has arrived.
+            // Another picker may have the order, or its event may not have arrived yet.
             if !self.journal().fulfilled.insert(order.id) {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! Runs the demo and commands of single services. Cargo builds the binary for these tests, and other
+//! Runs the demo and commands of single services. Cargo builds the binary for these tests. Other
 //! tests start it.
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the test runs a command")]

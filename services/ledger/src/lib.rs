@@ -1,7 +1,7 @@
 //! The service `ledger`: accounts, and transfers between them.
 //!
 //! `ledger.proto` defines the API, events and tables. `features/` implements one method per file, and
-//! `money.rs` moves and holds amounts. `clearing.rs` has the accounts for transfers between tenants.
+//! `money.rs` moves and holds amounts. `clearing.rs` supports transfers between tenants.
 
 mod clearing;
 mod features;

@@ -1,4 +1,4 @@
-//! The steps that several methods share. An order keeps all three reservations or releases them all.
+//! The steps that several methods share. An order keeps all three reservations or releases them.
 //!
 //! ```text
 //! PlaceOrder                            reserves stock and slot, holds the money
@@ -37,7 +37,7 @@ pub(crate) fn pending(tables: &impl Tables, order: u64) -> Outcome<Order> {
     }
 }
 
-/// Records the reply to a reservation. After the last reply, confirms the slot or rejects the order.
+/// Records the reply to a reservation. The last reply confirms the slot or rejects the order.
 pub(crate) fn record_reply(
     tx: &mut Tx<'_>,
     order: u64,

@@ -1,6 +1,6 @@
 //! Validates the use of imported services: their names, their types, and followed events.
 //!
-//! Events and rows contain no imported types. A change of an imported schema therefore never changes
+//! Events and rows contain no imported types. A change of an imported schema thus never changes
 //! the result of `apply`.
 
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Completes or refunds a transfer to another tenant when the reply arrives.
 //!
-//! If a balance would exceed 64 bits, the feature refuses the reply, and the amount stays in flight.
+//! If a balance would exceed 64 bits, the feature refuses the reply. The amount stays in flight.
 
 use onebox::prelude::*;
 
