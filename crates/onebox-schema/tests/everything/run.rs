@@ -311,7 +311,8 @@ fn an_added_index_is_readable_after_its_fill() {
         with_reader(space, &context(), |reader| reader.things().by_name_is_complete()).unwrap()
     };
     let mut space = Memory::default();
-    register(&mut space, &["d", "b", "a", "e"]).unwrap();
+    register(&mut space, &["d", "b", "a"]).unwrap();
+    register(&mut space, &["e"]).unwrap();
     assert!(!is_complete(&space));
     assert!(matches!(names(&space), Err(Failure::Bug(why)) if why.contains("from version 2 on")));
     added_index::activate_version(&SCHEMA, &mut space, 2).unwrap();

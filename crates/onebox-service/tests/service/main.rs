@@ -6,4 +6,5 @@ mod fixture;
 mod identifiers;
 mod ids_and_random;
 mod limits;
+mod messages;
 mod tables;

@@ -26,6 +26,7 @@ mod invalid_requests;
 mod join;
 mod kill;
 mod load;
+mod messages;
 mod network;
 mod new_cluster;
 mod next_version;

@@ -69,7 +69,7 @@ impl Shop {
     }
 }
 
-fn binary() -> String {
+pub(crate) fn binary() -> String {
     let shop = Path::new(env!("CARGO_BIN_EXE_inventory")).with_file_name("shop");
     assert!(shop.exists(), "build the service first: cargo build -p shop");
     shop.to_string_lossy().into_owned()
