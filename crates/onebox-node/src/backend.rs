@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use crate::authentication::{self, Authentication};
 use crate::client_ids::{ClientIds, EventPosition, Position, RequestOwner};
-use crate::clocks::micros;
+use crate::clocks::{Clocks, micros};
 use crate::event_feed::{EventFormat, EventsRead};
 use crate::handle::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest, refusal_of};
 use crate::metrics::NodeMetrics;
@@ -281,17 +281,25 @@ async fn find_position(
     deadline: Duration,
 ) -> Result<String, Refusal> {
     let (handle, id) = find_tenant(partitions, tenant).await?;
-    if ClientIds::read_event(&start).is_some() {
-        return event_position(&handle, id, &start).map(|_| start);
-    }
     // This node may lag. The response of the leader has the position of the newest write.
     let list = DeliveryCommand::new("", Operation::List(()));
     let (_, last) = deliver(partitions, tenant, &list, deadline).await?;
+    let in_future = || {
+        let message = format!("the position {start:?} is in the future; use now for new events");
+        Err(Refusal::platform(Code::OutOfRange, message))
+    };
+    if ClientIds::read_event(&start).is_some() {
+        let exists = event_position(&handle, id, &start)?.entry <= last.next();
+        return if exists { Ok(start) } else { in_future() };
+    }
     let entry = match (&start[..], start.parse::<Timestamp>()) {
         ("beginning", _) => LogIndex(1),
         ("now", _) => last.next(),
         (_, Ok(time)) => {
             let time = time.to_log_time().unwrap_or_default();
+            if time > Clocks::start().read().wall {
+                return in_future();
+            }
             handle.events.first_entry_at(&handle, format, time, last).await?
         }
         (_, Err(_)) => {
@@ -401,8 +409,8 @@ fn event_position(
     }
     if !ended.has_position(current, timeline, reached) {
         let message = format!(
-            "the event {id:?} is from before a restore, which did not contain it; read the events \
-             again from an earlier id, or from the beginning"
+            "the event {id:?} is from before a restore, which did not contain it; continue after \
+             the last event that the backup contained"
         );
         return refuse(Code::FailedPrecondition, message);
     }

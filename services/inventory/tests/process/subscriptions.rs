@@ -236,6 +236,8 @@ fn events_without_an_acknowledgement_are_pulled_again() {
         json!({ "url": "localhost" }),
         json!({ "types": ["Nothing"] }),
         json!({ "start": "yesterday" }),
+        json!({ "start": "2999-01-01T00:00:00Z" }),
+        json!({ "start": text(&first["events"][0]["id"]).replacen("-0-", "-0-fff", 1) }),
     ] {
         let create =
             Request { method: "PUT", ..Request::post("/onebox/v1/subscriptions/x", &body) };
