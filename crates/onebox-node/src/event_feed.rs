@@ -194,12 +194,16 @@ impl EventFeed {
         let first_page_until = Instant::now() + SEARCH_TIME_MAX;
         let search_until = first_page_until.max(read.wait_until);
         let (mut events, mut bytes) = (Vec::new(), 0);
+        let mut committed = LogIndex(0);
         loop {
             changes.mark_unchanged();
             if handle.is_stopping() {
                 return Err(stopping());
             }
-            let committed = handle.published();
+            // Under load, the log grows during each read. A page with events does not wait for more.
+            if events.is_empty() {
+                committed = handle.published();
+            }
             let is_at_end = next.entry > committed;
             if is_at_end && events.is_empty() {
                 let changed = tokio::time::timeout_at(read.wait_until, changes.changed());
