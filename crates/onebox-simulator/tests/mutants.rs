@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use onebox_service::mutant::enable_mutant;
 use onebox_simulator::register::RegisterWorkload;
-use onebox_simulator::{Options, Verdict, panics, run};
+use onebox_simulator::{Fault, Options, Verdict, panics, run};
 
 /// The mutants, each with the duration of a run in virtual seconds.
 const MUTANTS: &[(&str, u64)] = &[
@@ -70,10 +70,18 @@ const MUTANTS: &[(&str, u64)] = &[
 ];
 
 /// The mutants that take many seeds.
-const SLOW: [&str; 3] = [
+const SLOW: [&str; 4] = [
+    "disputed response repeated",
     "refusal joins an earlier read index",
     "entry of an old term committed by count",
     "recovery from the longest log",
+];
+
+/// The mutants that only certain faults reveal. A search with all faults takes much longer.
+const NEEDED_FAULTS: [(&str, &[Fault]); 3] = [
+    ("disputed response repeated", &[Fault::Lossy]),
+    ("corruption treated as a torn write", &[Fault::CorruptLog]),
+    ("undone timers are lost", &[Fault::Isolate, Fault::Lossy, Fault::Transfer]),
 ];
 
 fn setting(name: &str, default: u64) -> u64 {
@@ -104,6 +112,9 @@ fn the_simulator_finds_every_mutant() {
             let found = (1..=seeds_max).find_map(|number| {
                 let mut options = Options::of_seed(1_000_000 * (search + 1) + number);
                 options.micros = seconds * 1_000_000;
+                if let Some((_, faults)) = NEEDED_FAULTS.iter().find(|(mutant, _)| mutant == name) {
+                    options.faults = faults.to_vec();
+                }
                 match run(&options, &mut || Box::<RegisterWorkload>::default()).verdict {
                     Verdict::Passed => None,
                     Verdict::Violated(failed) | Verdict::Stuck(failed) => {
