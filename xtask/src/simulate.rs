@@ -36,16 +36,9 @@ pub(crate) fn mutants(arguments: &[OsString]) -> ExitCode {
     };
     let mut command = cargo();
     command
-        .args([
-            "test",
-            "--quiet",
-            "--release",
-            "--package",
-            "onebox-simulator",
-            "--features",
-            "mutants",
-        ])
+        .args(["test", "--quiet", "--release", "--package", "onebox-simulator"])
         .args(["--test", "mutants", "--", "--nocapture"])
+        .env("MUTANT_ALL", "1")
         .env("MUTANT_RUNS", effort.runs.to_string())
         .env("MUTANT_SEEDS", effort.seeds_max.to_string());
     exit_code_of(&mut command)

@@ -5,7 +5,7 @@
 //! - `MUTANT_RUNS`: how often to search for each mutant, each time with other seeds [1]
 //! - `MUTANT_SEEDS`: the largest number of seeds per search [2000]
 //! - `MUTANT`: search only for the mutant with this name
-//! - `MUTANT_QUICK=1`: skip the mutants that take many seeds
+//! - `MUTANT_ALL=1`: search for all mutants, instead of a sample
 
 use std::collections::BTreeMap;
 
@@ -69,12 +69,18 @@ const MUTANTS: &[(&str, u64)] = &[
     ("uncommitted entries sent to subscribers", 60),
 ];
 
-/// The mutants that take many seeds.
-const SLOW: [&str; 4] = [
-    "disputed response repeated",
-    "refusal joins an earlier read index",
-    "entry of an old term committed by count",
-    "recovery from the longest log",
+/// The mutants that every test run searches for. Each takes few seeds.
+const SAMPLE: &[&str] = &[
+    "repeated message executed again",
+    "failed post counts as delivered",
+    "acknowledged before the sync",
+    "term and vote not restored",
+    "uncommitted entries not undone",
+    "request table ignored",
+    "tenants share idempotency keys",
+    "timer fires twice",
+    "apply is not deterministic",
+    "archived entries deleted",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.
@@ -91,14 +97,14 @@ fn setting(name: &str, default: u64) -> u64 {
 #[test]
 fn the_simulator_finds_every_mutant() {
     let (searches, seeds_max) = (setting("MUTANT_RUNS", 1), setting("MUTANT_SEEDS", 2_000));
-    let (only, is_quick) = (std::env::var("MUTANT").ok(), setting("MUTANT_QUICK", 0) == 1);
+    let (only, wants_all) = (std::env::var("MUTANT").ok(), setting("MUTANT_ALL", 0) == 1);
     let is_selected = |name: &str| match &only {
         Some(only) => only == name,
-        None => !(is_quick && SLOW.contains(&name)),
+        None => wants_all || SAMPLE.contains(&name),
     };
     assert!(
-        SLOW.iter().all(|slow| MUTANTS.iter().any(|(name, _)| name == slow)),
-        "SLOW names an unknown mutant"
+        SAMPLE.iter().all(|sampled| MUTANTS.iter().any(|(name, _)| name == sampled)),
+        "SAMPLE names an unknown mutant"
     );
     assert!(MUTANTS.iter().any(|(name, _)| is_selected(name)), "unknown mutant {only:?}");
     panics::install_hook();
