@@ -16,6 +16,7 @@ mod membership_changes;
 mod outbox;
 mod peer_activity;
 mod storage;
+mod validate;
 
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
@@ -294,6 +295,14 @@ impl Consensus {
             self.peer_activity.record_message(from.0);
         }
         let kind = RaftMessageKind::try_from(message.kind).unwrap_or(RaftMessageKind::Unspecified);
+        validate::check(kind, &message)?;
+        if kind == RaftMessageKind::AppendResponse
+            && self.role == (StateRole::Leader, message.term)
+            && !message.reject
+            && message.index > self.last_index().0
+        {
+            return Err(format!("the acknowledged entry {} is not in the log", message.index));
+        }
         if !self.accepts(from, kind, &message) {
             return Ok(());
         }

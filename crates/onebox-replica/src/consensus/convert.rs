@@ -240,6 +240,9 @@ pub(super) fn message_from_peer(
         if !is_supported_kind(entry.kind) {
             return Err(format!("entry {expected} has the unsupported kind {}", entry.kind));
         }
+        if entry.kind == u32::from(KIND_CONF_CHANGE_V2) {
+            decode_conf_change(&entry.data)?;
+        }
         entries.push(new_raft_entry(entry.index, entry.term, entry.kind as u8, entry.data));
     }
     let mut out = eraftpb::Message {

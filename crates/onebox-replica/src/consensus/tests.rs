@@ -253,3 +253,26 @@ fn a_candidate_ignores_the_commit_index_of_vote_messages() {
     assert!(consensus.next_output().is_ok());
     assert_eq!(consensus.commit_index(), LogIndex(10));
 }
+
+/// The fuzzer found that a vote request without a term caused a panic in raft-rs.
+#[test]
+fn malformed_messages_are_rejected() {
+    let append = RaftMessage { index: ENTRIES, log_term: 1, ..message(RaftMessageKind::Append, 0) };
+    let with_entry = |term, kind| RaftMessage {
+        entries: vec![RaftEntry { index: ENTRIES + 1, term, kind, data: vec![0xff].into() }],
+        ..append.clone()
+    };
+    let cases = [
+        (RaftMessage { term: 0, ..message(RaftMessageKind::RequestVote, 0) }, "has no term"),
+        (RaftMessage { term: u64::MAX, ..message(RaftMessageKind::TimeoutNow, 0) }, "exceeds"),
+        (RaftMessage { index: 99, log_term: 0, commit: 99, ..append.clone() }, "entry 99 has no"),
+        (with_entry(0, 0), "is not in 1..=1"),
+        (with_entry(2, 0), "is not in 1..=1"),
+        (with_entry(1, 2), "cannot be decoded"),
+    ];
+    for (message, expected) in cases {
+        let (_disk, opened) = log_with_entries();
+        let error = follower(opened).receive(PeerId(2), message).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
