@@ -7,6 +7,8 @@
 //! - `MUTANT`: search only for the mutant with this name
 //! - `MUTANT_ALL=1`: search for all mutants, instead of a sample
 
+#![expect(clippy::print_stdout, reason = "prints the table of mutants")]
+
 use std::collections::BTreeMap;
 
 use onebox_service::mutant::enable_mutant;
