@@ -26,9 +26,9 @@ use tonic::Status;
 use crate::clients::{ClientPort, try_clone};
 use crate::cluster::{self, Cluster};
 use crate::handle::READ_ID_PREFIX;
-use crate::peers::tls::Security;
+use crate::peers::tls::{HostProof, Security};
 use crate::peers::wire::{Body, CreateClusterMessage, Hello, Packet, PeerResponse, RequestBody};
-use crate::peers::{self, Acceptor, Identity, Outbox, PeerRegistry, Responder, lock};
+use crate::peers::{self, Acceptor, Identity, Outbox, PeerRegistry, Responder, Sender, lock};
 use crate::settings::Settings;
 use crate::{StartError, partitions};
 
@@ -71,6 +71,7 @@ impl AwaitingCluster<'_> {
         let waiting = Arc::new(WaitingNodeHandler {
             service: Arc::clone(self.service),
             node: PeerId::of(self.node).0,
+            address: self.address.to_owned(),
             reason: Mutex::new("starting".to_owned()),
             is_creating: AtomicBool::new(false),
             commands: sender,
@@ -91,6 +92,7 @@ impl AwaitingCluster<'_> {
         let serving = peers::serve(
             peer_listener,
             self.security.clone(),
+            self.settings.peers().map(str::to_owned).collect(),
             Arc::clone(&waiting) as Arc<dyn Acceptor>,
         );
         let mut serving = std::pin::pin!(serving);
@@ -251,6 +253,7 @@ fn respond(responder: &Responder, reply: Reply) {
 struct WaitingNodeHandler {
     service: Arc<dyn Service>,
     node: u64,
+    address: String,
     /// Why the node is not ready.
     reason: Mutex<String>,
     is_creating: AtomicBool,
@@ -285,7 +288,11 @@ impl WaitingNodeHandler {
 }
 
 impl Acceptor for WaitingNodeHandler {
-    fn handshake(self: Arc<Self>, hello: &Hello) -> Result<(Hello, bool), Status> {
+    fn addresses(&self) -> Vec<String> {
+        vec![self.address.clone()]
+    }
+
+    fn handshake(self: Arc<Self>, hello: &Hello, _: &HostProof) -> Result<(Hello, bool), Status> {
         let service = self.service.schema().service;
         let local = Identity { service, cluster: String::new(), node: self.node, partitions: 1 };
         if !hello.cluster.is_empty() {
@@ -298,7 +305,7 @@ impl Acceptor for WaitingNodeHandler {
         Ok((Hello { node: self.node, is_creating, ..Hello::without_cluster(service) }, false))
     }
 
-    fn handle(self: Arc<Self>, _is_peer: bool, outbox: &Outbox, packet: Packet) {
+    fn handle(self: Arc<Self>, _: &Sender, outbox: &Outbox, packet: Packet) {
         let request = match packet.body {
             Some(Body::Request(request)) => request,
             Some(Body::Hello(_) | Body::Replica(_) | Body::Response(_)) | None => return,

@@ -289,6 +289,8 @@ pub(crate) struct ClusterEndpoint {
     key: ClusterKey,
     registry: PeerRegistry,
     security: Security,
+    /// The addresses of the setting `peers`.
+    configured: Vec<String>,
     listener: TcpListener,
 }
 
@@ -336,7 +338,8 @@ async fn open_endpoint(
         }
     };
     let key = ClusterKey::read(&settings.data)?;
-    Ok(Some(ClusterEndpoint { cluster, key, registry, security, listener }))
+    let configured = settings.peers().map(str::to_owned).collect();
+    Ok(Some(ClusterEndpoint { cluster, key, registry, security, configured, listener }))
 }
 
 impl ClusterEndpoint {
@@ -349,7 +352,7 @@ impl ClusterEndpoint {
         node: PeerId,
         (service, vote): (&'static str, bool),
     ) -> Arc<Peers> {
-        let ClusterEndpoint { cluster, key, registry, security, listener } = self;
+        let ClusterEndpoint { cluster, key, registry, security, configured, listener } = self;
         let identity = Identity {
             service,
             cluster: cluster.name(),
@@ -363,7 +366,7 @@ impl ClusterEndpoint {
         partitions.set_peers(&peers);
         let acceptor = Arc::clone(&peers);
         runtime.spawn(async move {
-            if let Err(error) = peers::serve(listener, security, acceptor).await {
+            if let Err(error) = peers::serve(listener, security, configured, acceptor).await {
                 tracing::error!(error, "the port for other nodes failed");
             }
         });

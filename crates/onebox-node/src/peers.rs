@@ -29,8 +29,8 @@ pub(crate) use self::connection::{
 };
 use self::observers::Observers;
 pub(crate) use self::registry::{HOST_CHARS_MAX, PeerRegistry, is_address, is_host};
-pub(crate) use self::server::{Acceptor, serve, serve_admin_socket};
-use self::tls::Security;
+pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
+use self::tls::{HostProof, Security};
 use self::wire::{Body, Hello, KnownPeer, Packet, PeerRequest, PeerResponse, ReplicaMessage};
 use crate::cluster_key::ClusterKey;
 
@@ -202,8 +202,12 @@ impl Peers {
     }
 
     /// Merges the addresses that a peer knows into the registry.
-    fn merge_addresses(self: &Arc<Peers>, hello: &Hello) {
-        if lock(&self.registry).merge(self.local.node, hello) {
+    fn merge_addresses(self: &Arc<Peers>, hello: &Hello, proof: &HostProof) {
+        let mut registry = lock(&self.registry);
+        let hello = registry.without_unproven(hello, proof);
+        let has_changed = registry.merge(self.local.node, &hello);
+        drop(registry);
+        if has_changed {
             self.connect_all();
             self.broadcast_hello();
         }

@@ -316,8 +316,8 @@ pub const SETTINGS: &[SettingDoc] = &[
     doc("peer_tls.key", "PEM file with the private key of this node's certificate"),
     doc(
         "peer_tls.names",
-        "hosts whose certificates may connect to this node, separated by commas; empty for all \
-         certificates of the authority",
+        "hosts whose certificates may connect to this node, separated by commas; empty for the \
+         hosts in peers and the hosts of the known nodes",
     ),
     doc("gateway.body_bytes_max", "size of a request body"),
     doc(

@@ -15,11 +15,11 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::observers::observer_id;
-use super::tls::Security;
+use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body, Hello, Packet, PeerRequest, PeerResponse, ReplicaMessage};
 use super::{
     BATCH_BYTES_MAX, CONNECT_BACKOFF, CONNECT_TIMEOUT, Outbox, PING_INTERVAL, Peers,
@@ -132,19 +132,21 @@ async fn exchange(
     let mut received = connect(&peers.security, address, batches, reachable).await?;
     let (hello, rest) = receive_hello(&mut received).await?;
     check(&peers.local, &hello)?;
+    let proof = peers.security.proof_of_server(address);
     if hello.node != node {
+        lock(&peers.registry).authenticate(&hello, &proof)?;
         peers.replace_node(node, hello.node, address);
         return Err(format!("node {:x} runs at this address now", hello.node));
     }
     tracing::info!(node = format!("{node:x}"), address, "connected to a node");
-    peers.merge_addresses(&hello);
+    peers.merge_addresses(&hello, &proof);
     lock(&peers.outboxes).insert(node, outbox);
     let _connected = Connected { peers, node };
-    rest.into_iter().for_each(|packet| handle(peers, node, packet));
+    rest.into_iter().for_each(|packet| handle(peers, node, &proof, packet));
     loop {
         match received.message().await {
             Ok(Some(batch)) => {
-                batch.packets.into_iter().for_each(|packet| handle(peers, node, packet))
+                batch.packets.into_iter().for_each(|packet| handle(peers, node, &proof, packet))
             }
             Ok(None) => break,
             Err(status) => {
@@ -175,10 +177,10 @@ impl Drop for Connected<'_> {
     }
 }
 
-fn handle(peers: &Arc<Peers>, node: u64, packet: Packet) {
+fn handle(peers: &Arc<Peers>, node: u64, proof: &HostProof, packet: Packet) {
     match packet.body {
         Some(Body::Response(response)) => peers.handler.handle_response(node, response),
-        Some(Body::Hello(hello)) => peers.merge_addresses(&hello),
+        Some(Body::Hello(hello)) => peers.merge_addresses(&hello, proof),
         // Nodes send these only over connections that they opened. An unknown body comes from a
         // newer build.
         Some(Body::Replica(_) | Body::Request(_)) | None => {}
@@ -226,10 +228,12 @@ async fn connect(
     let started = grpc.streaming(Request::new(batches), PathAndQuery::from_static(EXCHANGE), codec);
     match tokio::time::timeout(CONNECT_TIMEOUT, started).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
+        Ok(Err(status))
+            if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) =>
+        {
             Err(status.message().to_owned())
         }
-        Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => Err(format!(
+        Ok(Err(status)) if status.code() == Code::Unimplemented => Err(format!(
             "{address} does not accept connections of nodes; use the peer_listen address of a node"
         )),
         Ok(Err(status)) => Err(with_tls_hint(security, status.message().to_owned())),

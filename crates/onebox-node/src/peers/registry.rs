@@ -4,12 +4,16 @@
 //! states its own address and the time since which the address is valid. The address with the
 //! latest time is correct, even if another node sends it. Two nodes that moved at the same time
 //! therefore find each other through a third.
+//!
+//! With TLS, the registry also binds each node to the host of its address. Only a peer with a
+//! certificate for that host can act as the node, move it to another host, or replace it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use super::tls::{HostProof, host_of};
 use super::wire::{Hello, NodeAddress};
 use crate::identity::write_durably;
 
@@ -121,6 +125,42 @@ impl PeerRegistry {
         self.nodes.iter().map(address).collect()
     }
 
+    /// Checks that the sender of a hello is the node that the hello states.
+    ///
+    /// # Errors
+    /// The proof does not cover the registered address of the node, or its address in the hello.
+    pub(crate) fn authenticate(&self, hello: &Hello, proof: &HostProof) -> Result<(), String> {
+        let node = hello.node;
+        let stated = hello.known.iter().find(|known| known.node == node);
+        let stated = stated.map_or("", |known| &known.address);
+        let mut addresses = self.address(node).into_iter().chain([stated]);
+        addresses.find(|address| !proof.covers(address)).map_or(Ok(()), |address| {
+            Err(format!(
+                "the certificate does not prove node {node:x}, whose address is {address:?}; a node \
+                 that moves needs a certificate for its old and its new host"
+            ))
+        })
+    }
+
+    /// Returns a hello without the addresses that would take a node away from a host that the proof
+    /// does not cover.
+    pub(crate) fn without_unproven(&self, hello: &Hello, proof: &HostProof) -> Hello {
+        let is_allowed = |new: &&NodeAddress| {
+            self.all().all(|(node, address)| {
+                let unbinds = match node == new.node {
+                    true => host_of(address) != host_of(&new.address),
+                    false => address == new.address,
+                };
+                !unbinds || proof.covers(address)
+            })
+        };
+        // Otherwise one entry could change the port of a node, and the next one replace the node.
+        let mut seen = BTreeSet::new();
+        let known = hello.known.iter().filter(is_allowed);
+        let known = known.filter(|new| seen.insert(&new.address) || proof.covers(&new.address));
+        Hello { known: known.cloned().collect(), ..hello.clone() }
+    }
+
     /// Merges the addresses from a peer. Returns true if the registry changed.
     pub(crate) fn merge(&mut self, local_node: u64, hello: &Hello) -> bool {
         let mut changed = false;
@@ -219,6 +259,28 @@ mod tests {
             host: String::new(),
         });
         Hello { node, known: known.collect(), ..Hello::default() }
+    }
+
+    #[test]
+    fn a_member_cannot_take_the_identity_of_a_node_on_another_host() {
+        let mut registry = PeerRegistry::of_single_node(1, "one:1".to_owned());
+        registry.merge(1, &hello(2, &[(2, "[::2]:1", 1), (3, "three:1", 1)]));
+        let proof = HostProof::Dialed("[::2]:1".to_owned());
+        let is_accepted = |node, address| {
+            registry.authenticate(&hello(node, &[(node, address, 9)]), &proof).is_ok()
+        };
+        assert!(is_accepted(2, "[::2]:7") && is_accepted(4, "[::2]:1"));
+        assert!(!is_accepted(3, "three:1") && !is_accepted(3, "[::2]:7"));
+        assert!(!is_accepted(4, "four:1"));
+        let mut check = |known: &[(u64, &str, u64)], node, expected| {
+            registry.merge(1, &registry.without_unproven(&hello(2, known), &proof));
+            assert_eq!(registry.address(node), expected, "{known:?}");
+        };
+        check(&[(3, "[::2]:7", 2)], 3, Some("three:1"));
+        check(&[(4, "three:1", 2)], 3, Some("three:1"));
+        check(&[(3, "three:2", 2), (4, "three:2", 3)], 3, Some("three:2"));
+        check(&[(4, "four:1", 2)], 4, Some("four:1"));
+        check(&[(5, "[::2]:1", 2)], 2, None);
     }
 
     #[test]

@@ -18,30 +18,47 @@ use tokio_stream::{Stream, StreamExt};
 
 use super::connection::EXCHANGE;
 use super::incoming::Incoming;
-use super::tls::Security;
+use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
-    CONNECT_TIMEOUT, Outbox, PING_INTERVAL, Peers, RECEIVED_BYTES_MAX, Responder, check, observers,
+    CONNECT_TIMEOUT, Outbox, PING_INTERVAL, Peers, RECEIVED_BYTES_MAX, Responder, check, lock,
+    observers,
 };
 use crate::admin_socket::AdminListener;
 
-/// Handles the connections to the port for nodes.
-pub(crate) trait Acceptor: Send + Sync + 'static {
-    /// Checks the hello of a new connection. Returns the reply, and whether the sender is a node of
-    /// the same cluster.
-    fn handshake(self: Arc<Self>, hello: &Hello) -> Result<(Hello, bool), Status>;
-
-    /// Handles a packet after the hello. Responses to the sender go into `outbox`.
-    fn handle(self: Arc<Self>, is_peer: bool, outbox: &Outbox, packet: Packet);
+/// The process that has opened a connection.
+pub(crate) struct Sender {
+    /// `None` unless the sender is a node of the same cluster.
+    node: Option<u64>,
+    proof: HostProof,
 }
 
-/// Accepts connections to the port for nodes until the runtime ends.
+/// Handles the connections to the port for nodes.
+pub(crate) trait Acceptor: Send + Sync + 'static {
+    /// Returns the addresses of all known nodes, including this one.
+    fn addresses(&self) -> Vec<String>;
+
+    /// Checks the hello of a new connection. Returns the reply, and whether the sender is a node of
+    /// the same cluster.
+    fn handshake(
+        self: Arc<Self>,
+        hello: &Hello,
+        proof: &HostProof,
+    ) -> Result<(Hello, bool), Status>;
+
+    /// Handles a packet after the hello. Responses to the sender go into `outbox`.
+    fn handle(self: Arc<Self>, sender: &Sender, outbox: &Outbox, packet: Packet);
+}
+
+/// Accepts connections to the port for nodes until the runtime ends. `configured` contains the
+/// addresses of the setting `peers`.
 ///
 /// # Errors
 /// The files in `peer_tls` are invalid, or the listener failed.
 pub(crate) async fn serve(
     listener: TcpListener,
     security: Security,
+    configured: Vec<String>,
     acceptor: Arc<dyn Acceptor>,
 ) -> Result<(), String> {
     let mut server = server();
@@ -51,7 +68,7 @@ pub(crate) async fn serve(
             .map_err(|error| format!("invalid files in peer_tls: {error}"))?;
     }
     server
-        .add_service(PeerService { acceptor, security })
+        .add_service(PeerService { acceptor, security, configured })
         .serve_with_incoming(Incoming::new(listener))
         .await
         .map_err(|error| error.to_string())
@@ -66,7 +83,7 @@ pub(crate) async fn serve_admin_socket(
     acceptor: Arc<dyn Acceptor>,
 ) -> Result<(), String> {
     // The permissions of the file protect this socket.
-    let service = PeerService { acceptor, security: Security::ClearText };
+    let service = PeerService { acceptor, security: Security::ClearText, configured: Vec::new() };
     let serving = server().add_service(service).serve_with_incoming(listener);
     serving.await.map_err(|error| error.to_string())
 }
@@ -83,6 +100,7 @@ fn server() -> Server {
 struct PeerService {
     acceptor: Arc<dyn Acceptor>,
     security: Security,
+    configured: Vec<String>,
 }
 
 impl NamedService for PeerService {
@@ -123,11 +141,12 @@ impl StreamingService<Batch> for Exchange {
     type Future = Boxed<Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Streaming<Batch>>) -> Self::Future {
-        let PeerService { acceptor, security } = self.0.clone();
+        let PeerService { acceptor, security, configured } = self.0.clone();
         Box::pin(async move {
-            let is_allowed =
-                security.check_name(request.peer_certs().as_deref().map(Vec::as_slice));
-            accept(acceptor, is_allowed, request.into_inner()).await
+            let addresses = [configured, acceptor.addresses()].concat();
+            let proof =
+                security.admit(request.peer_certs().as_deref().map(Vec::as_slice), &addresses);
+            accept(acceptor, proof, request.into_inner()).await
         })
     }
 }
@@ -137,55 +156,70 @@ type Responses = Pin<Box<dyn Stream<Item = Result<Batch, Status>> + Send>>;
 /// Performs the handshake and starts to handle the packets of a connection.
 async fn accept(
     acceptor: Arc<dyn Acceptor>,
-    is_allowed: Result<(), Status>,
+    proof: Result<HostProof, Status>,
     mut received: Streaming<Batch>,
 ) -> Result<Response<Responses>, Status> {
     let first = tokio::time::timeout(CONNECT_TIMEOUT, received.message()).await;
     let batch = first.map_err(|_| Status::deadline_exceeded("no hello before the timeout"))??;
     // Only now: a refusal that precedes the request can get lost.
-    is_allowed?;
+    let proof = proof?;
     let mut packets = batch.unwrap_or_default().packets.into_iter();
     let Some(PacketBody::Hello(hello)) = packets.next().and_then(|packet| packet.body) else {
         return Err(Status::invalid_argument("the first packet is not a hello"));
     };
-    let (reply, is_peer) = Arc::clone(&acceptor).handshake(&hello)?;
+    let (reply, is_peer) = Arc::clone(&acceptor).handshake(&hello, &proof)?;
+    let sender = Sender { node: is_peer.then_some(hello.node), proof };
     let (outbox, batches) = Outbox::new();
     let sent = outbox.send(Packet::of(PacketBody::Hello(reply)));
     sent.map_err(|_| Status::resource_exhausted("the hello is larger than an outbox"))?;
     let rest: Vec<Packet> = packets.collect();
     tokio::spawn(async move {
-        rest.into_iter().for_each(|packet| Arc::clone(&acceptor).handle(is_peer, &outbox, packet));
+        rest.into_iter().for_each(|packet| Arc::clone(&acceptor).handle(&sender, &outbox, packet));
         while let Ok(Some(batch)) = received.message().await {
             batch
                 .packets
                 .into_iter()
-                .for_each(|packet| Arc::clone(&acceptor).handle(is_peer, &outbox, packet));
+                .for_each(|packet| Arc::clone(&acceptor).handle(&sender, &outbox, packet));
         }
     });
     Ok(Response::new(Box::pin(batches.map(Ok))))
 }
 
 impl Acceptor for Peers {
-    fn handshake(self: Arc<Self>, hello: &Hello) -> Result<(Hello, bool), Status> {
-        let is_peer =
-            check_hello(&self, hello).inspect_err(|why| self.log_rejection(why.message()))?;
+    fn addresses(&self) -> Vec<String> {
+        lock(&self.registry).all().map(|(_, address)| address.to_owned()).collect()
+    }
+
+    fn handshake(
+        self: Arc<Self>,
+        hello: &Hello,
+        proof: &HostProof,
+    ) -> Result<(Hello, bool), Status> {
+        let is_peer = check_hello(&self, hello, proof)
+            .inspect_err(|why| self.log_rejection(why.message()))?;
         let reply = if is_peer { self.hello() } else { self.hello_with_key() };
         if is_peer {
-            self.merge_addresses(hello);
+            self.merge_addresses(hello, proof);
             self.node_is_reachable(hello.node);
         }
         Ok((reply, is_peer))
     }
 
-    fn handle(self: Arc<Self>, is_peer: bool, outbox: &Outbox, packet: Packet) {
+    fn handle(self: Arc<Self>, sender: &Sender, outbox: &Outbox, packet: Packet) {
+        let is_peer = sender.node.is_some();
+        let is_sender = |node| sender.node == Some(node);
         match packet.body {
-            Some(PacketBody::Replica(message)) if is_peer => {
+            Some(PacketBody::Replica(message))
+                if message.message.as_ref().is_some_and(|message| is_sender(message.from)) =>
+            {
                 self.handler.handle_replica_message(message)
             }
             Some(PacketBody::Request(request)) if is_peer || is_admin_request(&request) => {
                 self.handler.handle_request(Responder::new(outbox, request.number), request);
             }
-            Some(PacketBody::Hello(hello)) if is_peer => self.merge_addresses(&hello),
+            Some(PacketBody::Hello(hello)) if is_sender(hello.node) => {
+                self.merge_addresses(&hello, &sender.proof)
+            }
             Some(PacketBody::Replica(message))
                 if observers::may_send(&message) && self.observers.add(&message, outbox) =>
             {
@@ -206,7 +240,7 @@ impl Acceptor for Peers {
 
 /// Returns true for a node of this cluster, and false for a node that looks for a cluster and for
 /// an admin client. The latter two have no cluster.
-fn check_hello(peers: &Peers, hello: &Hello) -> Result<bool, Status> {
+fn check_hello(peers: &Peers, hello: &Hello, proof: &HostProof) -> Result<bool, Status> {
     if hello.cluster.is_empty() {
         let hello = Hello {
             cluster: peers.local.cluster.clone(),
@@ -215,7 +249,9 @@ fn check_hello(peers: &Peers, hello: &Hello) -> Result<bool, Status> {
         };
         return check(&peers.local, &hello).map(|()| false).map_err(Status::failed_precondition);
     }
-    check(&peers.local, hello).map(|()| true).map_err(Status::failed_precondition)
+    check(&peers.local, hello).map_err(Status::failed_precondition)?;
+    lock(&peers.registry).authenticate(hello, proof).map_err(Status::permission_denied)?;
+    Ok(true)
 }
 
 /// Returns true if admin clients may send the request. Only nodes forward requests of clients.

@@ -1,4 +1,7 @@
 //! TLS between nodes: mutual authentication with certificates of one authority, or clear text.
+//!
+//! The signature of the authority alone permits nothing, because the authority may also sign for
+//! other programs. A certificate proves hosts, and the peer registry binds each node to a host.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +25,7 @@ pub struct PeerTls {
     /// The path of the private key of this node's certificate.
     pub key: String,
     /// Names of hosts, separated by commas. Only nodes and admin clients with a certificate for one
-    /// of them may connect. Empty for all certificates of the authority.
+    /// of them may connect. Empty for the hosts in `peers` and the hosts of the known nodes.
     pub names: String,
 }
 
@@ -31,6 +34,41 @@ impl PeerTls {
     pub(crate) fn is_set(&self) -> bool {
         *self != PeerTls::default()
     }
+}
+
+/// The hosts for which the other side of a connection has a certificate.
+#[derive(Debug, Clone)]
+pub(crate) enum HostProof {
+    /// The connection does not use TLS. All claims are accepted.
+    NotRequired,
+    /// The other side has connected with this certificate.
+    Certificate(CertificateDer<'static>),
+    /// This node has connected to this address, and TLS has verified its host.
+    Dialed(String),
+}
+
+impl HostProof {
+    /// Returns true if the other side may act for the host of an address.
+    pub(crate) fn covers(&self, address: &str) -> bool {
+        let host = host_of(address);
+        match self {
+            HostProof::NotRequired => true,
+            HostProof::Certificate(certificate) => {
+                ServerName::try_from(host).is_ok_and(|name| is_for(certificate, &name))
+            }
+            HostProof::Dialed(dialed) => host_of(dialed) == host,
+        }
+    }
+}
+
+/// Returns an address without its port, and without the brackets of IPv6.
+pub(super) fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+fn is_for(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
+    ParsedCertificate::try_from(certificate)
+        .is_ok_and(|certificate| verify_server_name(&certificate, name).is_ok())
 }
 
 /// The security of peer connections.
@@ -65,25 +103,40 @@ impl Security {
         Ok(Security::Mutual { authority, identity, names })
     }
 
-    /// Checks that the certificate of a connection is for one of the allowed names.
+    /// Returns the proof of a process that has connected with these certificates. The certificate
+    /// must be for one of `peer_tls.names`, or without that setting for the host of one of
+    /// `addresses`.
     ///
     /// # Errors
     /// The reason to refuse the connection.
-    pub(crate) fn check_name(
+    pub(crate) fn admit(
         &self,
         certificates: Option<&[CertificateDer<'static>]>,
-    ) -> Result<(), Status> {
-        let (Security::Mutual { names, .. }, Some([certificate, ..])) = (self, certificates) else {
-            return Ok(());
+        addresses: &[String],
+    ) -> Result<HostProof, Status> {
+        let Security::Mutual { names, .. } = self else { return Ok(HostProof::NotRequired) };
+        let Some([certificate, ..]) = certificates else {
+            return Err(Status::unauthenticated("no certificate; set peer_tls"));
         };
-        let certificate = ParsedCertificate::try_from(certificate)
-            .map_err(|error| Status::unauthenticated(format!("invalid certificate: {error}")))?;
-        if names.is_empty()
-            || names.iter().any(|name| verify_server_name(&certificate, name).is_ok())
-        {
-            return Ok(());
+        let proof = HostProof::Certificate(certificate.clone());
+        let is_allowed = match names.is_empty() {
+            true => addresses.iter().any(|address| proof.covers(address)),
+            false => names.iter().any(|name| is_for(certificate, name)),
+        };
+        is_allowed.then_some(proof).ok_or_else(|| {
+            Status::permission_denied(
+                "the certificate is for no host of this cluster; on all nodes, add its host to \
+                 peers, or to peer_tls.names if that is set",
+            )
+        })
+    }
+
+    /// Returns the proof of the node that has accepted a connection at this address.
+    pub(crate) fn proof_of_server(&self, address: &str) -> HostProof {
+        match self {
+            Security::ClearText => HostProof::NotRequired,
+            Security::Mutual { .. } => HostProof::Dialed(address.to_owned()),
         }
-        Err(Status::permission_denied("the certificate is for none of the hosts in peer_tls.names"))
     }
 
     pub(crate) fn scheme(&self) -> &'static str {

@@ -461,6 +461,11 @@ fn export_replace_and_drain_work_on_a_running_cluster() {
 /// Creates a certificate authority and a certificate for each node on loopback. Returns the
 /// settings of each node.
 pub(crate) fn certificates(folder: &TestFolder, nodes: usize) -> Vec<[(&'static str, String); 3]> {
+    certificates_for(folder, &vec!["127.0.0.1"; nodes])
+}
+
+/// Like [`certificates`], with the hosts of each certificate, separated by commas.
+fn certificates_for(folder: &TestFolder, hosts: &[&str]) -> Vec<[(&'static str, String); 3]> {
     let write = |name: String, text: String| {
         let path = folder.join(&name);
         std::fs::write(&path, text).expect("a file can be written");
@@ -474,8 +479,8 @@ pub(crate) fn certificates(folder: &TestFolder, nodes: usize) -> Vec<[(&'static 
     let issuer = Issuer::new(authority, key);
     let of_node = |node: usize| {
         let key = KeyPair::generate().expect("a key pair can be generated");
-        let mut params =
-            CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("the address is valid");
+        let names: Vec<String> = hosts[node].split(',').map(str::to_owned).collect();
+        let mut params = CertificateParams::new(names).expect("the address is valid");
         // With the name of the authority, the certificate would look self-signed.
         params.distinguished_name.push(DnType::CommonName, "node");
         let certificate =
@@ -486,7 +491,7 @@ pub(crate) fn certificates(folder: &TestFolder, nodes: usize) -> Vec<[(&'static 
             ("ONEBOX_PEER_TLS_KEY", write(format!("node-{node}.key"), key.serialize_pem())),
         ]
     };
-    (0..nodes).map(of_node).collect()
+    (0..hosts.len()).map(of_node).collect()
 }
 
 #[test]
@@ -530,6 +535,47 @@ fn nodes_with_tls_connect_only_to_nodes_with_a_valid_certificate() {
     let stranger = start("stranger", &settings(&certificates(&others, 1)[0], &at));
     stranger.await_line("its certificate may be signed by another authority");
     await_condition("both nodes are ready", || first.is_ready() && second.is_ready());
+}
+
+#[test]
+fn a_certificate_proves_only_the_nodes_of_its_hosts() {
+    let _turn = turn();
+    let folder = TestFolder::new("cluster-identity");
+    let hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.1,127.0.0.2", "stranger.example"];
+    let files = certificates_for(&folder, &hosts);
+    let [one, two, both, stranger] =
+        [0, 1, 2, 3].map(|index| files[index].each_ref().map(|(name, file)| (*name, &file[..])));
+    let start = |name: &str, tls: &[(&str, &str)], listen: &str, peers: &str| {
+        let settings = [tls, &[("ONEBOX_PEER_LISTEN", listen), ("ONEBOX_PEERS", peers)]].concat();
+        Server::spawn(&folder.join(name), "127.0.0.1:0", &settings)
+    };
+    let first = start("first", &one, "127.0.0.1:0", "127.0.0.2:1");
+    first.await_line("not ready");
+    let at = first.peer_address().to_string();
+    let admin = |tls: &[(&str, &str)], words: &[&str]| {
+        let output = command(tls).arg("cluster").args(words).args(["--at", &at]).output();
+        let output = output.expect("the command can be started");
+        (output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    let check_denied = |words: &[&str]| {
+        let (succeeded, error) = admin(&stranger, words);
+        assert!(!succeeded && error.contains("for no host of this cluster"), "{error}");
+    };
+    check_denied(&["init", "--force"]);
+    let (succeeded, error) = admin(&one, &["init", "--force"]);
+    assert!(succeeded, "{error}");
+    let second = start("second", &two, "127.0.0.2:0", &at);
+    second.await_line("is a voter of its cluster");
+    check_denied(&["remove", &second.peer_address().to_string()]);
+    second.kill();
+
+    // The id of the second node, with the certificate of the first.
+    let impostor = start("second", &one, "127.0.0.1:0", &at);
+    first.await_line("the certificate does not prove node");
+    impostor.kill();
+    let moved = start("second", &both, "127.0.0.1:0", &at);
+    moved.await_line("serving ");
+    await_condition("the node has moved", || moved.is_ready());
 }
 
 #[test]
