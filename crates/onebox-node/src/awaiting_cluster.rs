@@ -308,7 +308,14 @@ impl Acceptor for WaitingNodeHandler {
     fn handle(self: Arc<Self>, _: &Sender, outbox: &Outbox, packet: Packet) {
         let request = match packet.body {
             Some(Body::Request(request)) => request,
-            Some(Body::Hello(_) | Body::Replica(_) | Body::Response(_)) | None => return,
+            Some(
+                Body::Hello(_)
+                | Body::Replica(_)
+                | Body::Response(_)
+                | Body::Ping(())
+                | Body::Pong(()),
+            )
+            | None => return,
         };
         let responder = Responder::new(outbox, request.number);
         let reason = match request.body {

@@ -48,12 +48,10 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 /// or a snapshot chunk.
 const RECEIVED_BYTES_MAX: usize = 256 << 20;
 /// Timeout for connecting, and for the handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The interval between two pings on an idle connection, and the timeout of each.
-const PING_INTERVAL: Duration = Duration::from_secs(2);
-/// The first and the longest backoff between two attempts to connect.
-const CONNECT_BACKOFF: (Duration, Duration) =
-    (Duration::from_millis(20), Duration::from_millis(1000));
+const CONNECT_TIMEOUT: Duration = Duration::from_micros(onebox_replica::limits::DIAL_TIMEOUT);
+/// The interval between two HTTP/2 pings, and the timeout of each. They release dead sockets, also
+/// those without a dialer: of the accepting side, of admin clients, and of dropped connections.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Handles messages from peers.
 pub(crate) trait PeerHandler: Send + Sync + 'static {
@@ -94,7 +92,7 @@ pub(crate) struct Peers {
     /// The outboxes of the nodes with a connection.
     outboxes: Mutex<HashMap<u64, Outbox>>,
     observers: Observers,
-    /// The nodes with a connecting task, and a signal that ends the task's backoff.
+    /// The nodes with a connecting task, and a signal that the node has connected to this one.
     connecting: Mutex<HashMap<u64, Arc<Notify>>>,
     /// The reason of the last rejected handshake. The same reason is not logged again.
     last_rejection: Mutex<String>,
@@ -241,16 +239,9 @@ impl Peers {
         }
     }
 
-    /// Connects to a node immediately, because that node has just connected to this one. This
-    /// prevents the timeline:
-    ///
-    /// 1. A follower restarts, and then the leader fails.
-    /// 2. The other follower wins the election, but waits for its backoff before it connects to the
-    ///    restarted follower. Until then nothing can be committed.
+    /// Reports to the dialer of a node that the node has connected to this one.
     fn node_is_reachable(&self, node: u64) {
-        if !lock(&self.outboxes).contains_key(&node)
-            && let Some(reachable) = lock(&self.connecting).get(&node)
-        {
+        if let Some(reachable) = lock(&self.connecting).get(&node) {
             reachable.notify_one();
         }
     }
@@ -272,9 +263,9 @@ impl Peers {
 pub(crate) struct Outbox {
     packets: mpsc::Sender<Packet>,
     bytes: Arc<AtomicUsize>,
-    /// A response did not fit into the outbox. The connection must end, so that the requester does
-    /// not wait for the response.
-    has_lost_response: Arc<AtomicBool>,
+    /// The connection must end without the waiting packets: a response did not fit into the outbox,
+    /// or the dialer has given up.
+    must_close: Arc<AtomicBool>,
 }
 
 impl Outbox {
@@ -282,10 +273,10 @@ impl Outbox {
     fn new() -> (Outbox, connection::Batches) {
         let (packets, receiver) = mpsc::channel(OUTBOX_PACKETS_MAX);
         let bytes = Arc::new(AtomicUsize::new(0));
-        let has_lost_response = Arc::new(AtomicBool::new(false));
+        let must_close = Arc::new(AtomicBool::new(false));
         let batches =
-            connection::Batches::new(receiver, Arc::clone(&bytes), Arc::clone(&has_lost_response));
-        (Outbox { packets, bytes, has_lost_response }, batches)
+            connection::Batches::new(receiver, Arc::clone(&bytes), Arc::clone(&must_close));
+        (Outbox { packets, bytes, must_close }, batches)
     }
 
     /// Returns true if the connection has ended.
@@ -325,7 +316,7 @@ impl Responder {
     /// that no response will arrive.
     pub(crate) fn respond(&self, response: PeerResponse) {
         if self.outbox.send(Packet::of(Body::Response(response))) == Err(SendError::Full) {
-            self.outbox.has_lost_response.store(true, Ordering::Relaxed);
+            self.outbox.must_close.store(true, Ordering::Relaxed);
         }
     }
 }
@@ -401,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incoming_connection_ends_the_backoff_of_the_outgoing_one() {
+    fn an_incoming_connection_signals_the_dialer_of_the_outgoing_one() {
         let runtime = || {
             tokio::runtime::Builder::new_current_thread()
                 .enable_time()
@@ -428,17 +419,13 @@ mod tests {
         std::fs::remove_dir_all(&folder).expect("the folder should be removed");
         let reachable = Arc::clone(&lock(&peers.connecting)[&2]);
         let waits = || {
-            let backoff = connection::back_off(Duration::from_secs(86_400), &reachable);
-            !runtime.block_on(async {
-                tokio::time::timeout(Duration::ZERO, backoff).await.unwrap_or(false)
+            runtime.block_on(async {
+                tokio::time::timeout(Duration::ZERO, reachable.notified()).await.is_err()
             })
         };
         peers.node_is_reachable(3);
         assert!(waits(), "node 3 connected, not node 2");
         peers.node_is_reachable(2);
         assert!(!waits(), "node 2 connected");
-        lock(&peers.outboxes).insert(2, Outbox::new().0);
-        peers.node_is_reachable(2);
-        assert!(waits(), "there is a connection to node 2 already");
     }
 }

@@ -16,6 +16,7 @@ mod clock_skew;
 mod confirmation;
 mod consensus;
 pub mod delivery;
+pub mod dialer;
 mod disk_space;
 pub mod dispatcher;
 mod divergence;

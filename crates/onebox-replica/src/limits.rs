@@ -7,6 +7,19 @@ const MIB: usize = 1024 * KIB;
 const SECOND: u64 = 1_000_000;
 const HOUR: u64 = 3600 * SECOND;
 
+/// Microseconds for the dial of a peer, and again for the handshake.
+pub const DIAL_TIMEOUT: u64 = 2 * SECOND;
+/// The first backoff between two dials, in microseconds.
+pub const DIAL_BACKOFF_MIN: u64 = SECOND / 50;
+/// The longest backoff between two dials, in microseconds.
+pub const DIAL_BACKOFF_MAX: u64 = SECOND;
+/// Microseconds between a pong and the next ping.
+pub const PING_INTERVAL: u64 = SECOND;
+/// The ordinary timeout of a ping, in microseconds.
+pub const PING_TIMEOUT_MIN: u64 = 3 * SECOND;
+/// The timeout of a ping after several timeouts in a row, in microseconds.
+pub const PING_TIMEOUT_MAX: u64 = 24 * SECOND;
+
 /// The configurable limits of one partition's replica. The defaults suit a machine with at least 4
 /// GiB of memory for each partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

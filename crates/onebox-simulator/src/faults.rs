@@ -38,6 +38,12 @@ pub enum Fault {
     Slow,
     /// Messages to one machine are delayed so much that they arrive after a failover.
     Congested,
+    /// Connections of a machine deliver nothing anymore, and report no error.
+    HalfOpen,
+    /// Connections of a machine end, and the next dials or handshakes never complete.
+    HangingDial,
+    /// Connections of a machine deliver seconds late. New connections are fast.
+    SlowConnection,
     /// Writes and syncs are slow.
     SlowDisk,
     /// The disk hangs: no write, sync or job returns for 5 to 30 seconds. Affects at most a
@@ -93,7 +99,7 @@ pub enum Fault {
 }
 
 /// All faults with their names.
-pub const FAULTS: [(Fault, &str); 35] = [
+pub const FAULTS: [(Fault, &str); 38] = [
     (Fault::Kill, "kill"),
     (Fault::PowerLoss, "power-loss"),
     (Fault::PowerLossAtWork, "power-loss-at-work"),
@@ -106,6 +112,9 @@ pub const FAULTS: [(Fault, &str); 35] = [
     (Fault::Duplicated, "duplicated"),
     (Fault::Slow, "slow"),
     (Fault::Congested, "congested"),
+    (Fault::HalfOpen, "half-open"),
+    (Fault::HangingDial, "hanging-dial"),
+    (Fault::SlowConnection, "slow-connection"),
     (Fault::SlowDisk, "slow-disk"),
     (Fault::DiskHang, "disk-hang"),
     (Fault::DiskError, "disk-error"),
@@ -133,6 +142,12 @@ pub const FAULTS: [(Fault, &str); 35] = [
 
 /// The faults that are injected only on request, because they are most useful alone.
 pub const SPECIAL: [Fault; 2] = [Fault::PowerLossInRecovery, Fault::ConcurrentWrites];
+
+/// The faults of connections. They are drawn in addition to the others, and so overlap with them.
+const OF_CONNECTIONS: [Fault; 3] = [Fault::HalfOpen, Fault::HangingDial, Fault::SlowConnection];
+
+/// The longest time between two faults of connections of the same kind, in microseconds.
+const CONNECTION_FAULT_INTERVAL_MAX: u64 = 20_000_000;
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -176,7 +191,8 @@ pub type Counts = BTreeMap<Fault, (u64, u64)>;
 pub(crate) fn draw(seed: u64, allowed: &[Fault], machines: usize, until: u64) -> Vec<Injection> {
     let mut random = Random::stream(seed, "faults", 0);
     let allowed = || allowed.iter().copied().filter(|fault| *fault != Fault::BrokenMinority);
-    let mut kinds: Vec<Fault> = allowed().filter(|_| !random.one_in(3)).collect();
+    let mut kinds: Vec<Fault> =
+        allowed().filter(|fault| !OF_CONNECTIONS.contains(fault) && !random.one_in(3)).collect();
     if kinds.is_empty() {
         kinds = allowed().collect();
     }
@@ -188,24 +204,36 @@ pub(crate) fn draw(seed: u64, allowed: &[Fault], machines: usize, until: u64) ->
         if at >= until {
             break;
         }
-        let machine = random.index(machines);
-        let other = (machine + 1 + random.index(machines.max(2) - 1)) % machines;
-        // Most faults last about as long as an election, some much longer.
-        let lasts = if random.one_in(4) {
-            random.between(1_000_000, 8_000_000)
-        } else {
-            random.between(10_000, 1_500_000)
-        };
-        list.push(Injection {
-            number: list.len(),
-            at,
-            fault: random.choose(&kinds),
-            machine,
-            at_leader: random.one_in(3),
-            other,
-            lasts,
-            random: random.next_u64(),
-        });
+        list.push(draw_injection(&mut random, list.len(), at, &kinds, machines));
+    }
+    for fault in allowed().filter(|fault| OF_CONNECTIONS.contains(fault)) {
+        let mut random = Random::stream(seed, &fault.to_string(), 0);
+        let mut at = 1_000_000;
+        while random.one_in(2) {
+            at += random.below(CONNECTION_FAULT_INTERVAL_MAX);
+            if at < until {
+                list.push(draw_injection(&mut random, list.len(), at, &[fault], machines));
+            }
+        }
     }
     list
+}
+
+fn draw_injection(
+    random: &mut Random,
+    number: usize,
+    at: u64,
+    kinds: &[Fault],
+    machines: usize,
+) -> Injection {
+    let machine = random.index(machines);
+    let other = (machine + 1 + random.index(machines.max(2) - 1)) % machines;
+    // Most faults last about as long as an election, some much longer.
+    let lasts = if random.one_in(4) {
+        random.between(1_000_000, 8_000_000)
+    } else {
+        random.between(10_000, 1_500_000)
+    };
+    let (fault, at_leader) = (random.choose(kinds), random.one_in(3));
+    Injection { number, at, fault, machine, at_leader, other, lasts, random: random.next_u64() }
 }

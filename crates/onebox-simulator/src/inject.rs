@@ -113,6 +113,9 @@ impl Simulation {
             | Fault::Duplicated
             | Fault::Slow
             | Fault::Congested => self.disturb_network(injection, index),
+            Fault::HalfOpen | Fault::HangingDial | Fault::SlowConnection => {
+                self.disturb_connections(injection)
+            }
             Fault::SlowDisk
             | Fault::DiskHang
             | Fault::DiskError
@@ -428,6 +431,7 @@ impl Simulation {
 
     pub(crate) fn end_all_faults(&mut self) {
         self.network.end_all_faults(self.now);
+        self.connections.end_all_faults();
         self.ineffective_until = (0, 0);
         self.leaders_fail_until = 0;
         let now = self.now;

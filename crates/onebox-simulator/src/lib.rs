@@ -8,6 +8,7 @@
 //! Reading order: [`workload`], [`faults`], `plan`, `simulation`, `checker` and `invariants`.
 
 mod checker;
+mod connections;
 mod degraded;
 mod deliveries;
 pub mod endless;

@@ -2,7 +2,8 @@
 //!
 //! The endpoints of the network have numbers: first the machines, then the gateways. Each link,
 //! from one endpoint to another, has its own stream of random numbers. After a link was cut, and after
-//! a process has started, it takes a while until the sender has a new connection.
+//! a process has started, it takes a while until the link carries messages again. Between two
+//! machines, a message also needs a connection: see `connections`.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ impl Disturbance {
     }
 }
 
-/// The longest time in microseconds until a sender has a new connection.
+/// The longest time in microseconds until a link carries messages again.
 const RECONNECT_MAX: u64 = 500_000;
 
 #[derive(Debug)]
@@ -40,7 +41,7 @@ pub(crate) struct Network {
     delay: (u64, u64),
     /// The disturbances of each directed link, by the index of the injected fault.
     disturbances: BTreeMap<(usize, usize), BTreeMap<usize, Disturbance>>,
-    /// The times until which links have no connection.
+    /// The times until which links carry no messages.
     connecting: BTreeMap<(usize, usize), u64>,
     /// The random numbers of each link, by sender and receiver.
     streams: Vec<Vec<Random>>,
@@ -133,6 +134,12 @@ impl Network {
             (false, false) => [Some(first), None],
             (false, true) => [Some(first), Some(second)],
         }
+    }
+
+    /// Counts a message that is lost because its sender has no working connection.
+    pub(crate) fn count_lost(&mut self) {
+        self.sent += 1;
+        self.lost += 1;
     }
 
     /// Returns true if a link is cut. A cut also stops the messages that are in transit.

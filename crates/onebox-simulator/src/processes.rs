@@ -41,6 +41,7 @@ impl Simulation {
             Ok(Ok(())) => {
                 self.trace.add(now, Location::Machine(machine), TraceEventKind::Started);
                 self.network.restarted(now, machine);
+                self.dial_peers(machine);
                 let started = &self.machines[machine];
                 for (number, partition) in self.partitions.iter_mut().enumerate() {
                     let applied = started

@@ -20,6 +20,7 @@ use onebox_service::execute::{self, Context};
 use onebox_service::{Code, Failure, FaultKind, Service, Time};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
+use crate::connections::{Connections, Link, SocketEvent};
 use crate::deliveries::Origin;
 use crate::endless::take_endless_call;
 use crate::faults::{Counts, Fault};
@@ -63,6 +64,8 @@ pub(crate) enum Event {
         to: usize,
         packet: Packet,
     },
+    /// An event of the socket with this number.
+    Socket(Link, u64, SocketEvent),
     BeginOperation(usize),
     /// The client of this operation in a partition does not wait any longer.
     GiveUp(usize, usize),
@@ -146,6 +149,7 @@ pub(crate) struct Simulation {
     pub(crate) plan: Plan,
     pub(crate) machines: Vec<Machine>,
     pub(crate) network: Network,
+    pub(crate) connections: Connections,
     pub(crate) fault_counts: Counts,
     pub(crate) partitions: Vec<Partition>,
     pub(crate) trace: Trace,
@@ -287,6 +291,7 @@ impl Simulation {
             now: 0,
             machines: nodes.iter().enumerate().map(machine).collect(),
             network: Network::new(options.seed, plan.machines + plan.gateways, plan.link_delay),
+            connections: Connections::new(options.seed, plan.machines),
             fault_counts: Counts::default(),
             partitions: (0..plan.partitions)
                 .map(|_| {
@@ -363,6 +368,7 @@ impl Simulation {
             Event::RunJob(replica, incarnation, job) => self.run_job(replica, incarnation, job),
             Event::Start(machine) => self.start(machine),
             Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
+            Event::Socket(link, socket, event) => self.handle_socket_event(link, socket, event),
             Event::BeginOperation(gateway) => self.begin_operation(gateway),
             Event::GiveUp(partition, operation) => self.give_up(partition, operation),
             Event::QueryRequestStatus(partition, id) => self.query_request_status(partition, id),

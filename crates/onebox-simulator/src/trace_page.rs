@@ -159,10 +159,17 @@ impl Drawing {
 fn span_of(fault: Fault) -> Option<SpanKind> {
     match fault {
         Fault::Pause => Some(SpanKind::Paused),
-        Fault::Slow | Fault::SlowDisk | Fault::DiskHang | Fault::Congested => Some(SpanKind::Slow),
-        Fault::Isolate | Fault::StaleLeader | Fault::CutPair | Fault::CutOneWay => {
-            Some(SpanKind::Cut)
-        }
+        Fault::Slow
+        | Fault::SlowDisk
+        | Fault::DiskHang
+        | Fault::Congested
+        | Fault::SlowConnection => Some(SpanKind::Slow),
+        Fault::Isolate
+        | Fault::StaleLeader
+        | Fault::CutPair
+        | Fault::HalfOpen
+        | Fault::HangingDial
+        | Fault::CutOneWay => Some(SpanKind::Cut),
         Fault::Kill
         | Fault::PowerLoss
         | Fault::PowerLossAtWork

@@ -62,7 +62,7 @@ impl Simulation {
         } else {
             message
         };
-        let arrivals = self.network.arrivals(self.now, machine, to);
+        let arrivals = self.arrivals(machine, to);
         let from = (self.location(sender), machine);
         self.trace.add_message(self.now, from, to, arrivals[0], &message);
         self.schedule_arrivals(arrivals, machine, to, Packet::Peer(partition, message));
@@ -70,7 +70,7 @@ impl Simulation {
 
     /// Sends a packet from one endpoint of the network to another.
     pub(crate) fn send(&mut self, from: usize, to: usize, packet: Packet) {
-        let arrivals = self.network.arrivals(self.now, from, to);
+        let arrivals = self.arrivals(from, to);
         self.schedule_arrivals(arrivals, from, to, packet);
     }
 

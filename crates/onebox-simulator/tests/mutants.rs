@@ -27,6 +27,9 @@ const MUTANTS: &[(&str, u64)] = &[
     ("failed post counts as delivered", 30),
     ("acknowledged before the sync", 30),
     ("failed sync ignored", 30),
+    ("dial without a timeout", 10),
+    ("handshake without a timeout", 10),
+    ("half-open connection kept", 10),
     ("term and vote not restored", 30),
     ("a vote counted twice", 30),
     ("entry of an old term committed by count", 30),
@@ -81,12 +84,16 @@ const SAMPLE: &[&str] = &[
     "request table ignored",
     "tenants share idempotency keys",
     "timer fires twice",
+    "half-open connection kept",
     "apply is not deterministic",
     "archived entries deleted",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.
-const NEEDED_FAULTS: [(&str, &[Fault]); 3] = [
+const NEEDED_FAULTS: [(&str, &[Fault]); 6] = [
+    ("dial without a timeout", &[Fault::HangingDial]),
+    ("handshake without a timeout", &[Fault::HangingDial]),
+    ("half-open connection kept", &[Fault::HalfOpen]),
     ("disputed response repeated", &[Fault::Lossy]),
     ("corruption treated as a torn write", &[Fault::CorruptLog]),
     ("undone timers are lost", &[Fault::Isolate, Fault::Lossy, Fault::Transfer]),

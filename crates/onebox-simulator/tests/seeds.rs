@@ -161,6 +161,25 @@ fn writes_resume_within_three_seconds_after_a_request_that_never_ends() {
 }
 
 #[test]
+fn machines_replace_broken_connections() {
+    for (fault, reason) in [
+        (Fault::HalfOpen, "no response to a ping"),
+        (Fault::SlowConnection, "no response to a ping"),
+        (Fault::HangingDial, "no connection before the timeout"),
+        (Fault::HangingDial, "no response to the handshake"),
+    ] {
+        let closes = |seed| {
+            let (faults, micros) = (vec![fault], 10_000_000);
+            let report =
+                simulate(&Options { faults, micros, trace: true, ..Options::of_seed(seed) });
+            assert_eq!(report.verdict, Verdict::Passed, "{fault}, seed {seed}");
+            report.trace.events.iter().any(|event| event.to_string().contains(reason))
+        };
+        assert!((1..=20).any(closes), "{fault}: {reason}");
+    }
+}
+
+#[test]
 fn requests_are_repeated_and_their_status_is_queried() {
     let report = simulate(&Options::of_seed(2));
     assert!(

@@ -1,5 +1,8 @@
-//! The connections that this node opens to others, and reopens when they end.
+//! The connections that this node opens to others, and reopens when they end. A [`Dialer`] decides
+//! when to dial, ping and close.
 
+use std::convert::Infallible;
+use std::hash::{BuildHasher, RandomState};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,6 +11,7 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use onebox_replica::PeerMessage;
+use onebox_replica::dialer::{Action, Dialer, Input};
 use onebox_replica::peer::PeerBody;
 use onebox_service::Schema;
 use prost::Message;
@@ -19,13 +23,14 @@ use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::observers::observer_id;
-use super::tls::{HostProof, Security};
+use super::tls::Security;
 use super::wire::{Batch, Body, Hello, Packet, PeerRequest, PeerResponse, ReplicaMessage};
 use super::{
-    BATCH_BYTES_MAX, CONNECT_BACKOFF, CONNECT_TIMEOUT, Outbox, PING_INTERVAL, Peers,
-    RECEIVED_BYTES_MAX, check, lock,
+    BATCH_BYTES_MAX, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, check,
+    lock,
 };
 use crate::admin_socket;
+use crate::clocks::Clocks;
 use crate::identity::entropy;
 use crate::settings::Settings;
 
@@ -36,22 +41,24 @@ pub(crate) const EXCHANGE: &str = "/onebox.peer.v1.Peers/Exchange";
 const REQUEST_RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 /// The time without a response after which an observer gives up.
 const OBSERVER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Inputs that wait for the dialer: the dial, the handshake and one pong.
+const DIALER_INPUTS_MAX: usize = 3;
 
 /// The packets of an outbox, as batches.
 #[derive(Debug)]
 pub(super) struct Batches {
     packets: mpsc::Receiver<Packet>,
     bytes: Arc<AtomicUsize>,
-    has_lost_response: Arc<AtomicBool>,
+    must_close: Arc<AtomicBool>,
 }
 
 impl Batches {
     pub(super) fn new(
         packets: mpsc::Receiver<Packet>,
         bytes: Arc<AtomicUsize>,
-        has_lost_response: Arc<AtomicBool>,
+        must_close: Arc<AtomicBool>,
     ) -> Batches {
-        Batches { packets, bytes, has_lost_response }
+        Batches { packets, bytes, must_close }
     }
 }
 
@@ -59,7 +66,7 @@ impl Stream for Batches {
     type Item = Batch;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Batch>> {
-        if self.has_lost_response.load(Ordering::Relaxed) {
+        if self.must_close.load(Ordering::Relaxed) {
             return Poll::Ready(None);
         }
         let mut batch = Batch::default();
@@ -82,55 +89,63 @@ impl Stream for Batches {
 
 /// Keeps a connection to a node until the node is removed from the registry.
 pub(super) async fn keep_connected(peers: Arc<Peers>, node: u64, reachable: Arc<Notify>) {
-    let mut backoff = CONNECT_BACKOFF.0;
+    let clocks = Clocks::start();
+    let mut dialer = Dialer::dialing(clocks.uptime());
     let mut last_error = String::new();
     while let Some(address) = peers.address(node) {
-        match exchange(&peers, node, &address, &reachable).await {
-            Ok(()) => {
-                backoff = CONNECT_BACKOFF.0;
-                last_error.clear();
+        let (sender, mut inputs) = mpsc::channel(DIALER_INPUTS_MAX);
+        let mut attempt = Some(Box::pin(exchange(&peers, node, &address, sender)));
+        loop {
+            let wait = Duration::from_micros(dialer.deadline().saturating_sub(clocks.uptime()));
+            let (input, mut error) = tokio::select! {
+                // A pong that has arrived precedes its timeout.
+                biased;
+                Some(Err(error)) = async { Some(attempt.as_mut()?.await) } => {
+                    (Input::Closed, Some(error))
+                }
+                Some(input) = inputs.recv() => (input, None),
+                () = reachable.notified() => (Input::PeerConnected, None),
+                () = tokio::time::sleep(wait) => (Input::Tick, None),
+            };
+            let was_open = dialer.is_open();
+            match dialer.step(clocks.uptime(), input, RandomState::new().hash_one(())) {
+                Some(Action::Dial) => break,
+                // If the outbox is full, the ping times out.
+                Some(Action::Ping) => _ = peers.send(node, Packet::of(Body::Ping(()))),
+                Some(Action::Close(reason)) => error = Some(reason.to_owned()),
+                None => {}
             }
-            // The same error is not logged again.
-            Err(error) if error != last_error => {
-                let node = format!("{node:x}");
+            let Some(error) = error else { continue };
+            attempt = None;
+            let node = format!("{node:x}");
+            if was_open {
+                tracing::warn!(node, address, error, "disconnected from a node; reconnecting");
+            } else if error != last_error {
                 tracing::warn!(node, address, error, "cannot connect to a node; retrying");
-                last_error = error;
             }
-            Err(_) => {}
+            last_error = error;
         }
-        let is_reachable = back_off(jittered(backoff), &reachable).await;
-        backoff =
-            if is_reachable { CONNECT_BACKOFF.0 } else { (2 * backoff).min(CONNECT_BACKOFF.1) };
     }
-}
-
-/// Waits for the backoff, or until the node has connected to this one. Returns true if the node has
-/// connected.
-pub(super) async fn back_off(backoff: Duration, reachable: &Notify) -> bool {
-    tokio::time::timeout(backoff, reachable.notified()).await.is_ok()
-}
-
-/// Returns a random duration between half the backoff and all of it, so that two nodes do not
-/// always try to reconnect at the same time.
-fn jittered(backoff: Duration) -> Duration {
-    let random = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ()) % 1024;
-    backoff / 2 + backoff / 2 * u32::try_from(random).expect("it is below 1024") / 1024
 }
 
 /// Connects to a node and handles its packets until the connection ends.
 ///
 /// # Errors
-/// The connection or the handshake failed.
+/// The reason why the connection has failed or ended.
 async fn exchange(
     peers: &Arc<Peers>,
     node: u64,
     address: &str,
-    reachable: &Notify,
-) -> Result<(), String> {
+    dialer: mpsc::Sender<Input>,
+) -> Result<Infallible, String> {
+    // Only pongs without a ping can fill the channel.
+    let report = |input| _ = dialer.try_send(input);
+    let channel = dial(&peers.security, address).await?;
+    report(Input::Dialed);
     let (outbox, batches) = Outbox::new();
     send_first(&outbox, Body::Hello(peers.hello()))?;
-    let mut received = connect(&peers.security, address, batches, reachable).await?;
-    let (hello, rest) = receive_hello(&mut received).await?;
+    let mut received = open_stream(&peers.security, address, channel, batches).await?;
+    let (hello, mut packets) = receive_hello(&mut received).await?;
     check(&peers.local, &hello)?;
     let proof = peers.security.proof_of_server(address);
     if hello.node != node {
@@ -142,21 +157,21 @@ async fn exchange(
     peers.merge_addresses(&hello, &proof);
     lock(&peers.outboxes).insert(node, outbox);
     let _connected = Connected { peers, node };
-    rest.into_iter().for_each(|packet| handle(peers, node, &proof, packet));
+    report(Input::Established);
     loop {
-        match received.message().await {
-            Ok(Some(batch)) => {
-                batch.packets.into_iter().for_each(|packet| handle(peers, node, &proof, packet))
-            }
-            Ok(None) => break,
-            Err(status) => {
-                tracing::debug!(%status, "the connection to a node failed");
-                break;
+        for packet in packets {
+            match packet.body {
+                Some(Body::Response(response)) => peers.handler.handle_response(node, response),
+                Some(Body::Hello(hello)) => peers.merge_addresses(&hello, &proof),
+                Some(Body::Pong(())) => report(Input::Pong),
+                // Nodes send these only over connections that they opened. An unknown body comes
+                // from a newer build.
+                Some(Body::Replica(_) | Body::Request(_) | Body::Ping(())) | None => {}
             }
         }
+        let batch = received.message().await.map_err(|status| status.message().to_owned())?;
+        packets = batch.ok_or("the node has closed the connection")?.packets;
     }
-    tracing::warn!(node = format!("{node:x}"), address, "disconnected from a node; reconnecting");
-    Ok(())
 }
 
 fn send_first(outbox: &Outbox, body: Body) -> Result<(), String> {
@@ -172,39 +187,43 @@ struct Connected<'a> {
 
 impl Drop for Connected<'_> {
     fn drop(&mut self) {
-        lock(&self.peers.outboxes).remove(&self.node);
+        if let Some(outbox) = lock(&self.peers.outboxes).remove(&self.node) {
+            outbox.must_close.store(true, Ordering::Relaxed);
+        }
         self.peers.handler.handle_disconnect(self.node);
     }
 }
 
-fn handle(peers: &Arc<Peers>, node: u64, proof: &HostProof, packet: Packet) {
-    match packet.body {
-        Some(Body::Response(response)) => peers.handler.handle_response(node, response),
-        Some(Body::Hello(hello)) => peers.merge_addresses(&hello, proof),
-        // Nodes send these only over connections that they opened. An unknown body comes from a
-        // newer build.
-        Some(Body::Replica(_) | Body::Request(_)) | None => {}
-    }
-}
-
-/// Connects to an address. If the node connects to this one in the meantime, starts a new attempt,
-/// because the current attempt may hang.
+/// Connects to an address once, without a dialer. Returns the stream of the node, its hello, and the
+/// packets after the hello.
 async fn connect(
     security: &Security,
     address: &str,
     batches: Batches,
-    reachable: &Notify,
-) -> Result<Streaming<Batch>, String> {
+) -> Result<(Streaming<Batch>, Hello, Vec<Packet>), String> {
+    let dialed = tokio::time::timeout(CONNECT_TIMEOUT, dial(security, address)).await;
+    let channel = dialed.map_err(|_| "no connection before the timeout")??;
+    let handshake = tokio::time::timeout(CONNECT_TIMEOUT, async {
+        let mut received = open_stream(security, address, channel, batches).await?;
+        let (hello, packets) = receive_hello(&mut received).await?;
+        Ok((received, hello, packets))
+    });
+    handshake.await.map_err(|_| "no response to the handshake")?
+}
+
+/// Connects the transport: TCP, TLS and HTTP/2.
+async fn dial(security: &Security, address: &str) -> Result<Channel, String> {
     // The admin socket of a node on this machine needs no TLS.
     let is_local = address.starts_with(admin_socket::SCHEME);
     let uri =
         if is_local { address.to_owned() } else { format!("{}://{address}", security.scheme()) };
     let endpoint = Endpoint::from_shared(uri)
         .map_err(|_| format!("{address:?} is not a host and a port, like 10.0.0.7:7400"))?
+        // Divides the time among the IP addresses of the host.
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
-        .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_INTERVAL)
+        .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+        .keep_alive_timeout(KEEPALIVE_INTERVAL)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20);
@@ -214,31 +233,27 @@ async fn connect(
             .map_err(|error| format!("invalid files in peer_tls: {}", with_sources(&error)))?,
         None => endpoint,
     };
-    let channel: Channel = loop {
-        tokio::select! {
-            connected = endpoint.connect() => {
-                break connected.map_err(|error| with_tls_hint(security, with_sources(&error)))?;
-            }
-            () = reachable.notified() => {}
-        }
-    };
+    endpoint.connect().await.map_err(|error| with_tls_hint(security, with_sources(&error)))
+}
+
+/// Starts to send the batches. Returns the stream of the node.
+async fn open_stream(
+    security: &Security,
+    address: &str,
+    channel: Channel,
+    batches: Batches,
+) -> Result<Streaming<Batch>, String> {
     let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(RECEIVED_BYTES_MAX);
     grpc.ready().await.map_err(|error| with_tls_hint(security, with_sources(&error)))?;
     let codec: ProstCodec<Batch, Batch> = ProstCodec::default();
     let started = grpc.streaming(Request::new(batches), PathAndQuery::from_static(EXCHANGE), codec);
-    match tokio::time::timeout(CONNECT_TIMEOUT, started).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status))
-            if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) =>
-        {
-            Err(status.message().to_owned())
-        }
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Err(format!(
+    started.await.map(tonic::Response::into_inner).map_err(|status| match status.code() {
+        Code::FailedPrecondition | Code::PermissionDenied => status.message().to_owned(),
+        Code::Unimplemented => format!(
             "{address} does not accept connections of nodes; use the peer_listen address of a node"
-        )),
-        Ok(Err(status)) => Err(with_tls_hint(security, status.message().to_owned())),
-        Err(_) => Err("no response to the handshake".to_owned()),
-    }
+        ),
+        _ => with_tls_hint(security, status.message().to_owned()),
+    })
 }
 
 /// Adds the likely cause to an error that a different TLS configuration can produce.
@@ -259,10 +274,9 @@ fn with_tls_hint(security: &Security, error: String) -> String {
 
 /// Receives the first packet, which must be a hello, and the packets after it.
 async fn receive_hello(received: &mut Streaming<Batch>) -> Result<(Hello, Vec<Packet>), String> {
-    let first = tokio::time::timeout(CONNECT_TIMEOUT, received.message())
+    let batch = received
+        .message()
         .await
-        .map_err(|_| "no response to the handshake".to_owned())?;
-    let batch = first
         .map_err(|status: Status| status.message().to_owned())?
         .ok_or("the connection was closed during the handshake")?;
     let mut packets = batch.packets.into_iter();
@@ -297,8 +311,7 @@ pub(crate) async fn fetch_hello(
 ) -> Result<Hello, String> {
     let (outbox, batches) = Outbox::new();
     send_first(&outbox, Body::Hello(hello))?;
-    let mut received = connect(security, address, batches, &Notify::new()).await?;
-    Ok(receive_hello(&mut received).await?.0)
+    Ok(connect(security, address, batches).await?.1)
 }
 
 /// The response to an admin request, and the hello of the node that sent it.
@@ -321,8 +334,7 @@ pub(crate) async fn send_admin_request(
     let (outbox, batches) = Outbox::new();
     send_first(&outbox, Body::Hello(hello))?;
     send_first(&outbox, Body::Request(request))?;
-    let mut received = connect(security, address, batches, &Notify::new()).await?;
-    let (hello, mut packets) = receive_hello(&mut received).await?;
+    let (mut received, hello, mut packets) = connect(security, address, batches).await?;
     loop {
         for packet in packets {
             if let Some(Body::Response(response)) = packet.body {
@@ -357,8 +369,7 @@ impl ObserverConnection {
         let id = observer_id(u64::from_le_bytes(entropy()?));
         let (outbox, batches) = Outbox::new();
         send_first(&outbox, Body::Hello(Hello::without_cluster(schema.service)))?;
-        let mut received = connect(security, address, batches, &Notify::new()).await?;
-        let (hello, packets) = receive_hello(&mut received).await?;
+        let (received, hello, packets) = connect(security, address, batches).await?;
         let packets = packets.into_iter();
         Ok(ObserverConnection { id, node: hello.node, outbox, received, packets })
     }

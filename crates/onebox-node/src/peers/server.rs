@@ -21,7 +21,7 @@ use super::incoming::Incoming;
 use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
-    CONNECT_TIMEOUT, Outbox, PING_INTERVAL, Peers, RECEIVED_BYTES_MAX, Responder, check, lock,
+    CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, Responder, check, lock,
     observers,
 };
 use crate::admin_socket::AdminListener;
@@ -90,8 +90,8 @@ pub(crate) async fn serve_admin_socket(
 
 fn server() -> Server {
     Server::builder()
-        .http2_keepalive_interval(Some(PING_INTERVAL))
-        .http2_keepalive_timeout(Some(PING_INTERVAL))
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_INTERVAL))
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20)
 }
@@ -225,12 +225,17 @@ impl Acceptor for Peers {
             {
                 self.handler.handle_replica_message(message)
             }
+            Some(PacketBody::Ping(())) => {
+                // If the outbox is full, the sender replaces the connection.
+                let _ = outbox.send(Packet::of(PacketBody::Pong(())));
+            }
             // Responses arrive over the connection that carried the request. An unknown body comes
             // from a newer build.
             Some(
                 PacketBody::Replica(_)
                 | PacketBody::Request(_)
                 | PacketBody::Hello(_)
+                | PacketBody::Pong(())
                 | PacketBody::Response(_),
             )
             | None => {}

@@ -23,7 +23,7 @@ pub(crate) struct Batch {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Packet {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6")]
     pub(crate) body: Option<Body>,
 }
 
@@ -40,6 +40,11 @@ pub(crate) enum Body {
     /// The response to the request with the same number.
     #[prost(message, tag = "4")]
     Response(PeerResponse),
+    /// Tests the connection. The receiver replies with a pong.
+    #[prost(message, tag = "5")]
+    Ping(()),
+    #[prost(message, tag = "6")]
+    Pong(()),
 }
 
 /// The handshake: the identity of the sender, and the addresses that it knows.
