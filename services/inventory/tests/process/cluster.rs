@@ -566,7 +566,8 @@ fn a_certificate_proves_only_the_nodes_of_its_hosts() {
     assert!(succeeded, "{error}");
     let second = start("second", &two, "127.0.0.2:0", &at);
     second.await_line("is a voter of its cluster");
-    check_denied(&["remove", &second.peer_address().to_string()]);
+    // The node rejects the connection before it reads the id.
+    check_denied(&["remove", "2f"]);
     second.kill();
 
     // The id of the second node, with the certificate of the first.
