@@ -148,7 +148,7 @@ async fn run_stream(
         }
         if page.is_at_end {
             // With many streams, each one collects events for a while and sends them together.
-            tokio::time::sleep(STREAM_INTERVAL * gateway.streams.in_use() as u32).await;
+            tokio::time::sleep(STREAM_INTERVAL * gateway.streams.in_use_by_all() as u32).await;
         }
         is_due = checked_at.elapsed() >= KEEP_ALIVE;
         if is_due {

@@ -22,14 +22,15 @@ use crate::delivery::{ResponseGuard, UnsentResponses};
 use crate::headers::{self, RequestHeaders, header_value};
 use crate::limiter::{Limiter, Permit};
 use crate::limits::{
-    GatewaySettings, HEADS_IN_FLIGHT_BYTES_MAX, OPEN_REQUEST_TIME_MAX, SPECS_RUNNING_MAX,
-    STREAMS_MAX,
+    FIELD_OVERHEAD_BYTES, GatewaySettings, HEADS_IN_FLIGHT_BYTES_MAX, OPEN_REQUEST_TIME_MAX,
+    SPECS_RUNNING_MAX, STREAMS_MAX,
 };
 use crate::live::LiveQueries;
 use crate::messages::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 use crate::metrics::{self, Metrics};
 use crate::problem::Problem;
 use crate::routes::{RouteMatch, Routes, Target};
+use crate::shares::Shares;
 use crate::specs::SpecRunner;
 use crate::{events, grpc, health_and_reflection, json, live, local, pages, platform, streams};
 
@@ -52,40 +53,42 @@ pub fn router(
     let router = health_and_reflection::mount(axum::Router::new(), &gateway);
     let router = pages::mount(router, gateway.backend.pages());
     let router = metrics::mount(router, &gateway, metrics);
-    let guard = Arc::clone(&gateway);
+    let shares = Arc::new(Shares::new(Arc::clone(&gateway)));
+    let guard = Arc::clone(&shares);
     let router = router.layer(from_fn(move |request: Request<Body>, next: Next| {
         let guard = Arc::clone(&guard);
         async move { guard.pass_on(request, next).await }
     }));
     let origins = gateway.settings.cors_origins.clone();
     let router = router.fallback(move |request: Request<Body>| {
-        let gateway = gateway.clone();
-        async move { gateway.handle(request).await }
+        let shares = shares.clone();
+        async move { shares.handle(request).await }
     });
     pages::allow_origins(router, &origins)
 }
 
-/// The shared state of all requests.
+/// The shared state of all requests. [`Shares`] creates copies with other limiters.
+#[derive(Clone)]
 pub(crate) struct Gateway {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) service: Arc<dyn Service>,
     pub(crate) schema: &'static Schema,
     pub(crate) settings: GatewaySettings,
-    pub(crate) routes: Routes,
+    pub(crate) routes: Arc<Routes>,
     /// Runs the specs that clients send. `None` if the node does not accept specs.
     pub(crate) specs: Option<Arc<dyn SpecRunner>>,
     pub(crate) specs_running: Arc<Limiter>,
     /// The body of `GET /`.
-    pub(crate) index: Vec<u8>,
+    pub(crate) index: Arc<[u8]>,
     pub(crate) request_bytes: Arc<Limiter>,
-    head_bytes: Arc<Limiter>,
-    response_bytes: Arc<Limiter>,
-    calls: Arc<Limiter>,
+    pub(crate) head_bytes: Arc<Limiter>,
+    pub(crate) response_bytes: Arc<Limiter>,
+    pub(crate) calls: Arc<Limiter>,
     /// The streams of events and of live queries.
     pub(crate) streams: Arc<Limiter>,
-    pub(crate) live_queries: LiveQueries,
-    local_ids: AtomicU64,
-    metrics: Metrics,
+    pub(crate) live_queries: Arc<LiveQueries>,
+    pub(crate) local_ids: Arc<AtomicU64>,
+    pub(crate) metrics: Metrics,
 }
 
 /// A response, independent of the protocol.
@@ -128,8 +131,8 @@ impl Gateway {
         let schema = service.schema();
         let specs = backend.specs();
         Gateway {
-            routes: Routes::new(schema, specs.is_some()),
-            index: platform::index(schema, specs.is_some(), &backend.pages()),
+            routes: Routes::new(schema, specs.is_some()).into(),
+            index: platform::index(schema, specs.is_some(), &backend.pages()).into(),
             specs,
             specs_running: Limiter::new(SPECS_RUNNING_MAX),
             request_bytes: Limiter::new(settings.bodies_in_flight_bytes_max),
@@ -137,8 +140,8 @@ impl Gateway {
             response_bytes: Limiter::new(settings.responses_in_flight_bytes_max),
             calls: Limiter::new(settings.calls_in_flight_max),
             streams: Limiter::new(STREAMS_MAX),
-            live_queries: LiveQueries::default(),
-            local_ids: AtomicU64::new(1),
+            live_queries: Arc::default(),
+            local_ids: AtomicU64::new(1).into(),
             backend,
             service,
             schema,
@@ -147,7 +150,7 @@ impl Gateway {
         }
     }
 
-    async fn handle(self: &Arc<Gateway>, request: Request<Body>) -> Response<Body> {
+    pub(crate) async fn handle(self: &Arc<Gateway>, request: Request<Body>) -> Response<Body> {
         let started = Instant::now();
         let (parts, body) = request.into_parts();
         let protocol = protocol_of(&parts);
@@ -215,7 +218,7 @@ impl Gateway {
     }
 
     /// Passes a request on to a route that does not call the node.
-    async fn pass_on(&self, request: Request<Body>, next: Next) -> Response<Body> {
+    pub(crate) async fn pass_on(&self, request: Request<Body>, next: Next) -> Response<Body> {
         let problem = match self.admit(request.uri(), request.headers()) {
             Ok(_head) => {
                 let response = tokio::time::timeout(OPEN_REQUEST_TIME_MAX, next.run(request));
@@ -241,7 +244,8 @@ impl Gateway {
             return Ok(self.head_bytes.empty_permit());
         }
         let fields = headers.iter().map(|(name, value)| name.as_str().len() + value.len());
-        let bytes = fields.sum::<usize>() + uri.path().len();
+        let target = uri.path().len() + uri.query().map_or(0, str::len);
+        let bytes = fields.sum::<usize>() + target + (headers.len() + 4) * FIELD_OVERHEAD_BYTES;
         self.head_bytes.try_acquire(bytes).ok_or_else(|| Problem::overloaded("request headers"))
     }
 

@@ -49,7 +49,7 @@ pub(crate) async fn handle(
     let result = match target {
         Target::Method { id, has_body } => call(gateway, request, id, has_body).await,
         Target::Index => {
-            let index = Content { status: StatusCode::OK, bytes: gateway.index.clone() };
+            let index = Content { status: StatusCode::OK, bytes: gateway.index.to_vec() };
             Ok(Reply { replaceable: true, ..gateway.local_reply(template, Ok(index)) })
         }
         Target::Live => Ok(gateway.local_reply(template, Ok(platform::live()))),

@@ -19,7 +19,7 @@
 //! `platform`, `health_and_reflection`, `pages` (descriptions of the API), `specs`, `problem`
 //! (errors in both protocols), `delivery` (responses that clients have not received yet), `serve`
 //! and `tls` (connections), `shared_port` (several services), `local` (requests from other
-//! machines), `metrics`, `events`, `subscriptions` and `messages`.
+//! machines), `shares` (limits per tenant), `metrics`, `events`, `subscriptions` and `messages`.
 
 mod backend;
 mod body;
@@ -42,6 +42,7 @@ mod problem;
 mod routes;
 mod serve;
 mod shared_port;
+mod shares;
 mod specs;
 mod streams;
 mod subscriptions;

@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub(crate) struct Limiter {
     used: AtomicUsize,
     max: usize,
+    /// The limiter of which this one is a half. Each permit counts in both.
+    whole: Option<Arc<Limiter>>,
 }
 
 /// An amount that counts towards the limit of a [`Limiter`] until the permit is dropped.
@@ -23,7 +25,13 @@ pub(crate) struct Permit {
 
 impl Limiter {
     pub(crate) fn new(max: usize) -> Arc<Limiter> {
-        Arc::new(Limiter { used: AtomicUsize::new(0), max })
+        Arc::new(Limiter { used: AtomicUsize::new(0), max, whole: None })
+    }
+
+    /// Returns a limiter for at most one half of this limit.
+    pub(crate) fn half(self: &Arc<Limiter>) -> Arc<Limiter> {
+        let (max, whole) = (self.max.div_ceil(2), Some(Arc::clone(self)));
+        Arc::new(Limiter { used: AtomicUsize::new(0), max, whole })
     }
 
     /// Returns a permit for `amount`, or `None` if that would exceed the limit.
@@ -42,7 +50,28 @@ impl Limiter {
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.in_use() >= self.max
+        self.with_whole().any(|limiter| limiter.in_use() >= limiter.max)
+    }
+
+    /// Returns the amount in use, including that of other halves.
+    pub(crate) fn in_use_by_all(&self) -> usize {
+        self.whole.as_deref().unwrap_or(self).in_use()
+    }
+
+    fn with_whole(&self) -> impl Iterator<Item = &Limiter> {
+        std::iter::successors(Some(self), |limiter| limiter.whole.as_deref())
+    }
+
+    fn try_add(&self, more: usize) -> bool {
+        let add = |used: usize| used.checked_add(more).filter(|used| *used <= self.max);
+        if self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+            return false;
+        }
+        let is_added = self.whole.as_ref().is_none_or(|whole| whole.try_add(more));
+        if !is_added {
+            self.used.fetch_sub(more, Ordering::Relaxed);
+        }
+        is_added
     }
 }
 
@@ -50,19 +79,18 @@ impl Permit {
     /// Adds `more` to the permit. Returns false, and changes nothing, if that would exceed the
     /// limit.
     pub(crate) fn try_grow(&mut self, more: usize) -> bool {
-        let limiter = &self.limiter;
-        let before = limiter.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
-            used.checked_add(more).filter(|used| *used <= limiter.max)
-        });
-        if before.is_ok() {
+        let is_added = self.limiter.try_add(more);
+        if is_added {
             self.amount += more;
         }
-        before.is_ok()
+        is_added
     }
 
     /// Adds `more` to the permit, even if that exceeds the limit.
     pub(crate) fn grow_past_limit(&mut self, more: usize) {
-        self.limiter.used.fetch_add(more, Ordering::Relaxed);
+        for limiter in self.limiter.with_whole() {
+            limiter.used.fetch_add(more, Ordering::Relaxed);
+        }
         self.amount += more;
     }
 
@@ -73,8 +101,10 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let before = self.limiter.used.fetch_sub(self.amount, Ordering::Relaxed);
-        assert!(before >= self.amount, "released {} of {before} in use", self.amount);
+        for limiter in self.limiter.with_whole() {
+            let before = limiter.used.fetch_sub(self.amount, Ordering::Relaxed);
+            assert!(before >= self.amount, "released {} of {before} in use", self.amount);
+        }
     }
 }
 

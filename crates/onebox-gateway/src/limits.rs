@@ -7,6 +7,7 @@
 //!   flight when that limit was reached
 //! - `connections_max * (HEAD_BYTES_MAX + H2_WINDOW_BYTES)` for connections
 //! - `HEADS_IN_FLIGHT_BYTES_MAX` for the heads of requests that wait for a body or a response
+//! - `2 * PUBLIC_BYTES_MAX` and `PUBLIC_RESPONSES_MAX` streams for requests without a token
 
 use std::time::Duration;
 
@@ -17,9 +18,20 @@ use crate::pages::check_origins;
 /// The maximum size of a request head: request line and headers. The longest path and all onebox
 /// headers fit several times.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
-/// The maximum total size of all request heads in flight: two thousand of the maximum size, or a
-/// quarter of a million usual ones.
+/// The maximum total size of all request heads in flight: two thousand of the maximum size, or
+/// 80,000 usual ones.
 pub(crate) const HEADS_IN_FLIGHT_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The memory of a header besides its text. The request line counts as four headers, as in HTTP/2.
+pub(crate) const FIELD_OVERHEAD_BYTES: usize = 64;
+/// The maximum total size of the heads of public requests, and that of their responses. A public
+/// request has no valid token, or needs none.
+pub(crate) const PUBLIC_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The maximum number of unfinished responses to public requests, such as `Health.Watch`.
+pub(crate) const PUBLIC_RESPONSES_MAX: usize = 1_024;
+/// The number of tenants' shares of the limits above which the unused shares are removed.
+pub(crate) const SHARES_MAX: usize = 16_384;
+/// The maximum length of an error message of the gateway, which may repeat text of the client.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 2_048;
 /// The flow control window of an HTTP/2 stream and of its connection. A body of the default maximum
 /// size takes two windows.
 pub(crate) const H2_WINDOW_BYTES: u32 = 512 * 1024;

@@ -5,6 +5,7 @@
 //! same request.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -58,11 +59,16 @@ pub(crate) struct LiveQueries {
     queries: Mutex<HashMap<Query, watch::Sender<Latest>>>,
     /// Held during a run. Ordinary requests thus always find a free reader.
     running: Semaphore,
+    hasher: RandomState,
 }
 
 impl Default for LiveQueries {
     fn default() -> LiveQueries {
-        LiveQueries { queries: Mutex::default(), running: Semaphore::new(1) }
+        LiveQueries {
+            queries: Mutex::default(),
+            running: Semaphore::new(1),
+            hasher: RandomState::new(),
+        }
     }
 }
 
@@ -83,8 +89,10 @@ pub(crate) async fn stream(
     method: MethodId,
     head: Permit,
 ) -> Result<Response<Body>, Box<Problem>> {
-    let (messages, response) = Messages::open(gateway, parts)?;
     let headers = gateway.parse_headers(&parts.headers)?;
+    let allowed = gateway.schema.info(method).check_caller(&headers.caller);
+    allowed.map_err(|refusal| Problem::from_refusal(refusal, None))?;
+    let (mut messages, response) = Messages::open(gateway, parts)?;
     let body = json::request_without_body(gateway, parts, route, method)?;
     let query = Query { tenant: headers.tenant.clone(), method, body: body.clone() };
     let deadline = Instant::now() + headers.timeout;
@@ -96,8 +104,13 @@ pub(crate) async fn stream(
         Err(refusal) if TEMPORARY.contains(&refusal.code) => b":\n\n".to_vec(),
         Err(refusal) => return Err(Problem::from_refusal(refusal, None)),
     };
+    // Each client has its own first response. The stream therefore keeps only a hash of it.
+    let hash = gateway.live_queries.hasher.hash_one(&first[..]);
+    if !messages.send(first).await {
+        return Err(Problem::overloaded("response bytes"));
+    }
     let gateway = Arc::clone(gateway);
-    tokio::spawn(run_stream(gateway, parts.clone(), method, first, messages, results, head));
+    tokio::spawn(run_stream(gateway, parts.clone(), method, hash, messages, results, head));
     Ok(response)
 }
 
@@ -106,13 +119,13 @@ async fn run_stream(
     gateway: Arc<Gateway>,
     parts: Parts,
     method: MethodId,
-    first: Vec<u8>,
+    first_hash: u64,
     mut messages: Messages,
     mut results: watch::Receiver<Latest>,
     _head: Permit,
 ) {
-    let mut last = Bytes::from(first);
-    let mut is_sent = messages.send_shared(last.clone()).await;
+    let mut last: Option<Bytes> = None;
+    let mut is_sent = true;
     let mut checked_at = Instant::now();
     while is_sent {
         let changed = tokio::select! {
@@ -125,10 +138,14 @@ async fn run_stream(
             Ok(Err(_)) => return,
             Err(_) => Some(Bytes::from_static(b":\n\n")),
         };
-        if let Some(text) = text.filter(|text| text.starts_with(b":") || *text != last) {
+        let is_new = |text: &Bytes| match &last {
+            Some(last) => text != last,
+            None => gateway.live_queries.hasher.hash_one(&text[..]) != first_hash,
+        };
+        if let Some(text) = text.filter(|text| text.starts_with(b":") || is_new(text)) {
             is_sent = messages.send_shared(text.clone()).await;
             if !text.starts_with(b":") {
-                last = text;
+                last = Some(text);
             }
         }
         if checked_at.elapsed() >= KEEP_ALIVE {

@@ -13,7 +13,9 @@ use prost_types::Any;
 use serde::Serialize;
 use tonic_types::pb;
 
-use crate::limits::{ERROR_BYTES_MAX, GRPC_DETAILS_BYTES_MAX, GRPC_MESSAGE_BYTES_MAX, RETRY_AFTER};
+use crate::limits::{
+    ERROR_BYTES_MAX, GRPC_DETAILS_BYTES_MAX, GRPC_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, RETRY_AFTER,
+};
 
 /// An error response.
 #[derive(Debug)]
@@ -33,7 +35,8 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Box<Problem> {
-        Problem::from_refusal(Refusal::platform(code, message), None)
+        let message = message.into();
+        Problem::from_refusal(Refusal::platform(code, truncate(&message, MESSAGE_BYTES_MAX)), None)
     }
 
     /// Creates an error from a refusal. If `retry_after` is `None` and the code is UNAVAILABLE, the

@@ -203,7 +203,8 @@ async fn serve_stream(
         }
         () = wait_until_idle(&unsent, idle_max) => {
             served.as_mut().graceful_shutdown();
-            served.await
+            // An HTTP/2 client can ignore the shutdown.
+            tokio::time::timeout(idle_max, served).await.unwrap_or(Ok(()))
         }
         _ = stop.changed() => {
             served.as_mut().graceful_shutdown();

@@ -8,12 +8,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use onebox_gateway::{
-    Answer, Backend, Call, EventsQuery, Health, Page, Pending, RequestOutcome, SpecRunner,
+    Access, Answer, Backend, Call, EventsQuery, Health, Page, Pending, RequestOutcome, SpecRunner,
 };
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{
-    BadRequest, Caller, Code, EventId, MethodId, MethodInfo, Outcome, Reader, Refusal, RefusalInfo,
-    Route, Rows, Schema, Service, Tx, Verb,
+    ANONYMOUS, BadRequest, Caller, Code, EventId, MethodId, MethodInfo, Outcome, Reader, Refusal,
+    RefusalInfo, Route, Rows, Schema, Service, Tx, Verb,
 };
 use prost_types::{
     FileDescriptorProto, FileDescriptorSet, MethodDescriptorProto, ServiceDescriptorProto,
@@ -30,7 +30,7 @@ static METHODS: &[MethodInfo] = &[
     MethodInfo {
         name: "PutItem",
         read_only: false,
-        allow: &[],
+        allow: &["clerk"],
         routes: &[Route { verb: Verb::Post, path: "/v1/shelves/{shelf}:put", body: true }],
         request: "shop.v1.PutItemRequest",
         response: "shop.v1.PutItemResponse",
@@ -38,7 +38,7 @@ static METHODS: &[MethodInfo] = &[
     MethodInfo {
         name: "GetShelf",
         read_only: true,
-        allow: &[],
+        allow: &["auditor", "clerk"],
         routes: &[Route { verb: Verb::Get, path: "/v1/shelves/{shelf}", body: false }],
         request: "shop.v1.GetShelfRequest",
         response: "shop.v1.GetShelfResponse",
@@ -274,6 +274,17 @@ impl Node {
 }
 
 impl Backend for Node {
+    /// Accepts tokens like `ROLE@TENANT`, and requests without a token.
+    fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
+        let Some(token) = token else {
+            return Ok(Access { caller: ANONYMOUS.clone(), tenants: Vec::new() });
+        };
+        let invalid = || Refusal::platform(Code::Unauthenticated, "the token is invalid");
+        let (role, tenant) = token.split_once('@').ok_or_else(invalid)?;
+        let caller = Caller { roles: vec![role.to_owned()], ..Caller::default() };
+        Ok(Access { caller, tenants: vec![tenant.to_owned()] })
+    }
+
     fn specs(&self) -> Option<Arc<dyn SpecRunner>> {
         self.specs.clone()
     }

@@ -4,6 +4,7 @@ mod client;
 mod events;
 mod fake;
 
+mod access;
 mod bounds;
 mod calls;
 mod errors;
