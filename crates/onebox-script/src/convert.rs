@@ -10,6 +10,11 @@ use prost_reflect::{
 
 /// The largest integer up to which all integers are exact in Luau.
 const EXACT_MAX: u64 = 1 << 53;
+/// The largest size of a result: the bytes of its texts, and [`VALUE_BYTES`] for each key and value.
+const RESULT_BYTES_MAX: usize = 1024 * 1024;
+const VALUE_BYTES: usize = 8;
+/// The largest number of nested tables in a result.
+const RESULT_DEPTH_MAX: usize = 32;
 
 pub(crate) fn to_lua(lua: &Lua, message: &DynamicMessage) -> mlua::Result<Table> {
     let table = lua.create_table()?;
@@ -64,6 +69,26 @@ fn value_to_lua(lua: &Lua, value: &Value, kind: &Kind) -> mlua::Result<LuaValue>
     }
 }
 
+/// Checks the size of a result. A small table can refer to a long text many times, or to itself.
+pub(crate) fn check_size(result: &LuaValue) -> Result<(), String> {
+    add_size(result, 0, &mut 0)
+}
+
+fn add_size(value: &LuaValue, depth: usize, bytes: &mut usize) -> Result<(), String> {
+    *bytes += VALUE_BYTES + value.as_string().map_or(0, |text| text.as_bytes().len());
+    if *bytes > RESULT_BYTES_MAX || depth > RESULT_DEPTH_MAX {
+        return Err(format!(
+            "its result exceeds {RESULT_BYTES_MAX} bytes or {RESULT_DEPTH_MAX} nested tables"
+        ));
+    }
+    let LuaValue::Table(table) = value else { return Ok(()) };
+    table.pairs::<LuaValue, LuaValue>().try_for_each(|pair| {
+        let (key, value) = pair.map_err(|error| error.to_string())?;
+        add_size(&key, depth + 1, bytes)?;
+        add_size(&value, depth + 1, bytes)
+    })
+}
+
 /// Converts the result of a script to a message.
 ///
 /// # Errors
@@ -78,7 +103,7 @@ pub(crate) fn from_lua(
     let mut message = DynamicMessage::new(descriptor.clone());
     for pair in table.pairs::<LuaValue, LuaValue>() {
         let (key, value) = pair.map_err(|error| error.to_string())?;
-        let name = key.to_string().unwrap_or_default();
+        let name = name_of(&key);
         let Some(field) = descriptor.get_field_by_name(&name) else {
             let names: Vec<String> =
                 descriptor.fields().map(|field| field.name().to_owned()).collect();
@@ -88,6 +113,11 @@ pub(crate) fn from_lua(
         message.set_field(&field, field_from_lua(&value, &field).map_err(in_field)?);
     }
     Ok(message)
+}
+
+/// Returns a value as text. The `__tostring` of a table must not run: the memory has no limit here.
+fn name_of(value: &LuaValue) -> String {
+    if value.is_table() { "table".to_owned() } else { value.to_string().unwrap_or_default() }
 }
 
 fn field_from_lua(value: &LuaValue, field: &FieldDescriptor) -> Result<Value, String> {
@@ -142,7 +172,7 @@ fn value_from_lua(value: &LuaValue, kind: &Kind) -> Result<Value, String> {
             Value::Bytes(text.as_bytes().to_vec().into())
         }
         Kind::Enum(names) => {
-            let name = value.to_string().unwrap_or_default();
+            let name = name_of(value);
             let found = names.get_value_by_name(&name);
             Value::EnumNumber(found.ok_or_else(|| format!("unknown value {name:?}"))?.number())
         }

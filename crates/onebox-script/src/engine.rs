@@ -16,6 +16,8 @@ pub(crate) const STEPS_MAX: usize = 20_000;
 /// The size of the arguments for which a library function takes one more step: the bytes of texts,
 /// and the elements of tables.
 const SIZE_PER_STEP: usize = 64;
+/// The product of the lengths of a text and a pattern for which each later step counts once more.
+const PATTERN_WORK_PER_STEP: usize = 4_096;
 /// The bytes that a script can allocate in a run. No memory is freed during a run. The limit thus
 /// counts all allocations, and also bounds the time for copying text.
 pub(crate) const ALLOCATED_MAX: usize = 512 * 1024;
@@ -53,12 +55,21 @@ const REMOVED_FROM_LIBRARIES: [(&str, &str); 4] =
 /// The descriptors of the input and the output of a hook.
 type HookTypes = (MessageDescriptor, MessageDescriptor);
 
+/// The steps of a run.
+#[derive(Default)]
+struct Steps {
+    taken: Cell<usize>,
+    /// Added to each step of the interpreter. One step of pattern matching can compare the whole
+    /// text with the whole pattern. The iterator of `gmatch` does so at any later time.
+    surcharge: Cell<usize>,
+}
+
 pub(crate) struct Engine {
     lua: Lua,
     /// The metatable of each script's variables. It makes the standard functions visible.
     metatable: Table,
     /// The steps of the current run.
-    steps: Rc<Cell<usize>>,
+    steps: Rc<Steps>,
     /// The memory of the interpreter without any script, in bytes.
     own_bytes: usize,
     /// The text with which the current script refused its request.
@@ -72,7 +83,7 @@ pub(crate) struct Engine {
 
 impl Engine {
     pub(crate) fn new() -> Result<Engine, ScriptError> {
-        let (steps, refusal) = (Rc::new(Cell::new(0)), Rc::new(RefCell::new(None)));
+        let (steps, refusal) = (Rc::default(), Rc::new(RefCell::new(None)));
         let (lua, metatable) = interpreter(&steps, &refusal)
             .map_err(|error| ScriptError::failed(error.to_string()))?;
         let own_bytes = lua.used_memory();
@@ -112,7 +123,8 @@ impl Engine {
         input: &DynamicMessage,
         output: &MessageDescriptor,
     ) -> Result<Option<DynamicMessage>, ScriptError> {
-        self.steps.set(0);
+        self.steps.taken.set(0);
+        self.steps.surcharge.set(0);
         self.refusal.take();
         self.lua.gc_stop();
         let result = self.call(source, input);
@@ -125,7 +137,7 @@ impl Engine {
         if let Some(text) = self.refusal.take() {
             return Err(ScriptError::Refused(text));
         }
-        if self.steps.get() > STEPS_MAX {
+        if self.steps.taken.get() > STEPS_MAX {
             let message = format!("it took more than {STEPS_MAX} steps");
             let line = result.err().and_then(|error| failure(&error).0);
             return Err(ScriptError::Failed { line, message });
@@ -133,8 +145,9 @@ impl Engine {
         let returned = result.map_err(|error| {
             let (line, message) = failure(&error);
             ScriptError::Failed { line, message }
-        });
-        match returned? {
+        })?;
+        convert::check_size(&returned).map_err(ScriptError::failed)?;
+        match returned {
             Value::Nil => Ok(None),
             value => convert::from_lua(&value, output).map(Some).map_err(|problem| {
                 let message = format!("its result is not a {}: {problem}", output.name());
@@ -182,7 +195,7 @@ pub(crate) fn compile(source: &str) -> Result<Vec<u8>, ScriptError> {
 /// Returns an interpreter with the functions that scripts may use, and the metatable that makes
 /// these functions visible.
 fn interpreter(
-    steps: &Rc<Cell<usize>>,
+    steps: &Rc<Steps>,
     refusal: &Rc<RefCell<Option<String>>>,
 ) -> mlua::Result<(Lua, Table)> {
     let libraries = StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::BIT | StdLib::MATH;
@@ -211,7 +224,7 @@ fn interpreter(
     globals.set("refuse", refuse)?;
     let steps = Rc::clone(steps);
     lua.set_interrupt(move |_| {
-        count_steps(&steps, 1)?;
+        count_steps(&steps, 1 + steps.surcharge.get())?;
         Ok(VmState::Continue)
     });
     let metatable = lua.create_table()?;
@@ -223,7 +236,7 @@ fn interpreter(
 
 /// Replaces the functions of a library by functions that count steps for the size of their
 /// arguments. Without them, one call with long texts or tables could run for a long time.
-fn count_work(lua: &Lua, library: &Table, steps: &Rc<Cell<usize>>) -> mlua::Result<()> {
+fn count_work(lua: &Lua, library: &Table, steps: &Rc<Steps>) -> mlua::Result<()> {
     let values = library.pairs::<String, Value>().collect::<mlua::Result<Vec<_>>>()?;
     let functions = values.into_iter().filter_map(|(name, value)| match value {
         Value::Function(function) => Some((name, function)),
@@ -238,9 +251,14 @@ fn count_work(lua: &Lua, library: &Table, steps: &Rc<Cell<usize>>) -> mlua::Resu
                 Value::Table(table) => table.raw_len(),
                 _ => 0,
             });
+            let product = sizes.clone().take(2).map(|size| size.max(1)).product::<usize>();
+            let is_search = ["find", "match", "gmatch", "gsub"].contains(&&function_name[..]);
+            if is_search && !arguments.front().is_some_and(Value::is_table) {
+                steps.surcharge.set(steps.surcharge.get().max(product / PATTERN_WORK_PER_STEP));
+            }
             let work = match &function_name[..] {
                 // These search one text in another.
-                "find" | "split" => sizes.take(2).map(|size| size.max(1)).product::<usize>(),
+                "find" | "split" => product,
                 "sort" => sizes.sum::<usize>() * SIZE_PER_STEP,
                 _ => sizes.sum(),
             };
@@ -252,9 +270,9 @@ fn count_work(lua: &Lua, library: &Table, steps: &Rc<Cell<usize>>) -> mlua::Resu
     Ok(())
 }
 
-fn count_steps(steps: &Cell<usize>, more: usize) -> mlua::Result<()> {
-    steps.set(steps.get().saturating_add(more));
-    match steps.get() > STEPS_MAX {
+fn count_steps(steps: &Steps, more: usize) -> mlua::Result<()> {
+    steps.taken.set(steps.taken.get().saturating_add(more));
+    match steps.taken.get() > STEPS_MAX {
         true => Err(Error::runtime("too many steps")),
         false => Ok(()),
     }

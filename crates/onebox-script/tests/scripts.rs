@@ -178,6 +178,9 @@ fn limits_end_a_script_and_nothing_else() {
         "local t = table.create(10000, 1) for i = 1, 10000 do table.insert(t, 1, 2) end",
         "local t = table.create(10000, 1) for i = 1, 10000 do table.sort(t) end",
         "local s = ('a'):rep(100000) for i = 1, 10000 do utf8.len(s) end",
+        "string.match(('('):rep(15000), '%b()')",
+        "string.gsub(('a'):rep(20000), '^[' .. ('b'):rep(20000) .. 'a]*', '')",
+        "for _ in string.gmatch(('('):rep(15000), '%b()') do end",
         "table.sort({3, 2, 1, 4, 5}, function() while true do end end)",
     ] {
         let (_, message) = failure(source);
@@ -193,6 +196,19 @@ fn limits_end_a_script_and_nothing_else() {
         assert!(message.contains("memory"), "{source}: {message}");
     }
     assert!(run("return { room = 'a' }", &input()).is_ok(), "the next script works");
+}
+
+#[test]
+fn a_result_cannot_evade_the_memory_limit() {
+    let key = "setmetatable({}, { __tostring = function() return 'room' end })";
+    for (source, words) in [
+        ("return { names = table.create(100, ('x'):rep(100000)) }", "exceeds"),
+        ("local t = {} t.extra = t return t", "exceeds"),
+        (&format!("return {{ [{key}] = 'a' }}"), "no field"),
+    ] {
+        let (_, message) = failure(source);
+        assert!(message.contains(words), "{source}: {message}");
+    }
 }
 
 /// The memory that one tenant has used must not be missing for the next one.
