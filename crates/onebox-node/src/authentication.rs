@@ -44,7 +44,6 @@ struct Jwt {
 /// The claims of a JWT that onebox reads. `exp`, `aud` and `iss` are checked, too.
 #[derive(Deserialize)]
 struct Claims {
-    #[serde(default)]
     sub: String,
     /// One tenant.
     tenant: Option<String>,
@@ -207,6 +206,10 @@ impl Jwt {
         let key = DecodingKey::from_jwk(key).map_err(|error| fail(&error))?;
         let Claims { sub: name, tenant, mut tenants, roles } =
             decode::<Claims>(token, &key, &validation).map_err(|error| fail(&error))?.claims;
+        // Callers with the same name can read each other's stored responses.
+        if name.is_empty() {
+            return Err(fail(&"its claim sub is empty"));
+        }
         tenants.extend(tenant);
         if tenants.is_empty() {
             return Err(fail(&"it has neither the claim tenant nor tenants"));
@@ -296,7 +299,7 @@ mod tests {
         assert_eq!((&access.caller.name[..], access.tenants), ("ada", vec!["acme".to_owned()]));
         assert!(access.caller.has_role("clerk") && !access.caller.has_role("admin"));
         assert!(check(&claims, b"another secret").unwrap_err().contains("invalid"));
-        for claim in ["exp", "aud", "iss", "tenant"] {
+        for claim in ["exp", "aud", "iss", "sub", "tenant"] {
             let mut wrong = claims.clone();
             wrong[claim] = 1.into();
             assert!(check(&wrong, secret).is_err(), "{wrong}");
