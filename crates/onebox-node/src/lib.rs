@@ -33,7 +33,7 @@ mod node;
 mod offline;
 mod offline_replica;
 mod opening;
-mod outgoing_http;
+pub mod outgoing_http;
 mod partition;
 mod partitions;
 mod peers;

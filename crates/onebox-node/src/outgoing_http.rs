@@ -34,7 +34,8 @@ use crate::settings::Settings;
 /// The time limit of a request to another service. It includes the wait for events.
 const SERVICE_TIME_MAX: Duration = Duration::from_secs(6);
 
-type HttpClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
+/// A client for `http` and `https` URLs.
+pub type HttpClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// The HTTP client of a node.
 pub(crate) struct OutgoingHttp {
@@ -190,7 +191,8 @@ fn pairs(setting: &str) -> impl Iterator<Item = (&str, &str)> {
     items.map(|item| item.split_once('=').unwrap_or((item, "")))
 }
 
-fn new_client() -> HttpClient {
+/// Returns a client that trusts the authorities of the system, or those in `SSL_CERT_FILE`.
+pub fn new_client() -> HttpClient {
     let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(|error| {
         tracing::warn!(%error, "requests to https URLs fail; install the system's certificates");
         ClientConfig::builder().with_root_certificates(RootCertStore::empty())
@@ -202,7 +204,8 @@ fn new_client() -> HttpClient {
     Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
 }
 
-fn root_cause(error: &dyn Error) -> String {
+/// Returns the text of the innermost error. The outer errors of the client omit the reason.
+pub fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }
 

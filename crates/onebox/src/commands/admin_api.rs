@@ -1,14 +1,12 @@
 //! Sends the request of a subcommand to a JSON route of the platform.
 
-use std::sync::Arc;
-
 use clap::{Arg, ArgMatches};
 use http::Method;
 use onebox_node::Settings;
 use serde_json::Value;
 
-use super::call::{client_address, connection_arguments, warn_if_unreachable};
-use super::http_client::{HttpClient, HttpRequest};
+use super::call::{client_of, connection_arguments};
+use super::http_client::HttpRequest;
 
 /// Returns the options for the node, the tenant and the token. They apply to subcommands, too.
 pub(super) fn arguments() -> [Arg; 3] {
@@ -24,17 +22,15 @@ pub(super) fn send(
     body: Option<Value>,
 ) -> Result<Value, String> {
     let given = |name: &str| arguments.get_one::<String>(name).cloned();
-    let address = client_address(settings, arguments)?;
-    warn_if_unreachable(address);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     let body = body.map(|body| body.to_string()).unwrap_or_default().into();
     let request =
         HttpRequest { method, path, body, tenant: given("tenant"), token: given("token") };
-    let client = HttpClient::new(Arc::new([address]));
+    let client = client_of(settings, arguments)?;
     let response = runtime.block_on(client.send(&request, None, &mut 0))?;
     serde_json::from_slice(&response.body)
-        .map_err(|error| format!("the response of {address} is not JSON: {error}"))
+        .map_err(|error| format!("the response of the node is not JSON: {error}"))
 }
 
 pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {

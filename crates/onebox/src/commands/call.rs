@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub(crate) fn connection_arguments() -> [Arg; 3] {
         Arg::new("at")
             .long("at")
             .value_name("ADDR")
-            .help("Address of a node for clients [default: the setting listen]"),
+            .help("Address or URL of a node for clients [default: the setting listen]"),
         Arg::new("tenant").long("tenant").value_name("NAME").help("The tenant"),
         Arg::new("token")
             .long("token")
@@ -66,23 +66,25 @@ pub(crate) fn connection_arguments() -> [Arg; 3] {
     ]
 }
 
-/// Returns the address of the node that `--at` or the setting `listen` names.
-pub(crate) fn client_address(
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<SocketAddr, String> {
-    match arguments.get_one::<String>("at") {
-        Some(at) => at
-            .trim_start_matches("http://")
-            .parse()
-            .map_err(|_| format!("--at {at:?} is not an address like 127.0.0.1:8080")),
-        None => Ok(settings.listen),
-    }
+/// Returns a client for the node that `--at` or the setting `listen` names.
+pub(crate) fn client_of(settings: &Settings, arguments: &ArgMatches) -> Result<HttpClient, String> {
+    let at = arguments.get_one::<String>("at").cloned().unwrap_or(settings.listen.to_string());
+    let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
+    let (scheme, host) = at.trim_end_matches('/').split_once("://").unwrap_or((default, &at));
+    let addresses = host.to_socket_addrs().ok().filter(|_| ["http", "https"].contains(&scheme));
+    let addresses = addresses.ok_or_else(|| {
+        format!(
+            "--at {at:?} is not a known address like 127.0.0.1:8080 or https://shop.example:443"
+        )
+    })?;
+    warn_if_unreachable(host, addresses);
+    Ok(HttpClient::of_urls(Arc::new([format!("{scheme}://{host}")])))
 }
 
 /// Prints a warning if nothing listens on the address, because the client retries for a long time.
-pub(crate) fn warn_if_unreachable(address: SocketAddr) {
-    if let Err(error) = TcpStream::connect_timeout(&address, CONNECT_TIME_MAX) {
+fn warn_if_unreachable(address: &str, resolved: impl Iterator<Item = SocketAddr>) {
+    let attempts = resolved.map(|address| TcpStream::connect_timeout(&address, CONNECT_TIME_MAX));
+    if let Some(Err(error)) = attempts.reduce(Result::or) {
         eprintln!(
             "cannot connect to {address}: {error}; retrying for 30 seconds. Is the service running? \
              `--at` selects another address"
@@ -103,7 +105,6 @@ pub(crate) fn run(
     arguments: &ArgMatches,
 ) -> Result<ExitCode, String> {
     let given = |name: &str| arguments.get_one::<String>(name).map(String::as_str);
-    let address = client_address(settings, arguments)?;
     let file = arguments.get_one::<PathBuf>("file");
     let text = file.map(|path| {
         fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
@@ -120,8 +121,7 @@ pub(crate) fn run(
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
-    warn_if_unreachable(address);
-    let client = HttpClient::new(Arc::new([address]));
+    let client = client_of(settings, arguments)?;
     let (codec, catalogue) = (Codec::new(schema), Catalogue::new(schema));
     for Request { method, json, key } in requests {
         let id = find(schema, method)?;

@@ -2,7 +2,6 @@
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use onebox_node::Settings;
@@ -10,8 +9,8 @@ use onebox_node::Settings;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::call::{client_address, connection_arguments, warn_if_unreachable};
-use super::http_client::{HttpClient, HttpRequest, percent_encoded};
+use super::call::{client_of, connection_arguments};
+use super::http_client::{HttpRequest, percent_encoded};
 
 /// The seconds for which a node waits for new events. The client expects a response within five.
 const WAIT: u32 = 3;
@@ -68,9 +67,7 @@ struct Event<'e> {
 pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String> {
     let given = |name: &str| arguments.get_one::<String>(name).cloned();
     let follow = arguments.get_flag("follow");
-    let address = client_address(settings, arguments)?;
-    warn_if_unreachable(address);
-    let client = HttpClient::new(Arc::new([address]));
+    let client = client_of(settings, arguments)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
 

@@ -9,9 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{Method as HttpMethod, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use onebox_node::outgoing_http;
 use onebox_service::service::Verb;
 use onebox_service::{Method, MethodId, Schema};
 use onebox_spec::{Catalogue, catalogue};
@@ -56,8 +54,9 @@ pub(crate) struct HttpResponse {
 /// Sends requests to the nodes of a cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct HttpClient {
-    client: Client<HttpConnector, Full<Bytes>>,
-    nodes: Arc<[SocketAddr]>,
+    client: outgoing_http::HttpClient,
+    /// The URLs of the nodes, without a path.
+    nodes: Arc<[String]>,
     /// Selects one of several services behind the same port.
     service: Option<&'static str>,
 }
@@ -72,11 +71,11 @@ enum Failure {
 
 impl HttpClient {
     pub(crate) fn new(nodes: Arc<[SocketAddr]>) -> HttpClient {
-        HttpClient {
-            client: Client::builder(TokioExecutor::new()).build_http(),
-            nodes,
-            service: None,
-        }
+        HttpClient::of_urls(nodes.iter().map(|address| format!("http://{address}")).collect())
+    }
+
+    pub(crate) fn of_urls(nodes: Arc<[String]>) -> HttpClient {
+        HttpClient { client: outgoing_http::new_client(), nodes, service: None }
     }
 
     /// Returns a client for one of several services behind the same port.
@@ -97,7 +96,7 @@ impl HttpClient {
     ) -> Result<HttpResponse, String> {
         let started = Instant::now();
         loop {
-            let address = self.nodes[*node % self.nodes.len()];
+            let address = &self.nodes[*node % self.nodes.len()];
             let attempt = self.attempt(address, request, key);
             let outcome = tokio::time::timeout(ATTEMPT_TIME_MAX, attempt).await;
             let what = format!("{} {}", request.method, request.path);
@@ -121,14 +120,16 @@ impl HttpClient {
 
     async fn attempt(
         &self,
-        address: SocketAddr,
+        address: &str,
         request: &HttpRequest,
         key: Option<&str>,
     ) -> Result<HttpResponse, Failure> {
-        let failed = |error: &dyn std::fmt::Display| Failure::Retry(format!("{address}: {error}"));
+        let failed = |error: &dyn std::error::Error| {
+            Failure::Retry(format!("{address}: {}", outgoing_http::root_cause(error)))
+        };
         let mut builder = Request::builder()
             .method(&request.method)
-            .uri(format!("http://{address}{}", request.path))
+            .uri(format!("{address}{}", request.path))
             .header(header::CONTENT_TYPE, "application/json");
         if let Some(service) = self.service {
             builder = builder.header(header::HOST, format!("{service}.localhost"));
