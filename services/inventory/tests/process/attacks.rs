@@ -118,7 +118,8 @@ fn a_command_without_a_certificate_is_rejected() {
     await_condition("the node is ready", || server.is_ready());
     let at = server.peer_address().to_string();
     let backup = folder.join("stolen").display().to_string();
-    let commands: [&[&str]; 7] = [
+    let commands: [&[&str]; 8] = [
+        &["resume"],
         &["cluster", "status"],
         &["keys", "create", "thief"],
         &["keys", "list"],
