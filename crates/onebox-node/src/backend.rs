@@ -8,6 +8,7 @@ use onebox_gateway::{
     Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Page, Pending, RequestOutcome,
     SpecRunner,
 };
+use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{self as replica, EndedTimelines};
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
 use onebox_service::delivery::{
@@ -22,7 +23,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::authentication::{self, Authentication};
-use crate::client_ids::{ClientIds, EventPosition, Position, RequestOwner};
+use crate::client_ids::{ClientIds, EventPosition, Position};
 use crate::clocks::{Clocks, micros};
 use crate::event_feed::{EventFormat, EventsRead};
 use crate::handle::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest, refusal_of};

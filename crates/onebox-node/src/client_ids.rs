@@ -1,19 +1,12 @@
 //! Position tokens and request ids as clients see them.
-//!
-//! A request id gives access to the response of the request. It therefore ends with a MAC, and is
-//! valid only for the tenant and the caller of the request.
 
-use constant_time_eq::constant_time_eq;
 use onebox_replica::TimelineId;
-use onebox_service::attempt::{RequestId, Sequence, SessionId};
-use onebox_service::{TenantId, Time};
+use onebox_replica::request_ids::RequestIds;
+use onebox_service::TenantId;
 use onebox_store::LogIndex;
 use onebox_store::names::NodeId;
 
 use crate::cluster_key::ClusterKey;
-
-/// The purpose of the MAC in request ids.
-const REQUEST_ID: &str = "request id";
 
 /// Formats and parses the position tokens and request ids of one cluster.
 #[derive(Debug, Clone, Copy)]
@@ -21,14 +14,6 @@ pub(crate) struct ClientIds {
     /// The timeline of the cluster.
     pub(crate) timeline: TimelineId,
     key: ClusterKey,
-}
-
-/// The tenant and the caller of a request. Only this caller may see its outcome.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RequestOwner<'o> {
-    pub(crate) tenant: &'o str,
-    /// The name of the caller. Empty without authentication.
-    pub(crate) caller: &'o str,
 }
 
 /// A position that a client sent. The current timeline may not have its entry.
@@ -97,35 +82,8 @@ impl ClientIds {
         format!("{partition:x}-{session:x}-{sequence:x}")
     }
 
-    /// Formats the id of a request: partition, session, sequence, deadline and MAC, in hexadecimal.
-    pub(crate) fn write_request_id(
-        self,
-        owner: RequestOwner<'_>,
-        partition: u32,
-        id: RequestId,
-    ) -> String {
-        let fields = format!("{partition:x}-{id}");
-        let mac = self.key.mac(&[REQUEST_ID, owner.tenant, owner.caller, &fields]);
-        format!("{fields}-{mac:032x}")
-    }
-
-    /// Returns the partition and the request of an id. Returns `None` unless a node of this cluster
-    /// issued the id for a request of this owner.
-    pub(crate) fn read_request_id(
-        self,
-        owner: RequestOwner<'_>,
-        text: &str,
-    ) -> Option<(u32, RequestId)> {
-        let mut numbers = text.split('-').map(|number| u64::from_str_radix(number, 16).ok());
-        let partition = u32::try_from(numbers.next()??).ok()?;
-        let id = RequestId {
-            session: SessionId(numbers.next()??),
-            sequence: Sequence(numbers.next()??),
-            not_after: Time(numbers.next()??),
-        };
-        // The duration must not reveal how much of a guessed MAC is right.
-        let expected = self.write_request_id(owner, partition, id);
-        constant_time_eq(expected.as_bytes(), text.as_bytes()).then_some((partition, id))
+    pub(crate) fn requests(self) -> RequestIds {
+        self.key.request_ids()
     }
 }
 
@@ -184,50 +142,6 @@ mod tests {
         for other in ["", "12c", "00001234-a-4d-12c", "00001234-a-4d-2-12C", "00001234-a-4d-02-12c"]
         {
             assert_eq!(ClientIds::read_event(other), None, "{other}");
-        }
-    }
-
-    const ID: RequestId =
-        RequestId { session: SessionId(0xa), sequence: Sequence(1), not_after: Time(0x5f5e100) };
-
-    const ACME: RequestOwner<'static> = RequestOwner { tenant: "acme", caller: "ada" };
-
-    #[test]
-    fn a_request_id_is_valid_for_its_owner_and_cluster_only() {
-        let text = client_ids(1).write_request_id(ACME, 3, ID);
-        assert_eq!(text.rsplit_once('-').map(|(fields, _)| fields), Some("3-a-1-5f5e100"));
-        assert_eq!(client_ids(1).read_request_id(ACME, &text), Some((3, ID)));
-        let other = RequestOwner { tenant: "default", ..ACME };
-        assert_eq!(client_ids(1).read_request_id(other, &text), None, "another tenant");
-        let other = RequestOwner { caller: "eve", ..ACME };
-        assert_eq!(client_ids(1).read_request_id(other, &text), None, "another caller");
-        assert_eq!(client_ids(2).read_request_id(ACME, &text), None, "another key");
-    }
-
-    #[test]
-    fn a_request_id_with_a_changed_character_is_rejected() {
-        let text = client_ids(1).write_request_id(ACME, 3, ID);
-        for at in 0..text.len() {
-            for character in " +-0123456789abcdefABCDEFgz".chars() {
-                let mut changed = text.clone();
-                changed.replace_range(at..=at, &character.to_string());
-                let expected = (changed == text).then_some((3, ID));
-                assert_eq!(client_ids(1).read_request_id(ACME, &changed), expected, "{changed}");
-            }
-        }
-        let (fields, mac) = text.rsplit_once('-').expect("an id has a MAC");
-        for other in [
-            "",
-            "-",
-            fields,
-            &text[1..],
-            &text[..text.len() - 1],
-            &format!("{text}-"),
-            &format!("0{text}"),
-            &format!("3-a-2-5f5e100-{mac}"),
-            &format!("3-a-1-{mac}"),
-        ] {
-            assert_eq!(client_ids(1).read_request_id(ACME, other), None, "{other}");
         }
     }
 }

@@ -10,6 +10,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use onebox_replica::request_ids::RequestIds;
+
 use crate::identity::{entropy, write_secret_durably};
 
 const FILE: &str = "cluster-key";
@@ -78,18 +80,8 @@ impl ClusterKey {
         self.0.to_vec()
     }
 
-    /// Returns the MAC of some fields. The first field names the purpose, so that no MAC is valid
-    /// for two purposes.
-    pub(crate) fn mac(&self, fields: &[&str]) -> u128 {
-        let mut hasher = blake3::Hasher::new_keyed(&self.0);
-        for field in fields {
-            // The length marks the end of the field, so that bytes cannot move between fields.
-            hasher.update(&(field.len() as u64).to_le_bytes());
-            hasher.update(field.as_bytes());
-        }
-        let mut mac = [0; 16];
-        hasher.finalize_xof().fill(&mut mac);
-        u128::from_be_bytes(mac)
+    pub(crate) fn request_ids(self) -> RequestIds {
+        RequestIds(self.0)
     }
 }
 
@@ -123,13 +115,5 @@ mod tests {
         assert!(ClusterKey::read_or_create(&data).is_err(), "a damaged key is not replaced");
         fs::remove_dir_all(&data).expect("the folder should be removed");
         assert!(!format!("{key:?}").contains(&key.0[0].to_string()), "{key:?}");
-    }
-
-    #[test]
-    fn the_mac_depends_on_where_each_field_ends() {
-        let key = ClusterKey([1; 32]);
-        assert_ne!(key.mac(&["id", "ab", "c"]), key.mac(&["id", "a", "bc"]));
-        assert_ne!(key.mac(&["id", "ab"]), key.mac(&["id", "ab", ""]));
-        assert_ne!(key.mac(&["id"]), ClusterKey([2; 32]).mac(&["id"]));
     }
 }

@@ -23,6 +23,7 @@ use onebox_client::{CallId, CallResult, NetworkClient, NetworkEffect, Now, Outco
 use onebox_gateway::{Answer, Health, latency_histogram};
 use onebox_replica::api_keys::ApiKey;
 use onebox_replica::peer::PeerBody;
+use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Read, Status, Token,
 };
@@ -33,7 +34,7 @@ use onebox_store::state::View;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::oneshot;
 
-use crate::client_ids::{ClientIds, RequestOwner};
+use crate::client_ids::ClientIds;
 use crate::clocks::{Clocks, micros};
 use crate::event_feed::EventFeed;
 use crate::partitions::PARTITIONS_MAX;
@@ -314,7 +315,7 @@ impl PartitionHandle {
         let Completed { id, number, at, outcome, repeated, retry_after } = completed;
         let request_id = id.map_or_else(
             || format!("{READ_ID_PREFIX}{number:x}"),
-            |id| self.client_ids.write_request_id(owner, self.partition, id),
+            |id| self.client_ids.requests().write(owner, self.partition, id),
         );
         let position = self.client_ids.write(self.partition, at);
         Answer { request_id, position, outcome, repeated, retry_after }

@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use onebox_client::home_partition;
 use onebox_gateway::{Answer, Health};
+use onebox_replica::request_ids::RequestOwner;
 use onebox_service::attempt::{Reply, RequestId};
 use onebox_service::{Code, Refusal, Service, Time};
 use onebox_store::LogIndex;
 use tokio::time::Instant;
 
-use crate::client_ids::{RequestOwner, partition_of_request_id};
+use crate::client_ids::partition_of_request_id;
 use crate::handle::{PartitionHandle, PartitionStatus};
 use crate::identity::write_durably;
 use crate::peers::wire::{PeerRequest, PeerResponse, ReplicaMessage};
@@ -232,7 +233,7 @@ impl Partitions {
         owner: RequestOwner<'_>,
         id: &str,
     ) -> Option<(&Arc<PartitionHandle>, RequestId)> {
-        let (partition, id) = self.first().client_ids.read_request_id(owner, id)?;
+        let (partition, id) = self.first().client_ids.requests().read(owner, id)?;
         Some((self.get(partition)?, id))
     }
 

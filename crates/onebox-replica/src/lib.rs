@@ -39,6 +39,7 @@ mod reads;
 mod reexecution;
 pub mod refusal_message;
 pub mod replica;
+pub mod request_ids;
 mod requests;
 pub mod restore;
 mod row_hashes;
