@@ -168,6 +168,9 @@ pub const OUTVOTED_TICKS: u64 = 1_200;
 pub const DISPUTED_ENTRIES_MAX: usize = 64;
 /// Ids and idempotency keys of unconfirmed requests in memory. The newest replaces the oldest.
 pub const UNCONFIRMED_HASHES_MAX: usize = 65_536;
+/// Snapshot chunks that a sender sends ahead of a receiver's acknowledgements, and that the
+/// receiver keeps in memory.
+pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
 /// Members of a partition, including learners.
 pub const MEMBERS_MAX: usize = 16;
 /// Committed entries that a learner may lack when it is promoted to voter.

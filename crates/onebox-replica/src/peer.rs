@@ -228,6 +228,10 @@ pub struct SnapshotRequest {
     /// Index of the entry at which the requester's state diverged from the log; 0 if it did not.
     #[prost(uint64, tag = "4")]
     pub diverged_at: u64,
+    /// The requester has written the rows up to `after_key`, and accepts further chunks without
+    /// requests. Otherwise the response is one chunk.
+    #[prost(bool, tag = "5")]
+    pub is_acknowledgement: bool,
 }
 
 /// Consecutive rows of a snapshot, in key order, with the description of the whole snapshot.

@@ -1,14 +1,19 @@
 //! Transfers snapshots between replicas, for a replica that is new, has diverged, or lacks entries
 //! that are no longer in the leader's log.
 //!
-//! The receiver requests the rows chunk by chunk. Until the transfer ends, the sender keeps one
-//! read transaction of its checkpoint and the log entries after it. The receiver installs the
-//! snapshot at its next start. It therefore stops as soon as the snapshot is complete.
+//! The receiver requests the first chunk of rows, and acknowledges each chunk that it has written.
+//! The sender stays up to [`SNAPSHOT_CHUNKS_IN_FLIGHT_MAX`] chunks ahead of the acknowledgements.
+//! The receiver requests a lost chunk again, and keeps the chunks after it in memory meanwhile.
+//!
+//! Until the transfer ends, the sender keeps one read transaction of its checkpoint and the log
+//! entries after it. The receiver installs the snapshot at its next start. It therefore stops as
+//! soon as the snapshot is complete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use onebox_service::buggify::buggify;
+use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Time};
 use onebox_store::state::{
     Chain, CheckpointMetadata, SnapshotImport, SnapshotSource, State, StateDigest, StatePosition,
@@ -16,6 +21,7 @@ use onebox_store::state::{
 use onebox_store::{Disk, LogHash, LogIndex, NodeId, Term};
 
 use crate::effect::{Job, Notice, StopReason};
+use crate::limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX;
 use crate::membership::PeerId;
 use crate::peer::{SnapshotChunk, SnapshotRequest, SnapshotRow};
 
@@ -35,6 +41,12 @@ pub(crate) struct SnapshotReceiver {
     required: Option<LogIndex>,
     /// The chunks written so far.
     import: Option<Box<SnapshotImport>>,
+    /// The log index of the snapshot whose first chunk arrived last.
+    snapshot_index: u64,
+    /// Chunks of that snapshot that wait for earlier chunks, by `after_key`, with their senders.
+    received: BTreeMap<Bytes, (PeerId, SnapshotChunk)>,
+    /// A chunk was written since the last request.
+    has_written: bool,
     /// A job writes a chunk.
     writing: bool,
     /// Rows received, and rows in the snapshot.
@@ -88,11 +100,12 @@ impl SnapshotReceiver {
             after_key: import
                 .map_or_else(Bytes::new, |import| Bytes::copy_from_slice(import.last_key())),
             diverged_at: diverged_at.map_or(0, |at| at.0),
+            is_acknowledgement: std::mem::take(&mut self.has_written) && sender.is_some(),
         };
         Some((to, request))
     }
 
-    /// Returns the job that writes a received chunk; `None` if the chunk is late or a duplicate.
+    /// Returns the job that writes a received chunk; `None` if the chunk is not the next one.
     pub(crate) fn receive(
         &mut self,
         from: PeerId,
@@ -100,21 +113,43 @@ impl SnapshotReceiver {
         node: NodeId,
         ticks: u64,
     ) -> Option<Job> {
-        if self.writing || self.required.is_none_or(|at_least| chunk.snapshot_index < at_least.0) {
+        if self.required.is_none_or(|at_least| chunk.snapshot_index < at_least.0) {
             return None;
         }
-        let continues = self.import.as_ref().is_some_and(|import| {
-            import.metadata().applied.index.0 == chunk.snapshot_index
-                && import.last_key() == &chunk.after_key[..]
-                && !chunk.after_key.is_empty()
-        });
-        if !continues && !chunk.after_key.is_empty() {
-            return None;
+        if chunk.after_key.is_empty() {
+            if self.writing {
+                return None;
+            }
+            self.discard();
+            self.snapshot_index = chunk.snapshot_index;
+            return Some(self.write(from, chunk, node, ticks));
         }
-        let import = self.import.take().filter(|_| continues);
+        if chunk.snapshot_index == self.snapshot_index {
+            self.received.insert(chunk.after_key.clone(), (from, chunk));
+        }
+        let job = self.next_job(node, ticks);
+        if self.received.len() > SNAPSHOT_CHUNKS_IN_FLIGHT_MAX {
+            self.received.pop_last();
+        }
+        job
+    }
+
+    /// Returns the job that writes the next chunk, if the chunk has arrived and no job runs.
+    pub(crate) fn next_job(&mut self, node: NodeId, ticks: u64) -> Option<Job> {
+        let last_key = self.import.as_ref()?.last_key();
+        self.received.retain(|after_key, _| &after_key[..] >= last_key);
+        let (from, chunk) = match mutant("snapshot chunks written out of order") {
+            true => self.received.pop_last()?.1,
+            false => self.received.remove(last_key)?,
+        };
+        Some(self.write(from, chunk, node, ticks))
+    }
+
+    fn write(&mut self, from: PeerId, chunk: SnapshotChunk, node: NodeId, ticks: u64) -> Job {
+        let import = self.import.take();
         self.sender = Some((from, ticks));
         self.writing = true;
-        Some(Job::Import(Box::new(ImportJob::new(import, chunk, node))))
+        Job::Import(Box::new(ImportJob::new(import, chunk, node)))
     }
 
     /// Records that a chunk was written. A corrupt snapshot is requested again from its beginning.
@@ -135,6 +170,7 @@ impl SnapshotReceiver {
             Ok(Some(import)) => {
                 self.rows = (import.rows(), import.metadata().rows);
                 self.import = Some(import);
+                self.has_written = true;
                 Ok(None)
             }
             Ok(None) => Err(StopReason::SnapshotReceived),
@@ -149,6 +185,7 @@ impl SnapshotReceiver {
     /// Discards the chunks received so far.
     pub(crate) fn discard(&mut self) {
         (self.import, self.rows) = (None, (0, 0));
+        self.received.clear();
     }
 
     pub(crate) fn is_writing(&self) -> bool {
@@ -176,6 +213,40 @@ struct KeptSnapshot {
     source: SnapshotSource,
     /// The tick of the receiver's last request, or of the last chunk sent to it.
     used_at: u64,
+    /// `None` until the receiver acknowledges a chunk.
+    window: Option<Window>,
+}
+
+/// The chunks that are in flight to a receiver.
+#[derive(Default)]
+struct Window {
+    /// The last key that the receiver has written.
+    acknowledged: Bytes,
+    /// The last key of each later chunk that was sent.
+    sent: VecDeque<Bytes>,
+    /// The last chunk of the snapshot was sent.
+    is_complete: bool,
+}
+
+impl Window {
+    fn acknowledge(&mut self, key: Bytes) {
+        self.sent.retain(|sent| *sent > key);
+        self.acknowledged = key.max(self.acknowledged.clone());
+    }
+
+    /// Returns the key after which the next chunk begins, if that chunk may be sent now.
+    fn next_key(&self) -> Option<&Bytes> {
+        let has_room = !self.is_complete && self.sent.len() < SNAPSHOT_CHUNKS_IN_FLIGHT_MAX;
+        has_room.then(|| self.sent.back().unwrap_or(&self.acknowledged))
+    }
+
+    /// Records a chunk, unless it repeats an earlier one.
+    fn add(&mut self, chunk: &SnapshotChunk) {
+        if self.next_key() == Some(&chunk.after_key) {
+            self.sent.extend(chunk.rows.last().map(|row| row.key.clone()));
+            self.is_complete = chunk.is_last;
+        }
+    }
 }
 
 impl SnapshotSender {
@@ -189,18 +260,37 @@ impl SnapshotSender {
         self.kept.retain(|_, kept| ticks - kept.used_at <= KEPT_TICKS);
     }
 
-    /// Queues a request.
+    /// Queues a request, or records an acknowledgement.
     ///
     /// The request also keeps the receiver's snapshot alive. Otherwise a snapshot could expire
     /// during a long reading job, although its receiver repeats the request.
     pub(crate) fn request(&mut self, from: PeerId, request: SnapshotRequest, ticks: u64) {
         self.record_use(from, ticks);
-        self.waiting.insert(from, request);
+        if let Some(window) = self.window(from, request.snapshot_index) {
+            if request.is_acknowledgement {
+                return window.get_or_insert_default().acknowledge(request.after_key);
+            }
+            // A receiver that requests acknowledged rows has started over.
+            window.take_if(|window| request.after_key < window.acknowledged);
+        }
+        // A late acknowledgement of an earlier snapshot must not replace the current snapshot.
+        if !request.is_acknowledgement {
+            self.waiting.insert(from, request);
+        }
+    }
+
+    /// Returns the window of a receiver, if this snapshot is kept for the receiver.
+    fn window(&mut self, receiver: PeerId, snapshot_index: u64) -> Option<&mut Option<Window>> {
+        let kept = self.kept.get_mut(&receiver)?;
+        (kept.source.metadata().applied.index.0 == snapshot_index).then_some(&mut kept.window)
     }
 
     /// Records that a chunk was read, which allows the next job.
-    pub(crate) fn chunk_read(&mut self, receiver: PeerId, ticks: u64) {
+    pub(crate) fn chunk_read(&mut self, receiver: PeerId, chunk: &SnapshotChunk, ticks: u64) {
         self.reading = false;
+        if let Some(Some(window)) = self.window(receiver, chunk.snapshot_index) {
+            window.add(chunk);
+        }
         self.record_use(receiver, ticks);
     }
 
@@ -210,10 +300,12 @@ impl SnapshotSender {
         }
     }
 
-    /// Returns the job that reads the next requested chunk of at most `bytes`.
+    /// Returns the job that reads the next chunk of at most `bytes`. Requested chunks come first.
     pub(crate) fn next_job(&mut self, state: &mut State, bytes: usize, ticks: u64) -> Option<Job> {
         while !self.reading {
-            let (to, request) = self.waiting.pop_first()?;
+            let Some((to, request)) = self.waiting.pop_first() else {
+                return self.read_ahead(bytes);
+            };
             let kept = self.kept.get_mut(&to);
             let kept = kept
                 .filter(|kept| kept.source.metadata().applied.index.0 == request.snapshot_index);
@@ -230,7 +322,9 @@ impl SnapshotSender {
                         state.request_flush();
                         continue;
                     }
-                    self.kept.insert(to, KeptSnapshot { source: source.clone(), used_at: ticks });
+                    let kept =
+                        KeptSnapshot { source: source.clone(), used_at: ticks, window: None };
+                    self.kept.insert(to, kept);
                     (source, Bytes::new())
                 }
             };
@@ -238,6 +332,17 @@ impl SnapshotSender {
             return Some(Job::ReadRows(Box::new(RowsJob { to, source, after, bytes })));
         }
         None
+    }
+
+    /// Returns the job that reads a chunk for the receiver that has waited longest.
+    fn read_ahead(&mut self, bytes: usize) -> Option<Job> {
+        let (to, kept, after) = self
+            .kept
+            .iter()
+            .filter_map(|(to, kept)| Some((*to, kept, kept.window.as_ref()?.next_key()?.clone())))
+            .min_by_key(|(_, kept, _)| kept.used_at)?;
+        self.reading = true;
+        Some(Job::ReadRows(Box::new(RowsJob { to, source: kept.source.clone(), after, bytes })))
     }
 
     /// Discards all snapshots and requests.
@@ -392,6 +497,10 @@ mod tests {
         assert!(!receive(&mut receiver, chunk(5, b"key")), "this is not the first chunk");
         assert!(receive(&mut receiver, chunk(5, b"")));
         assert!(!receive(&mut receiver, chunk(5, b"")), "a chunk is being written");
+        for key in b"more early chunks than a sender may have in flight".chunks(2) {
+            assert!(!receive(&mut receiver, chunk(5, key)));
+        }
+        assert_eq!(receiver.received.len(), SNAPSHOT_CHUNKS_IN_FLIGHT_MAX);
         let corrupt = Fault::new(FaultKind::Corruption, "install", "snapshot", "another digest");
         let notice = receiver.written(Err(corrupt.clone()), 1);
         assert_eq!(notice, Ok(Some(Notice::SnapshotCorrupt(corrupt))));

@@ -591,6 +591,13 @@ impl Simulation {
         if machine.disk_slow_until > self.now { delay * 20 + 5_000 } else { delay }
     }
 
+    /// Returns true if a fault may have changed rows on a disk or in memory.
+    fn may_have_wrong_rows(&self) -> bool {
+        self.fault_counts.contains_key(&Fault::CorruptCheckpoint)
+            || buggify::happened("memory fails")
+            || buggify::happened(LEADER_MEMORY_FAILS)
+    }
+
     /// Processes a replica's notice to its operator.
     fn notice(&mut self, replica: ReplicaId, notice: Notice) {
         let ReplicaId { machine, partition } = replica;
@@ -641,6 +648,9 @@ impl Simulation {
             Notice::LogScrubFailed(fault)
                 if fault.kind == FaultKind::Corruption && !self.machines[machine].corrupted =>
             {
+                self.violated("corruption has a cause", fault.to_string());
+            }
+            Notice::SnapshotCorrupt(fault) if !self.may_have_wrong_rows() => {
                 self.violated("corruption has a cause", fault.to_string());
             }
             Notice::InvalidPeerMessage { from, what } => {

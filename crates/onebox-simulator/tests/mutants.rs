@@ -40,6 +40,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("read does not wait for its position", 30),
     ("uncommitted entries not undone", 30),
     ("a gap between snapshot and log", 60),
+    ("snapshot chunks written out of order", 30),
     ("vote forgotten after a snapshot", 60),
     ("applied twice after a restart", 30),
     ("request table missing in snapshots", 60),

@@ -292,6 +292,7 @@ impl RowsFetch {
             index_min: self.committed.max(1),
             after_key: self.check.last_key().to_vec().into(),
             diverged_at: 0,
+            is_acknowledgement: false,
         })
     }
 

@@ -452,7 +452,7 @@ impl Replica {
     }
 
     pub(super) fn snapshot_chunk_read(&mut self, to: PeerId, chunk: SnapshotChunk) {
-        self.snapshot_sender.chunk_read(to, self.ticks);
+        self.snapshot_sender.chunk_read(to, &chunk, self.ticks);
         self.send(to, PeerBody::SnapshotChunk(chunk));
         self.read_snapshot_chunk();
     }

@@ -92,7 +92,10 @@ impl Replica {
                 notices.push(Notice::EntriesUnreadable(fault));
             }
             JobDone::Import(written) => match self.snapshot_receiver.written(written, self.ticks) {
-                Ok(None) => self.request_snapshot_chunk(),
+                Ok(None) => {
+                    self.request_snapshot_chunk();
+                    self.effects.jobs.extend(self.snapshot_receiver.next_job(self.node, ticks));
+                }
                 Ok(Some(notice)) => notices.push(notice),
                 Err(stop) => self.stop(stop),
             },

@@ -1,6 +1,7 @@
 //! Tests with three replicas. A test can change or drop their messages.
 
 mod confirmation;
+mod snapshot_window;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -437,6 +438,7 @@ fn snapshot_chunk_bytes() {
                 index_min: 0,
                 after_key: after.clone(),
                 diverged_at: 0,
+                is_acknowledgement: false,
             });
             let message = PeerMessage {
                 from: follower.0,
@@ -505,6 +507,7 @@ fn a_snapshot_is_kept_while_its_follower_requests_it() {
             index_min: 0,
             after_key: after,
             diverged_at: 0,
+            is_acknowledgement: false,
         }));
         Input::Peer(Box::new(PeerMessage {
             from: follower.0,
@@ -533,6 +536,7 @@ fn a_snapshot_is_kept_while_its_follower_requests_it() {
         index_min: 0,
         after_key: bytes::Bytes::new(),
         diverged_at: 0,
+        is_acknowledgement: false,
     });
     let other = PeerMessage {
         from: cluster.ids[(leader + 2) % 3].0,
