@@ -1,4 +1,4 @@
-//! Runs a replica on the calling thread, without clients and peers, to add an entry to the log of a
+//! Runs a replica on the calling thread, without clients and peers, to add entries to the log of a
 //! node that does not serve.
 
 use std::collections::VecDeque;
@@ -54,7 +54,7 @@ impl Host for Effects {
 }
 
 /// A replica that is the only member of its partition.
-struct OfflineReplica {
+pub(crate) struct OfflineReplica {
     replica: Replica,
     writer: LogWriter,
     disk: Arc<dyn Disk>,
@@ -62,29 +62,33 @@ struct OfflineReplica {
     effects: Effects,
 }
 
-/// Applies the whole log of a replica that is the only member of its partition, executes `command`,
-/// and flushes everything to the checkpoint.
-///
-/// # Errors
-/// The replica stopped, or rejected the command.
-pub(crate) fn execute_offline(
-    opened: Opened,
-    disk: Arc<dyn Disk>,
-    command: impl FnOnce(Token) -> Input,
-) -> Result<(), String> {
-    let Opened { replica, writer, .. } = opened;
-    let (clocks, effects) = (Clocks::start(), Effects::default());
-    let mut offline = OfflineReplica { replica, writer, disk, clocks, effects };
-    offline.run_until(Vec::new(), |offline| offline.replica.status().accepts_writes)?;
-    offline.run_until(vec![command(Token(1))], |offline| offline.effects.reply.is_some())?;
-    match offline.effects.reply.take() {
-        Some(Reply::Done { .. }) => {}
-        other => return Err(format!("the replica replied {other:?}")),
-    }
-    offline.run_until(vec![Input::Drain], |offline| offline.effects.has_drained)
-}
-
 impl OfflineReplica {
+    /// Applies the whole log.
+    pub(crate) fn start(opened: Opened, disk: Arc<dyn Disk>) -> Result<OfflineReplica, String> {
+        let Opened { replica, writer, .. } = opened;
+        let (clocks, effects) = (Clocks::start(), Effects::default());
+        let mut offline = OfflineReplica { replica, writer, disk, clocks, effects };
+        offline.run_until(Vec::new(), |offline| offline.replica.status().accepts_writes)?;
+        Ok(offline)
+    }
+
+    /// Executes a command. Fails if the replica rejects the command.
+    pub(crate) fn execute(
+        &mut self,
+        command: impl FnOnce(Token) -> Input,
+    ) -> Result<Reply, String> {
+        self.run_until(vec![command(Token(1))], |offline| offline.effects.reply.is_some())?;
+        match self.effects.reply.take() {
+            Some(done @ Reply::Done { .. }) => Ok(done),
+            other => Err(format!("the replica replied {other:?}")),
+        }
+    }
+
+    /// Flushes everything to the checkpoint.
+    pub(crate) fn finish(mut self) -> Result<(), String> {
+        self.run_until(vec![Input::Drain], |offline| offline.effects.has_drained)
+    }
+
     fn run_until(
         &mut self,
         mut inputs: Vec<Input>,

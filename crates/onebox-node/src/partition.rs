@@ -495,7 +495,8 @@ impl Host for EffectHost {
                     seconds,
                     "log time is ahead of this machine's clock, and stands still until the clock \
                      reaches it: sessions and idempotency keys do not expire, and `now()` is wrong; \
-                     correct the clock, or restore a backup from before the wrong time"
+                     correct the clock; if the clock is right, run `cluster reset-time` (see \
+                     docs/operations.md#set-log-time-back)"
                 );
             }
             Notice::ClockSkewed { ahead } => {

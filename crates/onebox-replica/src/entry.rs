@@ -67,6 +67,8 @@ pub enum RecordKind {
     Delivery = 13,
     /// Executes a message or a followed event. `sequence` is its number, and `caller` its sender.
     Received = 14,
+    /// Sets log time back, or adapts rows of a tenant to the earlier time.
+    ResetTime = 15,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which is never encrypted.
@@ -517,6 +519,7 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         12 => Ok(RecordKind::FillIndex),
         13 => Ok(RecordKind::Delivery),
         14 => Ok(RecordKind::Received),
+        15 => Ok(RecordKind::ResetTime),
         other => Err(format!("unknown record kind {other}")),
     }
 }

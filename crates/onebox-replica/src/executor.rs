@@ -8,6 +8,7 @@
 //! a replica.
 
 mod delivery;
+mod time_reset;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -751,6 +752,10 @@ impl Executor {
                 timeline::begin(&mut self.state, ended)
                     .and_then(|()| requests::skip_sessions(&mut self.state))
                     .map_err(StopReason::Fault)?;
+            }
+            RecordKind::ResetTime => {
+                has_session = false;
+                self.apply_time_reset(record.tenant, times).map_err(StopReason::Fault)?;
             }
             RecordKind::ResumeOutgoing => {
                 has_session = false;

@@ -1,7 +1,7 @@
 //! The inputs of a replica. Its state changes only through them.
 
 use onebox_service::attempt::{Attempt, RequestId};
-use onebox_service::{Fault, MethodId, Time};
+use onebox_service::{Fault, MethodId, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::log::Appended;
 
@@ -68,6 +68,9 @@ pub enum Input {
     /// Begins a timeline that continues this one, with outgoing work paused. Sent once, to the only
     /// member of a restored or recovered cluster.
     BeginTimeline(Token, EndedTimeline),
+    /// Executes a step that sets log time back to the wall clock. Sent to the only member of a new
+    /// timeline before it has clients. [`reset_time`](crate::timeline::reset_time) sends all steps.
+    ResetTime(Token, TenantId),
     /// Resumes outgoing work. Only the leader accepts it.
     ResumeOutgoing(Token),
     /// Creates or removes an API key. Only the leader accepts it.

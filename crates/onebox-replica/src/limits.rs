@@ -150,6 +150,8 @@ pub const SESSION_TRIM_STEP: u64 = 64;
 /// Session ids that a new timeline skips: more than its predecessor can have opened after the entry
 /// at which it ended.
 pub const SESSIONS_SKIPPED: u64 = 1 << 32;
+/// Idempotency keys that one entry shortens when log time is set back. Part of the log format.
+pub const TIME_RESET_KEYS_MAX: usize = 1_024;
 /// Named subscriptions of one tenant.
 pub const SUBSCRIPTIONS_MAX: usize = 100;
 /// Parked events of one subscription. The next rejected event blocks the subscription.

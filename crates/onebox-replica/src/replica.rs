@@ -183,6 +183,7 @@ impl Replica {
             Input::BeginTimeline(token, ended) => {
                 self.execute_command(clock, token, |executor| executor.begin_timeline(ended))
             }
+            Input::ResetTime(token, tenant) => self.reset_time(clock, token, tenant),
             Input::ResumeOutgoing(token) => {
                 self.execute_command(clock, token, Executor::resume_outgoing)
             }
@@ -264,6 +265,7 @@ impl Replica {
             | Input::TransferLeadership(token, _)
             | Input::ActivateVersion(token)
             | Input::BeginTimeline(token, _)
+            | Input::ResetTime(token, _)
             | Input::ResumeOutgoing(token)
             | Input::SetApiKey(token, _)
             | Input::TimerCommand(token, _) => self.reply(token, Reply::Retry(STOPPED)),

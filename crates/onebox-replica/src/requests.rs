@@ -20,6 +20,7 @@ use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, Time
 
 use crate::limits::{
     EXPIRED_PER_ENTRY_MAX, Limits, SEQUENCE_GAPS_MAX, SESSION_TRIM_STEP, SESSIONS_SKIPPED,
+    TIME_RESET_KEYS_MAX,
 };
 use crate::rows::{
     IdempotencyRow, RetainedResponse, SessionRow, TenantRow, delete, index, key, put, read_number,
@@ -456,6 +457,50 @@ impl RequestTable {
     }
 
     // ---- expiry ----
+
+    /// Makes all sessions expire at `now`. The number of sessions is limited.
+    pub(crate) fn end_sessions(
+        &mut self,
+        space: &mut dyn KeyspaceMut,
+        now: Time,
+    ) -> Result<(), Fault> {
+        let platform = TenantId::PLATFORM;
+        let (of, later) =
+            ((platform, index::SESSION_EXPIRY), (now.plus_micros(1), TenantRow::NEVER));
+        let (sessions, _) = expired::<u64>(space, of, later, usize::MAX, |fields| unpack(fields))?;
+        for (time, id) in sessions {
+            let Some(value) = space.get(&key(platform, index::SESSION, &id))? else { continue };
+            let row = SessionRow { expires: now, ..SessionRow::decode(&value) };
+            delete(space, platform, index::SESSION_EXPIRY, &(time.0, id))?;
+            put(space, platform, index::SESSION, &id, &row.encode())?;
+            put(space, platform, index::SESSION_EXPIRY, &(now.0, id), &[])?;
+        }
+        self.sessions.clear();
+        self.next_session_expiry = Time(0);
+        Ok(())
+    }
+
+    /// Makes idempotency keys of a tenant expire at `expires` instead of later. Returns their
+    /// number, which is at most [`TIME_RESET_KEYS_MAX`].
+    pub(crate) fn shorten_keys(
+        &mut self,
+        space: &mut dyn KeyspaceMut,
+        tenant: TenantId,
+        expires: Time,
+    ) -> Result<usize, Fault> {
+        let (of, later) = ((tenant, index::KEY_EXPIRY), (expires.plus_micros(1), TenantRow::NEVER));
+        let (keys, _) =
+            expired::<String>(space, of, later, TIME_RESET_KEYS_MAX, |fields| unpack(fields))?;
+        for (time, key) in &keys {
+            delete(space, tenant, index::KEY_EXPIRY, &(time.0, key))?;
+            let Some(row) = read_key(space, tenant, key)? else { continue };
+            put(space, tenant, index::KEY, key, &IdempotencyRow { expires, ..row }.encode())?;
+            put(space, tenant, index::KEY_EXPIRY, &(expires.0, key), &[])?;
+            let tenant_row = self.tenants.get_mut(space, tenant)?;
+            tenant_row.next_key_expiry = tenant_row.next_key_expiry.min(expires);
+        }
+        Ok(keys.len())
+    }
 
     /// Returns how many sessions the open entry removes when it is sealed. See
     /// [`RequestTable::expiring_keys`].

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
 
+use onebox_service::attempt::Reply;
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId};
@@ -133,6 +134,24 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
     }
     space.put(&platform_key(index::ENDED, &ended.id.0), &ended.last.0.to_be_bytes())?;
     space.put(&platform_key(index::PAUSED, &()), &[])
+}
+
+/// Sets the log time of a new timeline back to the wall clock. `step` sends
+/// [`Input::ResetTime`](crate::Input::ResetTime) with a tenant, and returns the reply.
+///
+/// # Errors
+/// The error of `step`, or the replica rejected a step.
+pub fn reset_time(mut step: impl FnMut(TenantId) -> Result<Reply, String>) -> Result<(), String> {
+    let mut next = Some(TenantId::PLATFORM);
+    while let Some(tenant) = next {
+        next = match step(tenant)? {
+            Reply::Done { response, .. } => {
+                response.try_into().ok().map(u64::from_be_bytes).map(TenantId)
+            }
+            other => return Err(format!("the replica replied {other:?}")),
+        };
+    }
+    Ok(())
 }
 
 /// Ends the pause of outgoing work.

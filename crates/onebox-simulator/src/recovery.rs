@@ -12,7 +12,7 @@ use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::restore::RestoredPartition;
 use onebox_replica::survivor::{LogEnd, Survivor, most_complete};
 use onebox_replica::{
-    AppliedEntry, Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId, Token,
+    AppliedEntry, Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId, Token, timeline,
 };
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::{Service, Time, buggify};
@@ -31,7 +31,10 @@ use crate::simulation::Simulation;
 const LOSS: &str = "a recovery loses only entries that no survivor has";
 const ONCE: &str = "requests take effect once, also after a recovery";
 const TIMELINE: &str = "positions of lost entries are invalid after a recovery";
+const RESET: &str = "a reset of log time revives no request";
 
+/// Microseconds by which a rehearsal sets log time back: three years.
+const TIME_RESET: i64 = 3 * 365 * 24 * 3_600_000_000;
 /// One in so many checks of the operator is a rehearsal.
 const REHEARSALS_ONE_IN: u64 = 48;
 /// Requests that a rehearsal sends again.
@@ -140,6 +143,7 @@ impl Lost<'_> {
         recovered.send(|token| Input::BeginTimeline(token, ended)).map_err(|what| (LOSS, what))?;
         self.check_positions(&recovered, last)?;
         self.check_requests(&mut recovered, held)?;
+        self.check_time_reset(&mut recovered, held).map_err(|what| (RESET, what))?;
         recovered.machine.kill();
         Ok(())
     }
@@ -188,6 +192,33 @@ impl Lost<'_> {
             return Ok(());
         }
         Err((TIMELINE, format!("the last common entry is {last}, but {ended:?}")))
+    }
+
+    /// Sets log time back, and sends new requests of old sessions whose deadline had passed.
+    fn check_time_reset(&self, recovered: &mut Recovered, held: LogIndex) -> Result<(), String> {
+        let not_after = Time(recovered.running().replica.status().time.0 - 1);
+        recovered.machine.clock_ahead = -TIME_RESET;
+        timeline::reset_time(|tenant| recovered.send(|token| Input::ResetTime(token, tenant)))?;
+        let time = recovered.running().replica.status().time.0;
+        if time > recovered.machine.wall_time(recovered.now) {
+            return Err(format!("log time {time} is still ahead of the clock"));
+        }
+        for ((session, sequence), _) in self.checker.committed.newest_until(held).take(REPEATED_MAX)
+        {
+            let id = RequestId {
+                session: SessionId(session),
+                sequence: Sequence(sequence + 1),
+                not_after,
+            };
+            let late =
+                Attempt { id, acknowledged_below: Sequence(0), command: Command::TouchSession };
+            if let Reply::Done { repeated: false, .. } =
+                recovered.send(|token| Input::Attempt(token, late))?
+            {
+                return Err(format!("request {id} took effect after its deadline"));
+            }
+        }
+        Ok(())
     }
 
     /// Sends old requests again, and opens a session.

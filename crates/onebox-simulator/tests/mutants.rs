@@ -71,6 +71,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("recovery from the longest log", 60),
     ("old members in a restored log", 60),
     ("position of a lost entry accepted after a restore", 30),
+    ("sessions survive a reset of log time", 30),
     ("sessions reused after a recovery", 60),
     ("uncommitted entries sent to subscribers", 60),
 ];

@@ -14,5 +14,5 @@ mod recover;
 mod restore;
 
 pub use fetch::{BackupProgress, MissingEvents, PartitionProgress, backup, copy_rows};
-pub use recover::{PartitionPlan, RecoveryPlan};
+pub use recover::{PartitionPlan, RecoveryPlan, RecoveryReason};
 pub use restore::{BackupSummary, PartitionSummary, restore, verify};

@@ -1,4 +1,5 @@
-//! Creates a new cluster from the surviving nodes after the permanent loss of a majority.
+//! Creates a new cluster from the surviving nodes after the permanent loss of a majority, or to set
+//! log time back.
 //!
 //! [`RecoveryPlan::new`] compares the survivors and changes nothing. The operator decides, then
 //! [`RecoveryPlan::run`] copies the most complete data to a new directory.
@@ -8,7 +9,7 @@ use std::sync::Arc;
 
 use onebox_replica::restore::RestoredPartition;
 use onebox_replica::survivor::{LogEnd, Survivor, have_quorum, most_complete};
-use onebox_replica::{EndedTimeline, PeerId};
+use onebox_replica::{EndedTimeline, Input, PeerId, timeline};
 use onebox_service::{Service, Time};
 use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;
@@ -33,8 +34,19 @@ struct StoppedNode {
     _lock: DirectoryLock,
 }
 
+/// The reason for a new cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RecoveryReason {
+    /// The survivors are a minority. Acknowledged writes may be lost.
+    MajorityLost,
+    /// Log time must return to this machine's clock. The survivors must be a majority, so that the
+    /// most complete log has all acknowledged writes.
+    LogTimeAhead,
+}
+
 /// What a recovery would do. It holds the locks of the data directories.
 pub struct RecoveryPlan {
+    reason: RecoveryReason,
     stopped: Vec<StoppedNode>,
     /// The partitions, in order.
     pub partitions: Vec<PartitionPlan>,
@@ -71,6 +83,7 @@ impl RecoveryPlan {
         settings: &Settings,
         stopped: &[PathBuf],
         running: &[String],
+        reason: RecoveryReason,
     ) -> Result<RecoveryPlan, String> {
         let stopped: Vec<StoppedNode> = stopped
             .iter()
@@ -82,12 +95,12 @@ impl RecoveryPlan {
             .map(|at| Ok((at, admin::statuses(service.schema(), settings, &admin::address(at)?)?)))
             .collect::<Result<_, String>>()?;
         for (at, statuses) in &running {
-            require_no_leader(at, statuses)?;
+            require_no_leader(at, statuses, reason)?;
         }
         // The operator may have omitted nodes that still run.
         for address in stopped.iter().flat_map(|node| PeerRegistry::stored_addresses(&node.data)) {
             if let Ok(statuses) = admin::statuses(service.schema(), settings, &address) {
-                require_no_leader(&address, &statuses)?;
+                require_no_leader(&address, &statuses, reason)?;
             }
         }
         let belongs = |cluster: &str, partitions: usize, name: &dyn std::fmt::Display| {
@@ -107,9 +120,9 @@ impl RecoveryPlan {
             belongs(&statuses[0].cluster, statuses.len(), at)?;
         }
         let partitions = (0..first.partitions.len())
-            .map(|partition| plan_partition(partition, &stopped, &running))
+            .map(|partition| plan_partition(partition, &stopped, &running, reason))
             .collect::<Result<_, _>>()?;
-        Ok(RecoveryPlan { stopped, partitions })
+        Ok(RecoveryPlan { reason, stopped, partitions })
     }
 
     /// Creates the data directory of the new cluster. `progress` receives the number of copied rows
@@ -124,7 +137,7 @@ impl RecoveryPlan {
         data: &Path,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), String> {
-        let RecoveryPlan { mut stopped, partitions } = self;
+        let RecoveryPlan { reason, mut stopped, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
         let new = NewData::create(data, settings, partitions.len() as u32)?;
         // The last partition first, so that the positions of the others stay valid.
@@ -133,7 +146,14 @@ impl RecoveryPlan {
             let survivor = stopped[plan.from].partitions.remove(partition);
             let restored = RestoredPartition::new(new.disk(number)?, new.log_options());
             let last = survivor.copy_to(restored, progress).map_err(|fault| fault.to_string())?;
-            new.begin_timeline(service, number, EndedTimeline { id: ended, last })?;
+            let mut replica =
+                new.begin_timeline(service, number, EndedTimeline { id: ended, last })?;
+            if reason == RecoveryReason::LogTimeAhead {
+                timeline::reset_time(|tenant| {
+                    replica.execute(|token| Input::ResetTime(token, tenant))
+                })?;
+            }
+            replica.finish()?;
         }
         new.finish()
     }
@@ -163,9 +183,19 @@ impl StoppedNode {
 
 /// Fails if the node at an address knows a leader: the cluster can still commit writes then, and a
 /// recovery would create a second cluster beside it.
-fn require_no_leader(address: &str, statuses: &[ClusterStatus]) -> Result<(), String> {
+fn require_no_leader(
+    address: &str,
+    statuses: &[ClusterStatus],
+    reason: RecoveryReason,
+) -> Result<(), String> {
     if statuses.iter().all(|status| status.leader.is_none()) {
         return Ok(());
+    }
+    if reason == RecoveryReason::LogTimeAhead {
+        return Err(format!(
+            "the node at {address} has a leader, so the cluster still accepts writes; stop a \
+             majority of the voters, and try again after a few seconds"
+        ));
     }
     Err(format!(
         "the node at {address} has a leader, so the cluster works without a recovery; replace the \
@@ -177,6 +207,7 @@ fn plan_partition(
     partition: usize,
     stopped: &[StoppedNode],
     running: &[(&String, Vec<ClusterStatus>)],
+    reason: RecoveryReason,
 ) -> Result<PartitionPlan, String> {
     let mut logs: Vec<LogEnd> =
         stopped.iter().map(|node| node.partitions[partition].log_end()).collect();
@@ -196,7 +227,14 @@ fn plan_partition(
     let members = survivor.members();
     let mut survivors: Vec<PeerId> = stopped.iter().map(|node| PeerId::of(node.node)).collect();
     survivors.extend(running.iter().map(|(_, statuses)| PeerId(statuses[partition].node)));
-    if have_quorum(members, &survivors) {
+    let is_majority = have_quorum(members, &survivors);
+    if reason == RecoveryReason::LogTimeAhead && !is_majority {
+        return Err(format!(
+            "the named nodes are not a majority of the voters of partition {partition}, and may \
+             lack acknowledged writes; name more nodes with --survivor or --data"
+        ));
+    }
+    if reason == RecoveryReason::MajorityLost && is_majority {
         return Err(
             "a majority of the voters survives, so nothing is lost: start these nodes with their \
              usual command lines, then replace the others"

@@ -18,7 +18,7 @@ use super::file::{BackupReader, Header, RecordBody};
 use crate::client_ids::timeline_of;
 use crate::directory_lock::{DirectoryLock, Restoring};
 use crate::folder::Folder;
-use crate::offline_replica::execute_offline;
+use crate::offline_replica::OfflineReplica;
 use crate::opening::replica_config;
 use crate::partitions::{PARTITIONS_MAX, folder_of};
 use crate::settings::Settings;
@@ -162,7 +162,8 @@ pub fn restore(
         };
         read_partition(&mut reader, &mut write, progress)?;
         let last = restored.finish().map_err(|fault| fault.to_string())?;
-        new.begin_timeline(service, partition, EndedTimeline { id: timeline_of(ended), last })?;
+        new.begin_timeline(service, partition, EndedTimeline { id: timeline_of(ended), last })?
+            .finish()?;
     }
     expect_end(&mut reader)?;
     new.finish()?;
@@ -207,15 +208,17 @@ impl NewData<'_> {
         service: &Arc<dyn Service>,
         partition: u32,
         ended: EndedTimeline,
-    ) -> Result<(), String> {
+    ) -> Result<OfflineReplica, String> {
         let disk = self.disk(partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
         let config =
             replica_config(self.settings, self.node, Bootstrap::Single, seed, self.partitions)?;
         let opened =
             Replica::open(&disk, Arc::clone(service), config).map_err(|fault| fault.to_string())?;
-        execute_offline(opened, disk, |token| Input::BeginTimeline(token, ended))
-            .map_err(|error| format!("cannot restore partition {partition}: {error}"))
+        let failed = |error| format!("cannot restore partition {partition}: {error}");
+        let mut replica = OfflineReplica::start(opened, disk).map_err(failed)?;
+        replica.execute(|token| Input::BeginTimeline(token, ended)).map_err(failed)?;
+        Ok(replica)
     }
 
     /// Completes the directory. Nodes can use it from now on.

@@ -5,11 +5,12 @@ use onebox_service::attempt::Reply;
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
 use onebox_service::version::{self, FIRST_VERSION};
-use onebox_service::{Code, Fault, FaultKind};
+use onebox_service::{Code, Fault, FaultKind, TenantId};
 use onebox_store::log::WritePosition;
 use onebox_store::{LogIndex, Term};
 
 use super::{Replica, Role};
+use crate::clock::LogClock;
 use crate::divergence::Divergence;
 use crate::effect::{AppliedEntry, Notice, StopReason};
 use crate::entries_transfer::EntriesRead;
@@ -545,6 +546,31 @@ impl Replica {
             Ok(()) => {
                 let reply = Reply::Done { response: Vec::new(), repeated: false };
                 self.reply_with_entry(token, reply);
+            }
+            Err(fault) => {
+                self.reply(token, Reply::Unknown(fault.to_string()));
+                self.stop(StopReason::Fault(fault));
+            }
+        }
+    }
+
+    /// Executes a step that sets log time back. The response is the tenant of the next step, and
+    /// empty after the last step.
+    pub(super) fn reset_time(&mut self, clock: Clock, token: Token, tenant: TenantId) {
+        let is_idle =
+            self.executor.is_empty() && self.leader().is_some_and(|leader| leader.is_idle());
+        if !self.accepts_writes() || !self.consensus.is_sole_voter() || !is_idle {
+            let reason =
+                "cannot set log time back while the partition has other voters or requests";
+            return self.reply(token, Reply::refused(Code::FailedPrecondition, reason));
+        }
+        if tenant == TenantId::PLATFORM {
+            self.clock = LogClock::after(clock.wall.min(self.clock.last()));
+        }
+        match self.begin_entry(clock).and_then(|()| self.executor.reset_time(tenant)) {
+            Ok(next) => {
+                let response = next.map_or_else(Vec::new, |next| next.0.to_be_bytes().to_vec());
+                self.reply_with_entry(token, Reply::Done { response, repeated: false });
             }
             Err(fault) => {
                 self.reply(token, Reply::Unknown(fault.to_string()));

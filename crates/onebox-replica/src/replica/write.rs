@@ -18,7 +18,7 @@ use onebox_store::log::Appended;
 use onebox_store::{LogIndex, Term};
 
 use super::{Replica, Role, STOPPED};
-use crate::clock::JumpLimits;
+use crate::clock::{JumpLimits, LogClock};
 use crate::confirmation::unconfirmed_reply;
 use crate::consensus::{CommittedEntry, CommittedPayload};
 use crate::divergence::Divergence;
@@ -449,7 +449,12 @@ impl Replica {
         if matches!(self.role, Role::Follower) {
             self.executor.reexecution.begin_entry();
         }
+        let time_before = self.executor.state.applied().time;
         let (time, difference) = self.executor.apply_and_compare(index, data)?;
+        if time < time_before {
+            // The entry sets log time back. The state rejects any other entry with an earlier time.
+            self.clock = LogClock::after(time);
+        }
         let results = self.executor.reexecution.finish_entry();
         self.effects.notices.extend(self.confirmations.applied(index, results));
         self.clock.seen(time);

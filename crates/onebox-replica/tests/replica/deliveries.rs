@@ -15,6 +15,7 @@ use prost::Message;
 
 use crate::harness::{Harness, SECOND, touch};
 use crate::service::{PANICS, REFUSED, Request};
+use crate::time_reset;
 
 fn execute(harness: &mut Harness, command: &DeliveryCommand) -> Result<DeliveryResponse, Code> {
     let command = Command::Delivery { tenant: "default".into(), body: command.encode_to_vec() };
@@ -113,6 +114,19 @@ fn a_worker_gets_the_lease_only_after_the_previous_one_has_expired() -> Result<(
     assert_eq!(act(harness, "work", ack(first)), Err(Code::Aborted));
     act(harness, "work", ack(second))?;
     assert_eq!(act(harness, "work", acquire(second)), Err(Code::Aborted), "an old position");
+    Ok(())
+}
+
+#[test]
+fn a_reset_of_log_time_ends_leases() -> Result<(), Code> {
+    let harness = &mut time_reset::in_the_future(Limits::default());
+    let acquire = |epoch| {
+        SubscriptionAction::Acquire(Acquire { epoch, micros: SECOND, ..Acquire::default() })
+    };
+    let created = act(harness, "work", SubscriptionAction::Create(Subscription::default()))?;
+    let first = act(harness, "work", acquire(created))?;
+    time_reset::reset(harness);
+    assert!(act(harness, "work", acquire(first))? > first);
     Ok(())
 }
 

@@ -15,4 +15,5 @@ mod service;
 mod slow_requests;
 mod speculation;
 mod tenants;
+mod time_reset;
 mod timers;

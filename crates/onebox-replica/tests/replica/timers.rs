@@ -9,6 +9,7 @@ use prost::Message;
 
 use crate::harness::{Harness, SECOND, START, assert_refused, call, was_repeated};
 use crate::service::{PANICS, REFUSED, Request, SCHEDULE};
+use crate::time_reset;
 
 /// A request that sets the cell `key` after `delay`, and then again after each interval.
 fn schedule(harness: &mut Harness, key: &str, delay: u64, interval: u64, catches_up: bool) {
@@ -55,6 +56,18 @@ fn a_timer_fires_once_at_its_time() {
     let mut harness = harness.restarted(Limits::default());
     pass(&mut harness, 60 * SECOND);
     assert_eq!(events(&harness), 3);
+}
+
+#[test]
+fn after_a_reset_of_log_time_only_new_timers_are_due() {
+    let mut harness = time_reset::in_the_future(Limits::default());
+    schedule(&mut harness, "old", SECOND, SECOND, false);
+    pass(&mut harness, SECOND);
+    let old = harness.timers();
+    time_reset::reset(&mut harness);
+    schedule(&mut harness, "new", SECOND, 0, false);
+    pass(&mut harness, 10 * SECOND);
+    assert_eq!((events(&harness), harness.timers()), (6, old));
 }
 
 /// After a restore, an operator first checks the data.

@@ -155,6 +155,11 @@ impl State {
         self.committed.applied = self.next_position(index, term, time);
     }
 
+    /// Allows the next committed entry to have this time, even if the last entry is later.
+    pub fn reset_time(&mut self, time: Time) {
+        self.committed.applied.time = self.committed.applied.time.min(time);
+    }
+
     /// Sets the membership as of the next committed entry. The checkpoint records it.
     pub fn set_membership(&mut self, membership: Vec<u8>) {
         self.membership = Some(membership);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_node::admin::{self, ClusterStatus, NewCluster, SameHost};
+use onebox_node::backup::RecoveryReason;
 use onebox_service::{Schema, Service};
 
 use crate::commands::local_node::LocalNode;
@@ -90,6 +91,7 @@ pub(crate) fn command() -> Command {
                 .arg(at()),
         )
         .subcommand(recover::command())
+        .subcommand(recover::reset_time_command())
         .subcommand(
             Command::new("activate")
                 .about(
@@ -165,7 +167,10 @@ pub(crate) fn run(
         return local(service.schema(), settings, arguments);
     }
     if subcommand == "recover" {
-        return recover::run(service, settings, arguments);
+        return recover::run(service, settings, arguments, RecoveryReason::MajorityLost);
+    }
+    if subcommand == "reset-time" {
+        return recover::run(service, settings, arguments, RecoveryReason::LogTimeAhead);
     }
     let at = &admin::address(arguments.get_one::<String>("at").expect("it has a default"))?;
     let schema = service.schema();

@@ -98,6 +98,31 @@ fn a_node_without_peers_is_backed_up_and_restored() {
     server.stop();
 }
 
+#[test]
+fn a_reset_of_log_time_keeps_writes_and_idempotency_keys() {
+    let _turn = turn();
+    let folder = TestFolder::new("reset-time");
+    let (data, new) = (shown(&folder.join("data")), shown(&folder.join("new")));
+    let server = Server::start(Path::new(&data), &[]);
+    let (product, location) = add_product_and_location(&mut server.connect(), "thing");
+    let body = json!({"product": product, "change": 7});
+    let add = Request::post(format!("/v1/locations/{location}/stock"), &body)
+        .with("Idempotency-Key", "once");
+    server.connect().succeed(&add);
+    let reset = || run(&["cluster", "reset-time", "--data", &data, "--to", &new, "--yes"]);
+    reset().expect_err("the node runs");
+    server.stop();
+    reset().expect("the only voter has stopped");
+
+    std::fs::remove_file(folder.join("new/checkpoint.redb")).expect("the node has a checkpoint");
+    let server = Server::start(Path::new(&new), &[]);
+    let mut connection = server.connect();
+    assert_eq!(stock(&mut connection, location), 7);
+    connection.succeed(&add);
+    assert_eq!(stock(&mut connection, location), 7);
+    server.stop();
+}
+
 /// The states that the area of a worker had, and the last one that a backup must at least contain.
 #[derive(Default)]
 struct Past {
@@ -308,6 +333,9 @@ fn a_cluster_that_lost_a_majority_is_recovered_from_the_last_node() {
     let error = run(&words).expect_err("the other two nodes are a majority");
     assert!(error.contains("has a leader"), "{error}");
     (0..2).for_each(|number| cluster.take(number).kill());
+    let reset = ["cluster", "reset-time", "--data", &survivor, "--to", &to, "--yes"];
+    let error = run(&reset).expect_err("one of three nodes may lack writes");
+    assert!(error.contains("not a majority"), "{error}");
     let majority = ["cluster", "recover", "--data", &survivor, "--data", &second, "--to", &to];
     let error = run(&majority).expect_err("two of three nodes survive");
     assert!(error.contains("a majority of the voters survives"), "{error}");

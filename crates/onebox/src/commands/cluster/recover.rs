@@ -1,4 +1,5 @@
 //! `cluster recover`: creates a new cluster after the permanent loss of a majority.
+//! `cluster reset-time`: creates a new cluster whose log time is set back.
 
 use std::io::{BufRead, IsTerminal};
 use std::path::PathBuf;
@@ -8,17 +9,27 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
-use onebox_node::backup::{PartitionPlan, RecoveryPlan};
+use onebox_node::backup::{PartitionPlan, RecoveryPlan, RecoveryReason};
 use onebox_service::Service;
 
 use super::print;
 
 pub(super) fn command() -> Command {
-    Command::new("recover")
-        .about(
-            "Creates a new cluster from the surviving nodes, if a majority is lost for good; \
+    with_arguments(Command::new("recover")).about(
+        "Creates a new cluster from the surviving nodes, if a majority is lost for good; \
              acknowledged writes may be lost",
-        )
+    )
+}
+
+pub(super) fn reset_time_command() -> Command {
+    with_arguments(Command::new("reset-time")).about(
+        "Creates a new cluster with all data of a stopped one, and sets its log time back to this \
+         machine's clock",
+    )
+}
+
+fn with_arguments(command: Command) -> Command {
+    command
         .arg(
             Arg::new("data")
                 .long("data")
@@ -55,14 +66,18 @@ pub(super) fn run(
     service: &Arc<dyn Service>,
     settings: &Settings,
     arguments: &ArgMatches,
+    reason: RecoveryReason,
 ) -> Result<ExitCode, String> {
     let stopped: Vec<PathBuf> =
         arguments.get_many("data").expect("clap requires it").cloned().collect();
     let running: Vec<String> =
         arguments.get_many("survivor").unwrap_or_default().cloned().collect();
     let to = arguments.get_one::<PathBuf>("to").expect("clap requires it");
-    let plan = RecoveryPlan::new(service, settings, &stopped, &running)?;
-    print(&describe(&plan.partitions));
+    let plan = RecoveryPlan::new(service, settings, &stopped, &running, reason)?;
+    print(&match reason {
+        RecoveryReason::MajorityLost => describe(&plan.partitions),
+        RecoveryReason::LogTimeAhead => describe_time_reset(&plan.partitions),
+    });
     if !arguments.get_flag("yes") && !is_confirmed()? {
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
@@ -105,6 +120,21 @@ fn describe(partitions: &[PartitionPlan]) -> String {
          of these nodes can be repaired, stop here and repair it.\n",
     );
     text
+}
+
+fn describe_time_reset(partitions: &[PartitionPlan]) -> String {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let mut text = String::new();
+    for (number, PartitionPlan { complete_until, events_from, .. }) in partitions.iter().enumerate()
+    {
+        let ahead = Duration::from_micros(*complete_until).saturating_sub(now).as_secs();
+        text.push_str(&format!(
+            "partition {number}: log time is at least {ahead} seconds ahead of this machine's \
+             clock\n  the new cluster gets the events from entry {events_from} on\n"
+        ));
+    }
+    text + "Check that this machine's clock is correct. No acknowledged write is lost. Timers, \
+            events and rows keep their times, also those in the future.\n"
 }
 
 fn is_confirmed() -> Result<bool, String> {
