@@ -6,6 +6,7 @@
 use constant_time_eq::constant_time_eq;
 use onebox_service::Time;
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
+use onebox_service::mutant::mutant;
 
 /// The purpose of the MAC in request ids.
 const REQUEST_ID: &str = "request id";
@@ -27,7 +28,9 @@ impl RequestIds {
     /// Formats the id of a request: partition, session, sequence, deadline and MAC, in hexadecimal.
     pub fn write(self, owner: RequestOwner<'_>, partition: u32, id: RequestId) -> String {
         let fields = format!("{partition:x}-{id}");
-        let mac = self.mac(&[REQUEST_ID, owner.tenant, owner.caller, &fields]);
+        let tenant = if mutant("request id valid for any tenant") { "" } else { owner.tenant };
+        let caller = if mutant("request id valid for any caller") { "" } else { owner.caller };
+        let mac = self.mac(&[REQUEST_ID, tenant, caller, &fields]);
         format!("{fields}-{mac:032x}")
     }
 

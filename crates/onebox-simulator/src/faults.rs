@@ -60,6 +60,8 @@ pub enum Fault {
     CorruptLog,
     /// A bit in a row of the checkpoint flips while the machine is off.
     CorruptCheckpoint,
+    /// All machines are damaged at once: the logs of a minority, and the checkpoints of the others.
+    CorruptCluster,
     /// A sector of the checkpoint cannot be read anymore.
     BadSector,
     /// An operator restores an old copy of the data directory.
@@ -99,7 +101,7 @@ pub enum Fault {
 }
 
 /// All faults with their names.
-pub const FAULTS: [(Fault, &str); 38] = [
+pub const FAULTS: [(Fault, &str); 39] = [
     (Fault::Kill, "kill"),
     (Fault::PowerLoss, "power-loss"),
     (Fault::PowerLossAtWork, "power-loss-at-work"),
@@ -122,6 +124,7 @@ pub const FAULTS: [(Fault, &str); 38] = [
     (Fault::FullDisk, "full-disk"),
     (Fault::CorruptLog, "corrupt-log"),
     (Fault::CorruptCheckpoint, "corrupt-checkpoint"),
+    (Fault::CorruptCluster, "corrupt-cluster"),
     (Fault::BadSector, "bad-sector"),
     (Fault::OldCopy, "old-copy"),
     (Fault::MisdirectedWrite, "misdirected-write"),
@@ -148,6 +151,13 @@ const OF_CONNECTIONS: [Fault; 3] = [Fault::HalfOpen, Fault::HangingDial, Fault::
 
 /// The longest time between two faults of connections of the same kind, in microseconds.
 const CONNECTION_FAULT_INTERVAL_MAX: u64 = 20_000_000;
+
+/// The faults whose conditions seldom hold. They are drawn more often, and wait for the conditions.
+pub(crate) const CONDITIONAL: [Fault; 4] =
+    [Fault::StaleLeader, Fault::CorruptCheckpoint, Fault::CorruptCluster, Fault::OldCopy];
+
+/// One in so many runs has an additional injection of each [`CONDITIONAL`] fault.
+const CONDITIONAL_ONE_IN: u64 = 4;
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -214,6 +224,12 @@ pub(crate) fn draw(seed: u64, allowed: &[Fault], machines: usize, until: u64) ->
             if at < until {
                 list.push(draw_injection(&mut random, list.len(), at, &[fault], machines));
             }
+        }
+    }
+    for fault in allowed().filter(|fault| CONDITIONAL.contains(fault)) {
+        if random.one_in(CONDITIONAL_ONE_IN) {
+            let at = until / 4 + random.below(until / 2 + 1);
+            list.push(draw_injection(&mut random, list.len(), at, &[fault], machines));
         }
     }
     list

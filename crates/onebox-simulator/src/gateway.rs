@@ -8,7 +8,7 @@ use onebox_replica::Consistency;
 use onebox_replica::dispatcher;
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId};
 use onebox_service::delivery::DeliveryResponse;
-use onebox_service::{Code, Time};
+use onebox_service::{ANONYMOUS, Caller, Code, Time};
 use onebox_store::LogIndex;
 use prost::Message;
 
@@ -21,6 +21,14 @@ use crate::workload::{Call, CallResult, Operation, TENANTS};
 
 /// The operation index of the request that creates the second tenant.
 const CREATE_TENANT: usize = usize::MAX;
+
+/// The names of the callers of each tenant.
+pub(crate) const CALLERS: [&str; 2] = ["", "ada"];
+
+/// Returns the name of an operation's caller. A repetition has the same caller.
+pub(crate) fn caller_of(operation: usize) -> &'static str {
+    CALLERS[operation % CALLERS.len()]
+}
 
 pub(crate) struct Gateway {
     /// The partition to which this gateway sends requests.
@@ -145,7 +153,7 @@ impl Gateway {
                 method: call.method,
                 body: call.body,
                 key,
-                caller: onebox_service::ANONYMOUS.clone(),
+                caller: Caller { name: caller_of(index).to_owned(), ..ANONYMOUS.clone() },
             };
             self.client.call(client_time(now), CallId(self.last_request), command, now + timeout)
         };

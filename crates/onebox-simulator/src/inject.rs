@@ -8,7 +8,7 @@ use onebox_replica::{Bootstrap, Input, MembershipChange};
 use onebox_service::{Bytes, Keyspace, buggify};
 use onebox_store::memory::MemoryDisk;
 
-use crate::faults::{Fault, Injection};
+use crate::faults::{CONDITIONAL, Fault, Injection};
 use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
 use crate::network::Disturbance;
 use crate::partition::Partition;
@@ -38,6 +38,10 @@ const MIN_AGE_OF_COPY: u64 = 5_000_000;
 /// Microseconds after which a request to remove a node has arrived or is lost.
 const REMOVAL_IN_DOUBT: u64 = 10_000_000;
 
+/// Microseconds between two attempts to inject a [`CONDITIONAL`] fault, and until the last attempt.
+const RETRY_INTERVAL: u64 = 47_000;
+const RETRY_FOR: u64 = 5_000_000;
+
 impl Simulation {
     /// Injects the fault with this index, if it is applicable now.
     pub(crate) fn inject_fault(&mut self, index: usize) {
@@ -62,6 +66,13 @@ impl Simulation {
         }
         let injection = *injection;
         let injected = self.try_inject(&injection, index);
+        let retry_at = self.now + RETRY_INTERVAL;
+        if !injected
+            && CONDITIONAL.contains(&injection.fault)
+            && retry_at < self.options.micros.min(injection.at + RETRY_FOR)
+        {
+            return self.at(retry_at, Event::InjectFault(index));
+        }
         let count = self.fault_counts.entry(injection.fault).or_default();
         if !injected {
             count.1 += 1;
@@ -123,6 +134,7 @@ impl Simulation {
             | Fault::FullDisk
             | Fault::CorruptLog
             | Fault::CorruptCheckpoint
+            | Fault::CorruptCluster
             | Fault::BadSector
             | Fault::OldCopy
             | Fault::MisdirectedWrite
@@ -211,8 +223,16 @@ impl Simulation {
             }
             Fault::CorruptLog => self.corrupt_log(machine, random, until),
             Fault::CorruptCheckpoint if runs && self.may_damage_checkpoint(machine) => {
-                self.corrupt_checkpoint(machine, random, until)
+                let is_corrupted = self.corrupt_checkpoint(machine, random, until);
+                if !is_corrupted
+                    && self.machines[machine].uptime(self.now) > self.now - injection.at
+                {
+                    // A shutdown writes the rows to the checkpoint, for the next attempt.
+                    self.drain(machine);
+                }
+                is_corrupted
             }
+            Fault::CorruptCluster => self.corrupt_cluster(machine, random, until),
             Fault::BadSector if runs && self.may_damage_checkpoint(machine) => {
                 self.break_checkpoint(machine, random)
             }
@@ -280,7 +300,7 @@ impl Simulation {
         // The other machines know how far the log was.
         let is_old = |started: u64| now - started > MIN_AGE_OF_COPY;
         let started = machine_state.process.as_ref().map(|process| process.started);
-        let Some(copy) = machine_state.copy.take().filter(|_| started.is_some_and(is_old)) else {
+        let Some(copy) = machine_state.copy.take_if(|_| started.is_some_and(is_old)) else {
             return false;
         };
         machine_state.kill();
@@ -636,24 +656,74 @@ impl Simulation {
         let contains =
             |key: &Vec<u8>, value: &[u8]| key.windows(value.len()).any(|part| part == value);
         values.retain(|value| !keys.iter().any(|key| contains(key, value)));
+        let file = format!("{}checkpoint.redb", self.plan.folder(partition));
+        let (Ok(()), Some(bytes)) = (read, self.machines[machine].disk.read_file(&file)) else {
+            return false;
+        };
+        let mut random = Random::stream(random, "corrupt row", self.now);
+        let Some(value) = values.get(random.index(values.len().max(1))) else { return false };
+        let byte = random.index(value.len());
+        let offsets: Vec<usize> = (0..bytes.len())
+            .filter(|at| bytes[*at] == value[0] && bytes[*at..].starts_with(value))
+            .collect();
+        if offsets.is_empty() {
+            return false;
+        }
         self.machines[machine].kill();
         self.at(until, Event::Start(machine));
         let machine = &mut self.machines[machine];
-        let file = format!("{}checkpoint.redb", self.plan.folder(partition));
-        let value = values.get(random as usize % values.len().max(1));
-        let (Ok(()), Some(bytes), Some(value)) = (read, machine.disk.read_file(&file), value)
-        else {
-            return false;
-        };
-        let offsets: Vec<usize> =
-            (0..bytes.len() - value.len()).filter(|at| bytes[*at..].starts_with(value)).collect();
-        for offset in &offsets {
-            let byte = *offset as u64 + (random >> 32) % value.len() as u64;
-            machine.disk.flip_bit(&file, byte);
+        for offset in offsets {
+            machine.disk.flip_bit(&file, (offset + byte) as u64);
         }
-        let corrupted = !offsets.is_empty();
-        machine.checkpoint_corrupted |= corrupted;
-        corrupted
+        machine.checkpoint_corrupted = true;
+        true
+    }
+
+    /// Stops all machines, and damages the logs of the largest minority and the checkpoints of the
+    /// others. The majority can rebuild its state, and then replace the minority.
+    fn corrupt_cluster(&mut self, first: usize, random: u64, until: u64) -> bool {
+        let count = self.machines.len();
+        if !(0..count).all(|it| self.may_damage_checkpoint(it) && self.may_lose_disk(it)) {
+            return false;
+        }
+        let mut random = Random::stream(random, "corrupt cluster", self.now);
+        let machines: Vec<usize> = (0..count).map(|offset| (first + offset) % count).collect();
+        let (minority, majority) = machines.split_at((count - 1) / 2);
+        let places = minority.iter().map(|machine| self.old_log_byte(*machine, &mut random));
+        let Some(places) = places.collect::<Option<Vec<_>>>() else { return false };
+        for (&machine, (file, byte)) in minority.iter().zip(places) {
+            self.machines[machine].disk.flip_bit(&file, byte);
+            self.machines[machine].corrupted = true;
+        }
+        for &machine in majority {
+            if !self.corrupt_checkpoint(machine, random.next_u64(), until) {
+                self.break_checkpoint(machine, random.next_u64());
+            }
+        }
+        for machine in machines {
+            self.machines[machine].kill();
+            self.at(until, Event::Start(machine));
+        }
+        true
+    }
+
+    /// Draws a byte of a log segment that is not in the last frame. Damage of the last frame can
+    /// look like an interrupted write, and only a peer that still runs detects the difference.
+    fn old_log_byte(&self, machine: usize, random: &mut Random) -> Option<(String, u64)> {
+        let disk = &self.machines[machine].disk;
+        let folder = format!("{}log/0", self.plan.folder(random.index(self.partitions.len())));
+        let mut bytes_to_skip = LAST_FRAME_BYTES;
+        for file in disk.files().into_iter().rev().filter(|file| file.starts_with(&folder)) {
+            let bytes = disk.read_file(&file)?;
+            let written = bytes.iter().rposition(|byte| *byte != 0)? as u64;
+            if written > bytes_to_skip {
+                // Most zeros are padding.
+                let start = random.below(written - bytes_to_skip) as usize;
+                return Some((file, bytes[..=start].iter().rposition(|byte| *byte != 0)? as u64));
+            }
+            bytes_to_skip -= written;
+        }
+        None
     }
 
     fn transfer(&mut self, partition: usize, to: usize) -> bool {

@@ -13,6 +13,7 @@ pub(crate) mod refusals_change_nothing;
 pub(crate) mod replicas_agree;
 pub(crate) mod requests_take_effect_once;
 pub(crate) mod responses_are_linearizable;
+pub(crate) mod statuses_are_private;
 pub(crate) mod timers_fire_once;
 pub(crate) mod webhooks_get_all_events;
 pub(crate) mod wrong_results_fail;

@@ -594,6 +594,7 @@ impl Simulation {
     /// Returns true if a fault may have changed rows on a disk or in memory.
     fn may_have_wrong_rows(&self) -> bool {
         self.fault_counts.contains_key(&Fault::CorruptCheckpoint)
+            || self.fault_counts.contains_key(&Fault::CorruptCluster)
             || buggify::happened("memory fails")
             || buggify::happened(LEADER_MEMORY_FAILS)
     }

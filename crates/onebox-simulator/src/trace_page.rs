@@ -181,6 +181,7 @@ fn span_of(fault: Fault) -> Option<SpanKind> {
         | Fault::CorruptLog
         | Fault::CorruptCheckpoint
         | Fault::BadSector
+        | Fault::CorruptCluster
         | Fault::OldCopy
         | Fault::MisdirectedWrite
         | Fault::WipedDisk

@@ -1,6 +1,7 @@
 //! Delivers the messages between machines, and between gateways and machines. Performs the
 //! operations of the gateways' clients.
 
+use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{AckPolicy, Consistency, Input, PeerMessage, Read, Token};
 use onebox_service::TenantId;
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
@@ -8,15 +9,16 @@ use onebox_store::LogIndex;
 use prost::Message;
 
 use crate::deliveries::Origin;
-use crate::gateway::{Completion, GatewayAction, ReadRequest};
+use crate::gateway::{Completion, GatewayAction, ReadRequest, caller_of};
 use crate::invariants::{
-    Violation, reads_never_go_back, requests_take_effect_once, wrong_results_fail,
+    Violation, reads_never_go_back, requests_take_effect_once, statuses_are_private,
+    wrong_results_fail,
 };
 use crate::machine::{PendingCaller, ReplicaId};
 use crate::partition::Partition;
 use crate::simulation::{Event, Packet, Phase, ReplicaReply, Simulation};
 use crate::trace::TraceEventKind;
-use crate::workload::{CallResult, Operation};
+use crate::workload::{CallResult, Operation, TENANTS};
 
 /// Microseconds between two ticks of a gateway.
 pub(crate) const GATEWAY_TICK: u64 = 20_000;
@@ -35,6 +37,8 @@ const OTHER_TENANT_ONE_IN: u64 = 4;
 const PATIENCE_MAX: u64 = 1_000_000;
 /// The status of a request with an unknown outcome is queried within this many microseconds.
 const STATUS_QUERY_DELAY_MAX: u64 = 8_000_000;
+/// Other callers query the status of one in this many requests.
+const FOREIGN_QUERY_ONE_IN: u64 = 16;
 /// The lowest request rate of a partition per virtual second while the cluster recovers. Only an
 /// acknowledged request proves the recovery.
 const RECOVERY_RATE_MIN: u64 = 20;
@@ -497,6 +501,10 @@ impl Simulation {
         } = &mut self.partitions[partition];
         let Operation { call, key, tenant, invoked, result: earlier, .. } =
             &mut operations[operation];
+        if let Some(id) = id.filter(|id| id.sequence.0.is_multiple_of(FOREIGN_QUERY_ONE_IN)) {
+            let owner = RequestOwner { tenant: TENANTS[*tenant], caller: caller_of(operation) };
+            statuses_are_private::check(owner, partition as u32, id)?;
+        }
         let workload = &mut workloads[*tenant];
         let tenant = TenantId(TenantId::DEFAULT.0 + *tenant as u64);
         let began_in_recovery = match self.phase {

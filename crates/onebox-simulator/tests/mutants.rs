@@ -47,6 +47,8 @@ const MUTANTS: &[(&str, u64)] = &[
     ("request table ignored", 30),
     ("idempotency key ignored", 30),
     ("tenants share idempotency keys", 30),
+    ("request id valid for any tenant", 10),
+    ("request id valid for any caller", 10),
     ("refusal not stored", 30),
     ("corruption treated as a torn write", 60),
     ("old copy of the data accepted", 60),

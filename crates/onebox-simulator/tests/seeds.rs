@@ -191,6 +191,25 @@ fn requests_are_repeated_and_their_status_is_queried() {
 }
 
 #[test]
+#[ignore = "takes about a minute"]
+fn faults_with_conditions_strike_in_short_runs() {
+    const RUNS: usize = 300;
+    let run = |seed| simulate(&Options { micros: 10_000_000, ..Options::of_seed(seed as u64) });
+    let reports: Vec<Report> = (1..=RUNS).map(run).collect();
+    let faults =
+        [Fault::OldCopy, Fault::StaleLeader, Fault::CorruptCheckpoint, Fault::CorruptCluster];
+    let struck = faults.map(|fault| {
+        let counts = reports.iter().filter_map(|report| report.faults.get(&fault));
+        counts.filter(|(injected, _)| *injected > 0).count()
+    });
+    println!("{faults:?} struck in {struck:?} of {RUNS} runs");
+    let verdicts = (1..).zip(reports.iter().map(|report| &report.verdict));
+    let failed: Vec<_> = verdicts.filter(|(_, verdict)| **verdict != Verdict::Passed).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+    assert!(struck.iter().all(|runs| runs * 100 >= RUNS * 8));
+}
+
+#[test]
 fn two_runs_of_a_seed_are_equal() {
     for seed in [3, 7, 11] {
         let (first, second) =

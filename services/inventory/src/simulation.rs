@@ -49,6 +49,16 @@ impl Workload for WarehouseWorkload {
         }
     }
 
+    fn ineffective_call(&mut self, _random: &mut Random) -> Option<Call> {
+        // The refusal contains the stock on hand.
+        let (location, product) = (*self.locations.first()?, self.products.first()?.0);
+        Some(Call::write::<UpdateStock>(&UpdateStockRequest {
+            location,
+            product,
+            change: -i64::MAX,
+        }))
+    }
+
     fn completed(&mut self, call: &Call, result: Result<&[u8], &Refusal>) {
         let Ok(response) = result else { return };
         if let Some(added) = call.response::<AddLocations>(response) {
