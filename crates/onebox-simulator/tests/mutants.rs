@@ -94,10 +94,11 @@ const SAMPLE: &[&str] = &[
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.
-const NEEDED_FAULTS: [(&str, &[Fault]); 6] = [
+const NEEDED_FAULTS: [(&str, &[Fault]); 7] = [
     ("dial without a timeout", &[Fault::HangingDial]),
     ("handshake without a timeout", &[Fault::HangingDial]),
     ("half-open connection kept", &[Fault::HalfOpen]),
+    ("snapshot chunks written out of order", &[Fault::WipedDisk]),
     ("disputed response repeated", &[Fault::Lossy]),
     ("corruption treated as a torn write", &[Fault::CorruptLog]),
     ("undone timers are lost", &[Fault::Isolate, Fault::Lossy, Fault::Transfer]),

@@ -191,7 +191,7 @@ fn requests_are_repeated_and_their_status_is_queried() {
 }
 
 #[test]
-#[ignore = "takes about a minute"]
+#[ignore = "takes minutes"]
 fn faults_with_conditions_strike_in_short_runs() {
     const RUNS: usize = 300;
     let run = |seed| simulate(&Options { micros: 10_000_000, ..Options::of_seed(seed as u64) });
@@ -202,11 +202,10 @@ fn faults_with_conditions_strike_in_short_runs() {
         let counts = reports.iter().filter_map(|report| report.faults.get(&fault));
         counts.filter(|(injected, _)| *injected > 0).count()
     });
-    println!("{faults:?} struck in {struck:?} of {RUNS} runs");
     let verdicts = (1..).zip(reports.iter().map(|report| &report.verdict));
     let failed: Vec<_> = verdicts.filter(|(_, verdict)| **verdict != Verdict::Passed).collect();
     assert!(failed.is_empty(), "{failed:#?}");
-    assert!(struck.iter().all(|runs| runs * 100 >= RUNS * 8));
+    assert!(struck.iter().all(|runs| runs * 100 >= RUNS * 8), "{faults:?}: {struck:?}");
 }
 
 #[test]
