@@ -116,6 +116,15 @@ pub(crate) fn start(parts: PartitionParts) {
         let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
         move || do_work(&*disk, &received_log_reads, &scheduler)
     });
+    // Reads slow down while runs wait for a merge, so merges do not wait for a flush.
+    let (merges, received_merges) = sync_channel(1);
+    spawn("merger", &events, {
+        let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
+        move || {
+            let _ = rustix::process::nice(BACKGROUND_NICENESS);
+            do_work(&*disk, &received_merges, &scheduler)
+        }
+    });
     spawn("worker", &events, {
         let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
         move || {
@@ -130,6 +139,7 @@ pub(crate) fn start(parts: PartitionParts) {
     let effects = EffectHost {
         background,
         prefetch,
+        merges,
         log_reads,
         scheduler: Arc::clone(&scheduler),
         handle,
@@ -370,6 +380,7 @@ fn format_nodes(nodes: &[u64]) -> String {
 struct EffectHost {
     background: SyncSender<Work>,
     prefetch: SyncSender<Work>,
+    merges: SyncSender<Work>,
     log_reads: SyncSender<Work>,
     scheduler: Arc<TurnScheduler>,
     handle: Arc<PartitionHandle>,
@@ -409,9 +420,9 @@ impl Host for EffectHost {
         // has ended, it has reported the reason.
         let _ = match job {
             Job::Prefetch(_) => self.prefetch.send(Work::Run(job)),
+            Job::Merge(_) => self.merges.send(Work::Run(job)),
             Job::ReadEntries(_) => self.log_reads.send(Work::Run(job)),
             Job::Flush(_)
-            | Job::Merge(_)
             | Job::PreallocateSegment { .. }
             | Job::Archive(_)
             | Job::RemoveSegments(_)

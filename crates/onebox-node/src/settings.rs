@@ -250,7 +250,7 @@ pub const SETTINGS: &[SettingDoc] = &[
     doc("network_threads", "threads that serve the network; 0 for half the processors"),
     doc("query_threads", "threads that execute read-only requests"),
     doc("segment_bytes", "size of a log segment"),
-    doc("cache_bytes", "size of the checkpoint's page cache"),
+    doc("cache_bytes", "cache for blocks of the checkpoint and for their indexes"),
     doc("flush_bytes", "bytes of changed rows that start a flush to the checkpoint"),
     doc("dirty_bytes_max", "bytes of changed rows at which writes wait for a flush"),
     doc(

@@ -41,7 +41,7 @@ pub(crate) struct BackgroundJobs {
     flush: Flushes,
     merging: bool,
     prefetching: bool,
-    /// Rows read from the checkpoint up to the last turn.
+    /// Lookups that read the checkpoint file, up to the last turn.
     checkpoint_reads: u64,
     preallocation: Preallocation,
     archive: Archive,

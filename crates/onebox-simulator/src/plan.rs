@@ -170,7 +170,7 @@ impl Plan {
                 AckPolicy::Applied,
             ]),
             request_timeout: random.choose(&[SECOND, 3 * SECOND, 10 * SECOND]),
-            cache_bytes: random.choose(&[128 * KIB, 4096 * KIB, 4096 * KIB]),
+            cache_bytes: random.choose(&[128 * KIB, 512 * KIB, 4096 * KIB]),
             injections,
             partitions: random.choose(&[1, 1, 1, 1, 2, 3]),
             dispatcher: DispatcherConfig {

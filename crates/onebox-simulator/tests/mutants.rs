@@ -30,6 +30,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("dial without a timeout", 10),
     ("handshake without a timeout", 10),
     ("half-open connection kept", 10),
+    ("compaction loses a row", 30),
     ("term and vote not restored", 30),
     ("a vote counted twice", 30),
     ("entry of an old term committed by count", 30),

@@ -12,9 +12,11 @@ fn queued_requests_are_prefetched_if_the_checkpoint_is_read() {
     let limits = Limits { turn_requests_max: 100, ..Limits::default() };
     let mut harness = Harness::new(limits);
     let session = harness.session();
+    // Each row fills a block of the checkpoint.
     let cells = |offset: u64| {
-        (1..=ROWS)
-            .map(move |number| set(session, offset + number, &format!("cell {number}"), b"value"))
+        (1..=ROWS).map(move |number| {
+            set(session, offset + number, &format!("cell {number}"), &[7; 2_100])
+        })
     };
     for attempt in cells(0) {
         harness.send(attempt);

@@ -1,28 +1,32 @@
-//! The checkpoint: all rows as of one log entry, in a redb file. No other module uses redb.
+//! The checkpoint: all rows as of one log entry, as blocks in a redb file. No other module uses redb.
+//! `regions` describes how the rows are divided into blocks.
 //!
-//! Invariants: the rows, and the record that describes them, change in one durable transaction.
+//! Invariants: blocks, regions and the record that describes them change in one durable transaction.
 //! Disk faults below redb reach the caller unchanged. If redb returns an error or panics because of
-//! corrupt pages, the caller gets a corruption fault that names the key. Every row that is read is
-//! verified against its checksum. These checksums do not detect missing or stale rows, which result
-//! from a page that was overwritten by an older one. The scrub detects them.
+//! corrupt pages, the caller gets a corruption fault that names the key. Every block that is read is
+//! verified. Its checksum covers its number, so a read also detects a missing or misplaced block.
 
-use std::cell::RefCell;
 use std::fmt;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use onebox_service::{Bytes, Fault, FaultKind};
 use redb::{
-    AccessGuard, Builder, Database, Durability, Range, ReadOnlyTable, ReadableDatabase,
-    ReadableTableMetadata, StorageBackend, TableDefinition,
+    AccessGuard, Builder, Database, Durability, ReadOnlyTable, ReadableDatabase, ReadableTable,
+    StorageBackend, TableDefinition, WriteTransaction,
 };
 
+use super::checkpoint_scan::CheckpointScan;
+use super::compaction::Compaction;
 use super::encoding::{
-    CHECKPOINT_FILE, corruption, decode_record, describe, encode_record, foreign, stored_row,
-    value_of,
+    CHECKPOINT_FILE, CHECKSUM_BYTES, corruption, decode_record, describe, encode_record, foreign,
+    verified, with_checksum,
 };
+use super::layer::{FilterKey, LayerIndex, NewBlocks};
+use super::regions::{Directory, IndexCache, Region, RegionIndex};
+use super::row_buffer::decode_rows;
 use super::twin_header::TwinHeader;
 use super::{CheckpointMetadata, NodeId};
 use crate::disk::ensure_absent;
@@ -31,33 +35,46 @@ use crate::{Disk, DiskFile, OpenMode};
 /// The name of a checkpoint that is being created.
 const NEW_FILE: &str = "checkpoint.new";
 
-const ROWS: TableDefinition<'static, &'static [u8], &'static [u8]> = TableDefinition::new("rows");
+const BLOCKS: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("blocks");
+const REGIONS: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("regions");
 const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("meta");
 const META_KEY: &str = "checkpoint";
+const DIRECTORY_KEY: &str = "directory";
 
-/// The page cache of a snapshot file.
-const SNAPSHOT_CACHE_BYTES: usize = 4 << 20;
+/// The cache of a snapshot file.
+const SNAPSHOT_CACHE_BYTES: usize = 32 << 20;
+
+/// The bounds for the size of a new region. A region grows up to sevenfold before it is split.
+const REGION_BYTES_MIN: usize = 4 << 10;
+const REGION_BYTES_MAX: usize = 1 << 20;
+
+/// Regions are smaller if the cache would not hold this many of them.
+const REGIONS_PER_CACHE_MIN: usize = 32;
 
 /// The checkpoint's folder: the root of the disk.
 pub(crate) const FOLDER: &str = "";
 
 /// The open checkpoint file, shared by all readers.
-pub(crate) struct Checkpoint {
+struct Checkpoint {
     /// `None` only while this value is being dropped.
     database: Option<Database>,
     /// Set once any read or write found corruption.
     is_corrupt: AtomicBool,
-    file: Arc<dyn DiskFile>,
     /// The first disk fault. After a fault, redb rejects all operations with an error that does not
     /// contain the cause.
     first_fault: Arc<OnceLock<Fault>>,
+    /// The number of reads from the file.
+    file_reads: Arc<AtomicU64>,
+    indexes: IndexCache,
+    region_bytes: usize,
 }
 
 /// A read transaction of the checkpoint with its record. The state, its views and its jobs share
 /// it.
 pub(crate) struct CheckpointReader {
     // Must be dropped before the database.
-    rows: ReadOnlyTable<&'static [u8], &'static [u8]>,
+    blocks: ReadOnlyTable<u64, &'static [u8]>,
+    directory: Directory,
     node: NodeId,
     metadata: CheckpointMetadata,
     checkpoint: Arc<Checkpoint>,
@@ -97,27 +114,25 @@ impl CheckpointReader {
     ) -> Result<CheckpointReader, Fault> {
         ensure_absent(disk, FOLDER, CHECKPOINT_FILE)?;
         let checkpoint = Checkpoint::open(disk.open(NEW_FILE, OpenMode::Create)?, cache_bytes)?;
-        checkpoint.write([], node, &CheckpointMetadata::default())?;
+        checkpoint.initialize(node)?;
         disk.rename(NEW_FILE, CHECKPOINT_FILE)?;
         disk.sync_folder(FOLDER)?;
         CheckpointReader::begin(Arc::new(checkpoint))
     }
 
+    /// Creates an empty file for a snapshot.
+    pub(crate) fn create_snapshot(disk: &dyn Disk, name: &str) -> Result<CheckpointReader, Fault> {
+        let checkpoint =
+            Checkpoint::open(disk.open(name, OpenMode::Create)?, SNAPSHOT_CACHE_BYTES)?;
+        checkpoint.initialize(NodeId(0))?;
+        CheckpointReader::begin(Arc::new(checkpoint))
+    }
+
     fn begin(checkpoint: Arc<Checkpoint>) -> Result<CheckpointReader, Fault> {
-        let (rows, record) =
-            checkpoint.run_redb("open", &|| "cannot open the tables".to_owned(), || {
-                let transaction = checkpoint.database().begin_read()?;
-                let record = transaction
-                    .open_table(META)?
-                    .get(META_KEY)?
-                    .map(|record| record.value().to_vec());
-                Ok((transaction.open_table(ROWS)?, record))
-            })?;
-        let Some(record) = record else {
-            return Err(corruption("open", "the checkpoint record is missing".to_owned()));
-        };
-        let (node, metadata) = decode_record(&record)?;
-        Ok(CheckpointReader { rows, node, metadata, checkpoint })
+        let (node, metadata) =
+            checkpoint.record_fault(decode_record(&checkpoint.meta(META_KEY)?))?;
+        let directory = checkpoint.record_fault(checkpoint.read_directory())?;
+        Ok(CheckpointReader { blocks: checkpoint.blocks()?, directory, node, metadata, checkpoint })
     }
 
     /// Returns the description of the checkpoint as of this transaction.
@@ -125,9 +140,21 @@ impl CheckpointReader {
         &self.metadata
     }
 
-    /// Returns the length of the file. A sparse file may use less space on the disk.
-    pub(crate) fn file_bytes(&self) -> Result<u64, Fault> {
-        self.checkpoint.file.len()
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    pub(crate) fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    pub(crate) fn region_bytes(&self) -> usize {
+        self.checkpoint.region_bytes
+    }
+
+    /// Returns the number of reads that the caches did not serve, on all threads.
+    pub(crate) fn file_reads(&self) -> u64 {
+        self.checkpoint.file_reads.load(Ordering::Relaxed)
     }
 
     /// Returns whether the checkpoint has no rows, so that lookups can skip it.
@@ -137,135 +164,230 @@ impl CheckpointReader {
 
     /// Returns the row at `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        if self.is_empty() {
+        let Some(region) = self.directory.regions.get(self.directory.position(key)) else {
             return Ok(None);
+        };
+        let filter_key = FilterKey::of(key);
+        for (layer, index) in region.layers.iter().zip(&*self.index(region)?).rev() {
+            if index.may_contain(filter_key)
+                && let Some(number) = layer.blocks_from(index, key).next()
+            {
+                let block = self.block(number, key)?;
+                // Adjacent keys differ at their ends, so the last byte excludes most rows.
+                let is_match = |other: &[u8]| other.last() == key.last() && other == key;
+                if let Some((_, value)) = decode_rows(block.content()).find(|row| is_match(row.0)) {
+                    return Ok(value.map(Bytes::from));
+                }
+            }
         }
-        let found = self.checkpoint.run_redb(
-            "read",
-            &|| format!("cannot look up {}", describe(key)),
-            || {
-                let Some(row) = self.rows.get(key)? else { return Ok(None) };
-                Ok(Some(value_of(key, row.value()).map(Bytes::from)))
-            },
-        )?;
-        self.checkpoint.record_fault(found.transpose())
+        Ok(None)
     }
 
     /// Scans `from <= key < to`, or to the end.
-    pub(crate) fn scan(&self, from: &[u8], to: Option<&[u8]>) -> Result<CheckpointScan, Fault> {
-        let (last, end) = (from.to_vec(), to.map(<[u8]>::to_vec));
-        let rows =
-            self.checkpoint.run_redb("read", &|| between(&last, end.as_deref()), || match to {
-                Some(to) => Ok(self.rows.range::<&[u8]>(from..to)?),
-                None => Ok(self.rows.range::<&[u8]>(from..)?),
-            })?;
-        Ok(CheckpointScan {
-            rows,
-            checkpoint: self.checkpoint.clone(),
-            last,
-            end,
-            delivered: false,
-        })
+    pub(crate) fn scan<'a>(&'a self, from: &'a [u8], to: Option<&'a [u8]>) -> CheckpointScan<'a> {
+        CheckpointScan::new(self, from, to)
     }
 
-    /// Writes rows in key order and the record in one durable transaction. Returns a reader of the
-    /// result.
-    pub(crate) fn write<'r>(
+    /// Returns the indexes of the layers of a region.
+    pub(crate) fn index(&self, region: &Arc<Region>) -> Result<RegionIndex, Fault> {
+        if let Some(index) = region.cached_index() {
+            return Ok(index);
+        }
+        let blocks =
+            region.layers.iter().map(|layer| self.block(layer.blocks.end, &region.first_key));
+        let layers = blocks.map(|block| Ok(LayerIndex::decode(block?.content())));
+        let index = layers.collect::<Result<RegionIndex, Fault>>()?;
+        self.checkpoint.indexes.insert(region, index.clone());
+        Ok(index)
+    }
+
+    /// Reads and verifies a block. A fault names the key `near`.
+    pub(crate) fn block(&self, number: u64, near: &[u8]) -> Result<Block, Fault> {
+        let name = || format!("block {number} with the rows near {}", describe(near));
+        let found = self.checkpoint.run_redb("read", &name, || {
+            Ok(match self.blocks.get(number)? {
+                Some(stored) if verified(number, stored.value()).is_some() => Ok(Block(stored)),
+                Some(_) => Err(corruption("read", format!("checksum mismatch in {}", name()))),
+                None => Err(corruption("read", format!("{} is missing", name()))),
+            })
+        })?;
+        self.checkpoint.record_fault(found)
+    }
+
+    /// Runs compactions and writes the record, in one durable transaction. Returns a reader of the
+    /// result. This reader must be the newest one.
+    pub(crate) fn write(
         &self,
-        rows: impl IntoIterator<Item = (&'r [u8], Option<&'r [u8]>)>,
+        plan: &[Compaction<'_>],
+        node: NodeId,
         metadata: &CheckpointMetadata,
     ) -> Result<CheckpointReader, Fault> {
-        self.checkpoint.write(rows, self.node, metadata)?;
-        CheckpointReader::begin(self.checkpoint.clone())
+        let (checkpoint, metadata) = (self.checkpoint.clone(), metadata.clone());
+        let what = || format!("cannot write the rows of entry {}", metadata.applied.index);
+        let Compacted { directory, indexes } = checkpoint.run_redb("write", &what, || {
+            let transaction = checkpoint.database().begin_write()?;
+            let compacted = self.compact(plan, &transaction)?;
+            if let Ok(Compacted { directory, .. }) = &compacted {
+                commit(transaction, directory, &encode_record(node, &metadata))?;
+            }
+            Ok(compacted)
+        })??;
+        checkpoint.indexes.retain(&directory);
+        for (region, index) in indexes {
+            checkpoint.indexes.insert(&region, index);
+        }
+        Ok(CheckpointReader { blocks: checkpoint.blocks()?, directory, node, metadata, checkpoint })
     }
+
+    /// Replaces blocks and regions in a transaction. The inner error is the fault of a read.
+    fn compact(
+        &self,
+        plan: &[Compaction<'_>],
+        transaction: &WriteTransaction,
+    ) -> Result<Result<Compacted, Fault>, redb::Error> {
+        let mut stored_blocks = transaction.open_table(BLOCKS)?;
+        let mut stored_regions = transaction.open_table(REGIONS)?;
+        let mut new = NewBlocks { next_number: self.directory.next_block, blocks: Vec::new() };
+        let (mut regions, mut copied) = (Vec::new(), 0);
+        let (mut indexes, mut index_bytes) = (Vec::new(), 0);
+        for compaction in plan {
+            let successors = match compaction.run(self, &mut new) {
+                Ok(successors) => successors,
+                Err(fault) => return Ok(Err(fault)),
+            };
+            let merged = compaction.merged_layers().iter();
+            for number in merged.flat_map(|layer| layer.blocks.start..=layer.blocks.end) {
+                stored_blocks.remove(number)?;
+            }
+            for (number, block) in new.blocks.drain(..) {
+                stored_blocks.insert(number, &with_checksum(number, block)[..])?;
+            }
+            if let Some(replaced) = compaction.region {
+                stored_regions.remove(replaced.number())?;
+                regions.extend_from_slice(&self.directory.regions[copied..compaction.position]);
+                copied = compaction.position + 1;
+            }
+            for (region, index) in successors {
+                let number = region.number();
+                stored_regions.insert(number, &with_checksum(number, region.encode())[..])?;
+                regions.push(region.clone());
+                index_bytes += index.iter().map(LayerIndex::memory).sum::<usize>();
+                if index_bytes <= self.checkpoint.indexes.bytes_max() {
+                    indexes.push((region, index));
+                }
+            }
+        }
+        regions.extend_from_slice(&self.directory.regions[copied..]);
+        Ok(Ok(Compacted { directory: Directory::new(regions, new.next_number), indexes }))
+    }
+}
+
+/// The result of the compactions of one flush.
+struct Compacted {
+    directory: Directory,
+    /// The indexes of the new regions, as far as they fit into the cache.
+    indexes: Vec<(Arc<Region>, RegionIndex)>,
+}
+
+/// A verified block.
+pub(crate) struct Block(AccessGuard<'static, &'static [u8]>);
+
+impl Block {
+    pub(crate) fn content(&self) -> &[u8] {
+        let stored = self.0.value();
+        &stored[..stored.len() - CHECKSUM_BYTES]
+    }
+}
+
+fn commit(
+    mut transaction: WriteTransaction,
+    directory: &Directory,
+    record: &[u8],
+) -> Result<(), redb::Error> {
+    transaction.set_durability(Durability::Immediate)?;
+    // Without quick repair, the start after a crash would read the whole file.
+    transaction.set_quick_repair(true);
+    let mut meta = transaction.open_table(META)?;
+    meta.insert(META_KEY, record)?;
+    let summary = [directory.next_block, directory.hash()].map(u64::to_le_bytes);
+    meta.insert(DIRECTORY_KEY, summary.as_flattened())?;
+    drop(meta);
+    Ok(transaction.commit()?)
 }
 
 impl Checkpoint {
     fn open(file: Arc<dyn DiskFile>, cache_bytes: usize) -> Result<Checkpoint, Fault> {
         let first_fault = Arc::new(OnceLock::new());
-        let backend =
-            Backend { file: TwinHeader::open(file.clone())?, first_fault: first_fault.clone() };
+        let file_reads = Arc::<AtomicU64>::default();
+        let backend = Backend {
+            file: TwinHeader::open(file)?,
+            first_fault: first_fault.clone(),
+            reads: file_reads.clone(),
+        };
         let opened = catch_unwind(AssertUnwindSafe(|| {
-            Builder::new().set_cache_size(cache_bytes).create_with_backend(backend)
+            Builder::new().set_cache_size(cache_bytes / 2).create_with_backend(backend)
         }));
         let what = || "invalid redb file".to_owned();
         match opened {
             Ok(Ok(database)) => Ok(Checkpoint {
                 database: Some(database),
                 is_corrupt: AtomicBool::new(false),
-                file,
                 first_fault,
+                file_reads,
+                indexes: IndexCache::new(cache_bytes / 2),
+                region_bytes: (cache_bytes / REGIONS_PER_CACHE_MIN)
+                    .clamp(REGION_BYTES_MIN, REGION_BYTES_MAX),
             }),
             Ok(Err(error)) => Err(fault_of("open", &what, error.into(), first_fault.get())),
             Err(_panic) => Err(panicked("open", &what)),
         }
     }
 
-    /// Creates an empty file for a snapshot.
-    pub(crate) fn create(disk: &dyn Disk, name: &str) -> Result<Checkpoint, Fault> {
-        Checkpoint::open(disk.open(name, OpenMode::Create)?, SNAPSHOT_CACHE_BYTES)
-    }
-
-    /// Writes rows in key order without making them durable.
-    pub(crate) fn write_part<'r>(
-        &self,
-        rows: impl IntoIterator<Item = (&'r [u8], &'r [u8])>,
-    ) -> Result<(), Fault> {
-        self.run_redb("install", &|| "cannot write the rows of a snapshot".to_owned(), || {
-            let mut transaction = self.database().begin_write()?;
-            transaction.set_durability(Durability::None)?;
-            let mut table = transaction.open_table(ROWS)?;
-            let mut scratch = Vec::new();
-            for (key, value) in rows {
-                table.insert(key, stored_row(key, value, &mut scratch))?;
-            }
-            drop(table);
-            transaction.commit()?;
-            Ok(())
+    /// Writes the tables of an empty checkpoint.
+    fn initialize(&self, node: NodeId) -> Result<(), Fault> {
+        self.run_redb("write", &|| "cannot create the tables".to_owned(), || {
+            let transaction = self.database().begin_write()?;
+            transaction.open_table(BLOCKS)?;
+            transaction.open_table(REGIONS)?;
+            let record = encode_record(node, &CheckpointMetadata::default());
+            commit(transaction, &Directory::default(), &record)
         })
     }
 
-    /// Writes rows in key order and the record in one durable transaction.
-    pub(crate) fn write<'r>(
-        &self,
-        rows: impl IntoIterator<Item = (&'r [u8], Option<&'r [u8]>)>,
-        node: NodeId,
-        metadata: &CheckpointMetadata,
-    ) -> Result<(), Fault> {
-        let last = RefCell::new(Vec::new());
-        let what = || format!("cannot write the rows after {}", describe(&last.borrow()));
-        let counted = self.run_redb("write", &what, || {
-            let mut transaction = self.database().begin_write()?;
-            transaction.set_durability(Durability::Immediate)?;
-            // Without quick repair, the start after a crash would read the whole file.
-            transaction.set_quick_repair(true);
-            let mut table = transaction.open_table(ROWS)?;
-            let mut scratch = Vec::new();
-            for (key, value) in rows {
-                match value {
-                    Some(value) => drop(table.insert(key, stored_row(key, value, &mut scratch))?),
-                    None => drop(table.remove(key)?),
-                }
-                key.clone_into(&mut last.borrow_mut());
-            }
-            let counted = table.len()?;
-            drop(table);
-            if counted != metadata.rows {
-                transaction.abort()?;
-                return Ok(counted);
-            }
-            transaction.open_table(META)?.insert(META_KEY, &encode_record(node, metadata)[..])?;
-            transaction.commit()?;
-            Ok(counted)
+    /// Begins a read transaction.
+    fn blocks(&self) -> Result<ReadOnlyTable<u64, &'static [u8]>, Fault> {
+        self.run_redb("open", &|| "cannot open the blocks".to_owned(), || {
+            Ok(self.database().begin_read()?.open_table(BLOCKS)?)
+        })
+    }
+
+    fn meta(&self, key: &str) -> Result<Vec<u8>, Fault> {
+        let record = self.run_redb("open", &|| format!("cannot read the {key} record"), || {
+            let record = self.database().begin_read()?.open_table(META)?.get(key)?;
+            Ok(record.map(|record| record.value().to_vec()))
         })?;
-        if counted != metadata.rows {
-            let detail = format!(
-                "the checkpoint of entry {} would have {counted} rows instead of {}",
-                metadata.applied.index, metadata.rows
-            );
-            return Err(corruption("write", detail));
+        let missing = || corruption("open", format!("the {key} record is missing"));
+        self.record_fault(record.ok_or_else(missing))
+    }
+
+    fn read_directory(&self) -> Result<Directory, Fault> {
+        let mut regions =
+            self.run_redb("open", &|| "cannot read the regions".to_owned(), || {
+                let mut regions = Vec::new();
+                for stored in self.database().begin_read()?.open_table(REGIONS)?.iter()? {
+                    let (number, stored) = stored?;
+                    regions.extend(verified(number.value(), stored.value()).map(Region::decode));
+                }
+                Ok(regions)
+            })?;
+        regions.sort_by(|left, right| left.first_key.cmp(&right.first_key));
+        if let ([next_block, hash], []) = self.meta(DIRECTORY_KEY)?.as_chunks() {
+            let directory = Directory::new(regions, u64::from_le_bytes(*next_block));
+            if directory.hash() == u64::from_le_bytes(*hash) {
+                return Ok(directory);
+            }
         }
-        Ok(())
+        Err(corruption("open", "checksum mismatch in the directory of regions".to_owned()))
     }
 
     /// Runs `work` on redb and converts errors and panics to faults. redb panics on some corrupt
@@ -330,71 +452,11 @@ fn panicked(operation: &'static str, what: &dyn Fn() -> String) -> Fault {
     corruption(operation, format!("{}: corrupt pages", what()))
 }
 
-fn between(from: &[u8], to: Option<&[u8]>) -> String {
-    match to {
-        Some(to) => format!("cannot scan from {} to {}", describe(from), describe(to)),
-        None => format!("cannot scan from {} to the end", describe(from)),
-    }
-}
-
-/// A scan in progress. It keeps its read transaction open.
-pub(crate) struct CheckpointScan {
-    // Must be dropped before the database.
-    rows: Range<'static, &'static [u8], &'static [u8]>,
-    checkpoint: Arc<Checkpoint>,
-    /// The last returned key, or the start of the scan.
-    last: Vec<u8>,
-    end: Option<Vec<u8>>,
-    delivered: bool,
-}
-
-impl CheckpointScan {
-    /// Returns the next row after verifying its checksum and its order.
-    pub(crate) fn next(&mut self) -> Result<Option<CheckpointRow>, Fault> {
-        let CheckpointScan { rows, checkpoint, last, end, delivered } = self;
-        let next = checkpoint.run_redb("read", &|| between(last, end.as_deref()), || {
-            let Some((key, stored)) = rows.next().transpose()? else { return Ok(None) };
-            let checked = value_of(key.value(), stored.value()).map(<[u8]>::len);
-            Ok(Some((key, stored, checked)))
-        })?;
-        let Some((key, stored, value_len)) = next else { return Ok(None) };
-        let row = CheckpointRow { value_len: checkpoint.record_fault(value_len)?, key, stored };
-        let above = if *delivered { row.key() > &last[..] } else { row.key() >= &last[..] };
-        if !above || end.as_deref().is_some_and(|end| row.key() >= end) {
-            let detail = format!(
-                "{}: the row at {} is out of order",
-                between(last, end.as_deref()),
-                describe(row.key())
-            );
-            return checkpoint.record_fault(Err(corruption("read", detail)));
-        }
-        *delivered = true;
-        row.key().clone_into(last);
-        Ok(Some(row))
-    }
-}
-
-/// A row returned by a scan.
-pub(crate) struct CheckpointRow {
-    key: AccessGuard<'static, &'static [u8]>,
-    stored: AccessGuard<'static, &'static [u8]>,
-    value_len: usize,
-}
-
-impl CheckpointRow {
-    pub(crate) fn key(&self) -> &[u8] {
-        self.key.value()
-    }
-
-    pub(crate) fn value(&self) -> &[u8] {
-        &self.stored.value()[..self.value_len]
-    }
-}
-
 /// Implements redb's storage interface on a [`DiskFile`].
 #[derive(Debug)]
 struct Backend {
     file: TwinHeader,
+    reads: Arc<AtomicU64>,
     first_fault: Arc<OnceLock<Fault>>,
 }
 
@@ -424,6 +486,7 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.reads.fetch_add(1, Ordering::Relaxed);
         let read = self.file.read_at(offset, out);
         if read.is_err()
             && self.record_fault(self.file.len())? < offset.saturating_add(out.len() as u64)

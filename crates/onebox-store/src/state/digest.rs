@@ -38,8 +38,8 @@ impl RowTotals {
 /// The maximum key length. The highest bit of the length marks a removal.
 const KEY_BYTES_MAX: u32 = (1 << 31) - 1;
 
-/// Encodes a row for hashing and checksums: key length (u32, little-endian), key, value.
-pub(crate) fn row_image(key: &[u8], value: &[u8], out: &mut Vec<u8>) {
+/// Encodes a row for hashing: key length (u32, little-endian), key, value.
+fn row_image(key: &[u8], value: &[u8], out: &mut Vec<u8>) {
     out.clear();
     out.extend_from_slice(&key_len(key).to_le_bytes());
     out.extend_from_slice(key);

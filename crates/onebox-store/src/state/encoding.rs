@@ -1,11 +1,10 @@
-//! Encodes and decodes the rows and the record of the checkpoint, as FORMAT.md specifies them.
+//! Encodes and decodes the checksums and the record of the checkpoint, as FORMAT.md specifies them.
 //!
 //! These functions do not access the disk. Decoding verifies all checksums.
 
-use crc_fast::{CrcAlgorithm, Digest};
 use onebox_service::{Fault, FaultKind};
 
-use super::digest::{Chain, StateDigest, row_image};
+use super::digest::{Chain, StateDigest};
 use super::{CheckpointMetadata, NodeId, StatePosition};
 use crate::{LogHash, LogIndex, Term};
 use onebox_service::Time;
@@ -16,7 +15,7 @@ pub(crate) const CHECKPOINT_FILE: &str = "checkpoint.redb";
 /// The version of the checkpoint format that this build writes and reads.
 pub(crate) const FORMAT_VERSION: u32 = 1;
 
-const CHECKSUM_BYTES: usize = 4;
+pub(crate) const CHECKSUM_BYTES: usize = 4;
 const FIXED_BYTES: usize = 108;
 const NO_MEMBERSHIP: u32 = u32::MAX;
 
@@ -97,34 +96,20 @@ impl Fields<'_> {
     }
 }
 
-/// Returns the stored value of a row: the value, then the CRC32C of key length, key and value.
-/// `scratch` is a reusable buffer.
-pub(crate) fn stored_row<'s>(key: &[u8], value: &[u8], scratch: &'s mut Vec<u8>) -> &'s [u8] {
-    row_image(key, value, scratch);
-    let checksum = crc_fast::crc32_iscsi(scratch);
-    scratch.extend_from_slice(&checksum.to_le_bytes());
-    &scratch[4 + key.len()..]
+/// Appends the checksum to a block or a region with this number.
+pub(crate) fn with_checksum(number: u64, mut content: Vec<u8>) -> Vec<u8> {
+    content.extend_from_slice(&checksum_of(number, &content));
+    content
 }
 
-/// Verifies a stored value and returns the value without its checksum.
-pub(crate) fn value_of<'s>(key: &[u8], stored: &'s [u8]) -> Result<&'s [u8], Fault> {
-    let Some((value, checksum)) = stored.split_last_chunk::<CHECKSUM_BYTES>() else {
-        let detail = format!("missing checksum in the row at {}", describe(key));
-        return Err(corruption("read", detail));
-    };
-    let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
-    crc.update(&(key.len() as u32).to_le_bytes());
-    crc.update(key);
-    crc.update(value);
-    let (computed, found) = (crc.finalize() as u32, u32::from_le_bytes(*checksum));
-    if computed != found {
-        let detail = format!(
-            "checksum mismatch in the row at {} (stored {found:08x}, computed {computed:08x})",
-            describe(key)
-        );
-        return Err(corruption("read", detail));
-    }
-    Ok(value)
+/// Returns the content of a stored block or region, or `None` if its checksum is wrong.
+pub(crate) fn verified(number: u64, stored: &[u8]) -> Option<&[u8]> {
+    let (content, checksum) = stored.split_last_chunk()?;
+    (!content.is_empty() && *checksum == checksum_of(number, content)).then_some(content)
+}
+
+fn checksum_of(number: u64, content: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    (crc_fast::crc32_iscsi(content) ^ number as u32).to_le_bytes()
 }
 
 /// Returns the fault for a checkpoint of another node. The message must not suggest removing the
@@ -167,6 +152,8 @@ fn unpack_number(rest: &mut &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::layer::{Layer, NewBlocks};
+    use super::super::regions::Region;
     use super::*;
     use onebox_service::{TenantId, keyspace};
 
@@ -199,13 +186,18 @@ mod tests {
         let some = CheckpointMetadata { membership: Some(vec![0xaa, 0xbb]), ..none.clone() };
         let records = [encode_record(node, &none), encode_record(node, &some)];
         let key = keyspace::key(TenantId(1), 300, 0, &("name",));
-        let mut scratch = Vec::new();
-        let row = stored_row(&key, b"value", &mut scratch);
-        assert_eq!(value_of(&key, row), Ok(&b"value"[..]));
+        let mut new = NewBlocks { next_number: 300, blocks: Vec::new() };
+        let (layer, _) = Layer::build(&[(&key, Some(b"value")), (b"removed", None)], &mut new);
+        let blocks: Vec<_> =
+            new.blocks.into_iter().map(|(number, block)| with_checksum(number, block)).collect();
+        assert!(verified(300, &blocks[0]).is_some() && verified(301, &blocks[0]).is_none());
+        let region = with_checksum(300, Region::new(&key, vec![layer]).encode());
         let written = format!(
-            "key {}\nrow {}\nrecord {}\nrecord {}\n",
+            "key {}\nblock {}\nindex {}\nregion {}\nrecord {}\nrecord {}\n",
             hex(&key),
-            hex(row),
+            hex(&blocks[0]),
+            hex(&blocks[1]),
+            hex(&region),
             hex(&records[0]),
             hex(&records[1])
         );

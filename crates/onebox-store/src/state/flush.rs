@@ -10,18 +10,22 @@ use std::sync::Arc;
 
 use onebox_service::{Fault, FaultKind};
 
-use super::CheckpointMetadata;
 use super::checkpoint::CheckpointReader;
 use super::encoding::CHECKPOINT_FILE;
 use super::memtable::Memtable;
 use super::runs::RunStack;
+use super::{CheckpointMetadata, compaction};
 use crate::Disk;
 
 /// Disk space reserved for inner pages of the B-tree and for the record.
 const FLUSH_RESERVE_BYTES: u64 = 8 << 20;
 
-/// The page size of redb. For each written row, redb copies the page that contains the row.
-const PAGE_BYTES: u64 = 4096;
+/// Disk space reserved for each changed region: its index and the pages that redb copies.
+const REGION_RESERVE_BYTES: u64 = 16 << 10;
+
+/// Disk space per byte of rows. redb rounds the space of a large block up to a power of two, and a
+/// small block next to it can take a whole page.
+const SPACE_PER_BYTE_MAX: u64 = 3;
 
 /// A frozen memtable to write to the checkpoint.
 pub struct FlushJob {
@@ -40,9 +44,13 @@ impl FlushJob {
     /// faults are final. The checkpoint is intact after any fault and contains either all of the
     /// rows or none.
     pub fn run(self) -> Result<Flushed, Fault> {
-        let copied = (PAGE_BYTES * self.rows.len() as u64).min(self.checkpoint.file_bytes()?);
-        let needed = 2 * self.rows.bytes() as u64 + copied + FLUSH_RESERVE_BYTES;
         let free = self.disk.free_bytes()?;
+        let merge_bytes_max = free.saturating_sub(FLUSH_RESERVE_BYTES) / (2 * SPACE_PER_BYTE_MAX);
+        let plan = compaction::plan(&self.checkpoint, self.rows.sorted(), merge_bytes_max)?;
+        let needed = plan
+            .iter()
+            .map(|compaction| SPACE_PER_BYTE_MAX * compaction.bytes() + REGION_RESERVE_BYTES);
+        let needed = needed.sum::<u64>() + FLUSH_RESERVE_BYTES;
         if free < needed {
             let detail = format!(
                 "{free} bytes are free, but flushing {} bytes of rows needs {needed}; \
@@ -51,8 +59,7 @@ impl FlushJob {
             );
             return Err(Fault::new(FaultKind::DiskFull, "write", CHECKPOINT_FILE, detail));
         }
-        let rows = self.rows.iter().map(|(key, slot)| (&key[..], slot.as_deref()));
-        let checkpoint = self.checkpoint.write(rows, &self.metadata)?;
+        let checkpoint = self.checkpoint.write(&plan, self.checkpoint.node(), &self.metadata)?;
         Ok(Flushed { checkpoint: Arc::new(checkpoint) })
     }
 }

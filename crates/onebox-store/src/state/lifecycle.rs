@@ -79,7 +79,7 @@ impl State {
     pub fn flush_due(&self) -> bool {
         let requested = self.flush_requested && self.has_unflushed_entries();
         requested
-            || self.active.bytes().max(self.active_runs.bytes()) >= self.options.flush_bytes_target
+            || self.active.bytes() + self.active_runs.bytes() >= self.options.flush_bytes_target
     }
 
     /// Requests a flush of all rows written so far. The request is complete once
@@ -167,8 +167,8 @@ impl State {
         let previous = self
             .previous
             .as_ref()
-            .map_or(0, |previous| previous.rows.bytes().max(previous.runs.bytes()));
-        self.active.bytes().max(self.active_runs.bytes()) + previous
+            .map_or(0, |previous| previous.rows.bytes() + previous.runs.bytes());
+        self.active.bytes() + self.active_runs.bytes() + previous
     }
 
     /// Closes the active memtable if a flush is due and no previous memtable remains. Must be
@@ -178,7 +178,9 @@ impl State {
             return;
         }
         assert!(self.open.is_empty(), "the memtable must be closed between entries");
-        let rows = std::mem::replace(&mut self.active, Memtable::new(self.options.hash_seed));
+        // With room for a few more rows than its predecessor, the memtable rarely has to grow.
+        let next = Memtable::new(self.options.hash_seed, self.active.len() / 8 * 9);
+        let rows = std::mem::replace(&mut self.active, next);
         let number = self.active_number;
         self.active_number += 1;
         self.flush_requested = false;
@@ -251,15 +253,15 @@ impl State {
         }
     }
 
-    pub(super) fn runs_mut(&mut self, number: u64) -> &mut RunStack {
+    pub(super) fn memtable_and_runs(&mut self, number: u64) -> (&Memtable, &mut RunStack) {
         match &mut self.previous {
-            Some(previous) if previous.number == number => &mut previous.runs,
+            Some(previous) if previous.number == number => (&previous.rows, &mut previous.runs),
             Some(_) | None => {
                 assert_eq!(
                     number, self.active_number,
                     "the entry's memtable must be active or closing"
                 );
-                &mut self.active_runs
+                (&self.active, &mut self.active_runs)
             }
         }
     }

@@ -6,17 +6,16 @@ use std::ops::ControlFlow;
 use onebox_service::Fault;
 use onebox_service::keyspace::EachRow;
 
-use super::checkpoint::{CheckpointReader, CheckpointRow, CheckpointScan};
-
-/// A key with its value, or `None` for a tombstone.
-type SourceRow<'a> = (&'a [u8], Option<&'a [u8]>);
+use super::checkpoint::CheckpointReader;
+use super::checkpoint_scan::{CheckpointRow, CheckpointScan};
+use super::row_buffer::Row;
 
 /// The rows of one memtable or run in key order. A tombstone hides older rows with the same key.
-pub(crate) struct RowSource<'a>(Peekable<Box<dyn Iterator<Item = SourceRow<'a>> + 'a>>);
+pub(crate) struct RowSource<'a>(Peekable<Box<dyn Iterator<Item = Row<'a>> + 'a>>);
 
 impl<'a> RowSource<'a> {
-    pub(crate) fn new(rows: impl Iterator<Item = SourceRow<'a>> + 'a) -> RowSource<'a> {
-        let rows: Box<dyn Iterator<Item = SourceRow<'a>> + 'a> = Box::new(rows);
+    pub(crate) fn new(rows: impl Iterator<Item = Row<'a>> + 'a) -> RowSource<'a> {
+        let rows: Box<dyn Iterator<Item = Row<'a>> + 'a> = Box::new(rows);
         RowSource(rows.peekable())
     }
 
@@ -39,7 +38,7 @@ pub(crate) fn scan(
     to: &[u8],
     each: &mut EachRow<'_>,
 ) -> Result<(), Fault> {
-    let mut below = checkpoint.scan(from, Some(to))?;
+    let mut below = checkpoint.scan(from, Some(to));
     let mut row = below.next()?;
     let mut sources = sources;
     while let Some(key) = sources.iter_mut().filter_map(RowSource::key).min() {
@@ -68,7 +67,7 @@ pub(crate) fn scan(
 /// Passes the checkpoint's rows before `end` to `each`. Afterwards, `row` contains the next row of
 /// the checkpoint.
 fn deliver_below(
-    below: &mut CheckpointScan,
+    below: &mut CheckpointScan<'_>,
     row: &mut Option<CheckpointRow>,
     end: Option<&[u8]>,
     each: &mut EachRow<'_>,

@@ -1,5 +1,5 @@
-//! The state of one replica: an LSM tree of depth two. Memtables and sorted runs hold recent rows.
-//! The checkpoint, a redb B-tree, holds all older rows.
+//! The state of one replica: an LSM tree. Memtables and sorted runs hold recent rows.
+//! The checkpoint, a redb file, holds all older rows.
 //!
 //! ```text
 //! open entry      put, delete; rollback_to undoes writes
@@ -24,15 +24,21 @@
 //!   are equal on all replicas.
 //!
 //! Reading order: this file, `writer` (writes and undo), `lifecycle` (from memtable to
-//! checkpoint), `memtable`, `runs`, `view`, `flush`, `checkpoint`, `twin_header`.
+//! checkpoint), `memtable`, `runs`, `view`, `flush`, `regions`, `layer`, `compaction`,
+//! `checkpoint`, `twin_header`.
 
 mod checkpoint;
+mod checkpoint_scan;
+mod compaction;
 mod digest;
 mod encoding;
 mod flush;
+mod layer;
 mod lifecycle;
 mod memtable;
 mod merge_scan;
+mod regions;
+mod row_buffer;
 mod runs;
 mod scrub;
 mod snapshot;
@@ -80,7 +86,7 @@ pub struct StatePosition {
 /// Options of a state.
 #[derive(Debug, Clone, Copy)]
 pub struct StateOptions {
-    /// The size of the checkpoint's page cache, in bytes.
+    /// The size of the checkpoint's cache, in bytes. One half holds blocks, the other their indexes.
     pub cache_bytes: usize,
     /// The seed of the memtables' hash function. It should be random at each start. Results do not
     /// depend on the seed.
@@ -168,7 +174,7 @@ impl State {
             checkpoint,
             row_cache: RefCell::default(),
             checkpoint_reads: Cell::new(0),
-            active: Memtable::new(options.hash_seed),
+            active: Memtable::new(options.hash_seed, 0),
             active_number: 0,
             active_runs: RunStack::default(),
             previous: None,

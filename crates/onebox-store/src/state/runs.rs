@@ -12,12 +12,11 @@
 
 use std::sync::Arc;
 
-use onebox_service::Bytes;
+use super::memtable::Memtable;
+use super::row_buffer::{self, Row, RowBuffer};
 
-use super::memtable::{Memtable, Slot};
-
-/// The maximum number of rows merged on the writer's thread at once. This takes about 0.5 ms.
-const INLINE_MERGE_ROWS_MAX: usize = 8192;
+/// The maximum bytes of rows merged on the writer's thread at once. This takes about 0.2 ms.
+const INLINE_MERGE_BYTES_MAX: usize = 160 << 10;
 
 /// The number of adjacent runs of similar size that start a merge job.
 const MERGE_JOB_RUNS: usize = 8;
@@ -33,9 +32,6 @@ const RUNS_UNMERGED_MAX: usize = 16;
 /// of its largest input.
 const GROWTH_PERMILLE_MIN: usize = 1250;
 
-/// The estimated memory per row in addition to key and value.
-const ROW_OVERHEAD_BYTES: usize = 32;
-
 /// Identifies a run within a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RunId(u64);
@@ -44,81 +40,50 @@ pub(crate) struct RunId(u64);
 #[derive(Debug)]
 pub(crate) struct Run {
     id: RunId,
-    rows: Vec<(Bytes, Slot)>,
-    bytes: usize,
+    rows: RowBuffer,
 }
 
 impl Run {
-    /// Creates a run from unsorted rows. Of equal keys the first one is kept, so newer rows must
-    /// come first.
-    fn new(id: RunId, mut rows: Vec<(Bytes, Slot)>) -> Run {
-        rows.sort_by(|left, right| left.0.cmp(&right.0));
-        rows.dedup_by(|later, kept| later.0 == kept.0);
-        Run::of_sorted(id, rows)
+    /// Sorts and merges rows, given from the oldest to the newest.
+    fn of(id: RunId, parts: &[&RowBuffer]) -> Run {
+        let count = parts.iter().map(|part| part.len()).sum();
+        let bytes = parts.iter().map(|part| part.encoded().len()).sum();
+        let sorted = row_buffer::sorted(count, parts.iter().flat_map(|part| part.iter_from(0)));
+        let mut rows = RowBuffer::with_capacity(sorted.len(), bytes);
+        sorted.for_each(|row| rows.push(row));
+        rows.shrink_to_fit();
+        Run { id, rows }
     }
 
-    fn of_sorted(id: RunId, rows: Vec<(Bytes, Slot)>) -> Run {
-        let bytes_of = |(key, slot): &(Bytes, Slot)| {
-            key.len() + slot.as_ref().map_or(0, |value| value.len()) + ROW_OVERHEAD_BYTES
-        };
-        let bytes = rows.iter().map(bytes_of).sum();
-        Run { id, rows, bytes }
-    }
-
-    /// Merges two adjacent runs.
-    fn merged_pair(id: RunId, older: &Run, newer: &Run) -> Run {
-        let mut rows = Vec::with_capacity(older.rows.len() + newer.rows.len());
-        let (mut old, mut new) = (older.rows.iter().peekable(), newer.rows.iter().peekable());
-        while let (Some(left), Some(right)) = (old.peek(), new.peek()) {
-            let order = left.0.cmp(&right.0);
-            rows.extend(if order.is_lt() { old.next() } else { new.next() }.cloned());
-            if order.is_eq() {
-                // The newer row hides the older one.
-                old.next();
-            }
-        }
-        rows.extend(old.chain(new).cloned());
-        Run::of_sorted(id, rows)
-    }
-
-    /// Merges several runs, given from the oldest to the newest.
+    /// Merges runs, given from the oldest to the newest.
     fn merged(id: RunId, runs: &[Arc<Run>]) -> Run {
-        let mut rows = Vec::with_capacity(runs.iter().map(|run| run.rows.len()).sum());
-        for run in runs.iter().rev() {
-            rows.extend(run.rows.iter().cloned());
-        }
-        Run::new(id, rows)
+        Run::of(id, &runs.iter().map(|run| &run.rows).collect::<Vec<_>>())
     }
 
     /// Returns the value or tombstone at `key`. Returns `None` if this run does not contain the
     /// key.
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Slot> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         if !self.may_hold(key, key) {
             return None;
         }
-        let at = self.rows.binary_search_by(|row| row.0[..].cmp(key)).ok()?;
-        Some(&self.rows[at].1)
+        let (found, value) = self.rows.get(self.rows.seek(key))?;
+        (found == key).then_some(value)
     }
 
     /// Returns the rows of `from <= key < to` in key order. `from` must not exceed `to`.
     pub(crate) fn range<'a>(
         &'a self,
         from: &[u8],
-        to: &[u8],
-    ) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
-        let start = self.rows.partition_point(|row| row.0[..] < *from);
+        to: &'a [u8],
+    ) -> impl Iterator<Item = Row<'a>> + use<'a> {
         // Most scans stop early, so do not search for the end of the range first.
-        let to = Bytes::from(to);
-        self.rows[start..]
-            .iter()
-            .map(|(key, slot)| (&key[..], slot.as_deref()))
-            .take_while(move |(key, _)| *key < &to[..])
+        self.rows.iter_from(self.rows.seek(from)).take_while(move |(key, _)| *key < to)
     }
 
     /// Returns whether the run can contain keys from `first` to `last`, both inclusive. A cheap
     /// test that excludes most runs from a scan.
     pub(crate) fn may_hold(&self, first: &[u8], last: &[u8]) -> bool {
-        let ends = self.rows.first().zip(self.rows.last());
+        let ends = self.rows.get(0).zip(self.rows.get(self.rows.len().saturating_sub(1)));
         ends.is_some_and(|((low, _), (high, _))| low[..] <= *last && *first <= high[..])
     }
 }
@@ -141,45 +106,43 @@ impl RunIds {
 pub(crate) struct RunStack {
     /// From the oldest to the newest.
     runs: Vec<Arc<Run>>,
-    pending: Vec<(Bytes, Slot)>,
+    pending: RowBuffer,
     /// The inputs of the running merge job.
     merging: Vec<RunId>,
 }
 
 impl RunStack {
     /// Adds a committed write.
-    pub(crate) fn collect(&mut self, key: Bytes, slot: Slot) {
-        self.pending.push((key, slot));
+    pub(crate) fn collect(&mut self, row: Row<'_>) {
+        self.pending.push(row);
     }
 
     /// Creates a run from the added writes, and merges small runs.
     pub(crate) fn publish(&mut self, ids: &mut RunIds) {
-        if self.pending.is_empty() {
+        if self.pending.len() == 0 {
             return;
         }
-        let mut rows = std::mem::take(&mut self.pending);
-        rows.reverse();
-        self.runs.push(Arc::new(Run::new(ids.next(), rows)));
-        while let [.., older, newer] = &self.runs[..] {
-            let alike = older.rows.len() <= 2 * newer.rows.len();
-            let small = older.rows.len() + newer.rows.len() <= INLINE_MERGE_ROWS_MAX;
-            if !alike || !small || self.merging.contains(&older.id) {
-                break;
-            }
-            let merged = Run::merged_pair(ids.next(), older, newer);
-            self.runs.truncate(self.runs.len() - 2);
-            self.runs.push(Arc::new(merged));
-        }
+        let pending = std::mem::take(&mut self.pending);
+        let (mut rows, mut bytes) = (pending.len(), pending.memory());
+        let is_merged = |older: &&Arc<Run>| {
+            let is_alike = older.rows.len() <= 2 * rows;
+            (rows, bytes) = (rows + older.rows.len(), bytes + older.rows.memory());
+            is_alike && bytes <= INLINE_MERGE_BYTES_MAX && !self.merging.contains(&older.id)
+        };
+        let kept = self.runs.len() - self.runs.iter().rev().take_while(is_merged).count();
+        let parts = self.runs[kept..].iter().map(|run| &run.rows).chain([&pending]);
+        let run = Run::of(ids.next(), &parts.collect::<Vec<_>>());
+        self.runs.truncate(kept);
+        self.runs.push(Arc::new(run));
     }
 
     /// Replaces all runs by one run with the memtable's rows.
     pub(crate) fn rebuild(&mut self, memtable: &Memtable, ids: &mut RunIds) {
-        assert!(self.pending.is_empty(), "replay adds no rows to runs");
+        assert_eq!(self.pending.len(), 0, "replay adds no rows to runs");
         self.runs.clear();
         self.merging.clear();
         if !memtable.is_empty() {
-            let rows = memtable.iter().map(|(key, slot)| (key.clone(), slot.clone())).collect();
-            self.runs.push(Arc::new(Run::of_sorted(ids.next(), rows)));
+            self.runs.push(Arc::new(Run { id: ids.next(), rows: memtable.sorted().collect() }));
         }
     }
 
@@ -245,7 +208,7 @@ impl RunStack {
 
     /// Returns the estimated memory of all runs. A key counts once for each run that contains it.
     pub(crate) fn bytes(&self) -> usize {
-        self.runs.iter().map(|run| run.bytes).sum()
+        self.runs.iter().map(|run| run.rows.memory()).sum()
     }
 }
 
@@ -297,7 +260,7 @@ mod tests {
         let mut out = None;
         for publish in 0..publishes {
             for _ in 0..sizes[publish % sizes.len()] {
-                stack.collect(Bytes::from(&rows.to_be_bytes()[..]), None);
+                stack.collect((&rows.to_be_bytes(), None));
                 rows += 1;
             }
             let before = stack.runs.last().map(|run| run.id);

@@ -1,7 +1,7 @@
 //! Verifies the whole checkpoint in the background.
 //!
-//! Checksums detect corrupt rows. The order of keys and a lookup of each key detect corrupt inner
-//! pages. Digest and row count detect missing, stale or additional rows.
+//! Checksums detect corrupt and missing blocks. Digest and row count detect rows that a flush wrote
+//! wrongly, for example because memory failed.
 
 use std::sync::Arc;
 
@@ -10,6 +10,9 @@ use onebox_service::Fault;
 use super::checkpoint::CheckpointReader;
 use super::digest::{RowTotals, row_hash};
 use super::encoding::{corruption, describe};
+
+/// The scrub looks up one of this many rows, as a test of the indexes. A lookup reads a whole block.
+const ROWS_PER_LOOKUP: u64 = 32;
 
 /// A scrub in progress. A background thread calls [`ScrubJob::step`]. The scrub keeps a read
 /// transaction of the checkpoint open.
@@ -60,7 +63,7 @@ impl ScrubJob {
         if self.totals.rows > 0 {
             from.push(0);
         }
-        let mut scan = self.checkpoint.scan(&from, None)?;
+        let mut scan = self.checkpoint.scan(&from, None);
         for _ in 0..rows_max {
             let Some(row) = scan.next()? else { return self.finish() };
             self.totals.add(row_hash(row.key(), row.value(), &mut self.scratch));
@@ -69,14 +72,12 @@ impl ScrubJob {
             }
             self.last.clear();
             self.last.extend_from_slice(row.key());
-            if self.checkpoint.get(row.key())?.as_deref() != Some(row.value()) {
-                return Err(corruption(
-                    "verify",
-                    format!(
-                        "a scan finds the row at {}, but a lookup does not",
-                        describe(row.key())
-                    ),
-                ));
+            if self.totals.rows % ROWS_PER_LOOKUP == 1
+                && self.checkpoint.get(row.key())?.as_deref() != Some(row.value())
+            {
+                let key = describe(row.key());
+                let detail = format!("a scan finds the row at {key}, but a lookup does not");
+                return Err(corruption("verify", detail));
             }
         }
         Ok(ScrubProgress::Ongoing {

@@ -15,10 +15,11 @@ use std::sync::Arc;
 use onebox_service::mutant::mutant;
 use onebox_service::{Bytes, Fault, FaultKind};
 
-use super::checkpoint::{Checkpoint, CheckpointReader, FOLDER};
+use super::checkpoint::{CheckpointReader, FOLDER};
 use super::digest::{RowTotals, row_hash};
 use super::encoding::{CHECKPOINT_FILE, corruption, describe};
-use super::{CheckpointMetadata, NodeId, StatePosition};
+use super::row_buffer::RowBuffer;
+use super::{CheckpointMetadata, NodeId, StatePosition, compaction};
 use crate::disk::{Disk, OpenMode};
 use crate::log::{self, HardState, LogOptions, Reset, SegmentNumber};
 use crate::names::{LogIndex, Term};
@@ -31,6 +32,8 @@ const COMPLETE_FILE: &str = "snapshot.redb";
 const RESET_FILE: &str = "reset";
 const RESET_NEW_FILE: &str = "reset.new";
 const RESET_BYTES: usize = 28;
+/// The received rows that an import collects for one transaction.
+const IMPORT_BUFFER_BYTES_MAX: usize = 8 << 20;
 
 /// A checkpoint to transfer to a peer. It keeps a read transaction open.
 #[derive(Debug, Clone)]
@@ -79,7 +82,7 @@ impl SnapshotSource {
             from.push(0);
         }
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        let mut scan = self.checkpoint.scan(&from, None)?;
+        let mut scan = self.checkpoint.scan(&from, None);
         while bytes < bytes_max {
             let Some(row) = scan.next()? else { return Ok((rows, true)) };
             bytes += row.key().len() + row.value().len();
@@ -164,7 +167,8 @@ impl SnapshotCheck {
 
 /// A checkpoint that is being created from a peer's rows.
 pub struct SnapshotImport {
-    checkpoint: Checkpoint,
+    checkpoint: CheckpointReader,
+    unwritten: RowBuffer,
     check: SnapshotCheck,
 }
 
@@ -183,8 +187,12 @@ impl SnapshotImport {
     /// # Errors
     /// Returns the disk's fault.
     pub fn begin(disk: &dyn Disk, metadata: CheckpointMetadata) -> Result<SnapshotImport, Fault> {
-        let checkpoint = Checkpoint::create(disk, NEW_FILE)?;
-        Ok(SnapshotImport { checkpoint, check: SnapshotCheck::new(metadata) })
+        let checkpoint = CheckpointReader::create_snapshot(disk, NEW_FILE)?;
+        Ok(SnapshotImport {
+            checkpoint,
+            unwritten: RowBuffer::default(),
+            check: SnapshotCheck::new(metadata),
+        })
     }
 
     /// Returns the description of the complete snapshot.
@@ -208,7 +216,18 @@ impl SnapshotImport {
     /// Returns corruption if the rows are out of order, or the disk's fault.
     pub fn add(&mut self, rows: &[SnapshotRowBytes]) -> Result<(), Fault> {
         rows.iter().try_for_each(|(key, value)| self.check.add(key, value))?;
-        self.checkpoint.write_part(rows.iter().map(|(key, value)| (&key[..], &value[..])))
+        rows.iter().for_each(|(key, value)| self.unwritten.push((key, Some(value))));
+        if self.unwritten.memory() >= IMPORT_BUFFER_BYTES_MAX {
+            self.write(self.checkpoint.node())?;
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, node: NodeId) -> Result<(), Fault> {
+        let rows = std::mem::take(&mut self.unwritten);
+        let plan = compaction::plan(&self.checkpoint, rows.iter_from(0), u64::MAX)?;
+        self.checkpoint = self.checkpoint.write(&plan, node, self.check.metadata())?;
+        Ok(())
     }
 
     /// Verifies the snapshot and makes it durable. The next start installs it.
@@ -216,9 +235,9 @@ impl SnapshotImport {
     /// # Errors
     /// Returns corruption if the rows do not match the description of the source, or the disk's
     /// fault.
-    pub fn finish(self, disk: &dyn Disk, node: NodeId) -> Result<(), Fault> {
+    pub fn finish(mut self, disk: &dyn Disk, node: NodeId) -> Result<(), Fault> {
         self.check.finish()?;
-        self.checkpoint.write([], node, self.check.metadata())?;
+        self.write(node)?;
         drop(self.checkpoint);
         disk.rename(NEW_FILE, COMPLETE_FILE)?;
         disk.sync_folder(FOLDER)

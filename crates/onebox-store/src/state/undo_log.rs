@@ -1,10 +1,8 @@
 //! The undo log: the previous values of all writes in the open entry and in sealed entries that are
 //! not committed yet.
 
-use onebox_service::Bytes;
-
 use super::digest::{Chain, RowTotals};
-use super::memtable::Slot;
+use super::memtable::{RowNumber, Slot};
 
 /// A point in the open entry to which the writer can roll back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +16,7 @@ pub struct Savepoint {
 /// A write and the values it replaced.
 #[derive(Debug)]
 pub(crate) struct Write {
-    pub(crate) key: Bytes,
+    pub(crate) row: RowNumber,
     /// The previous value or tombstone of the memtable at this key. `None` if the memtable did not
     /// contain the key.
     pub(crate) before: Option<Slot>,

@@ -1,5 +1,4 @@
-//! A read-only view of all committed rows at one position. Views need no locks and can be used on
-//! any thread.
+//! A read-only view of all committed rows at one position. Any thread can use a view.
 //!
 //! A view consists of sorted runs and a read transaction of the checkpoint. While a view exists,
 //! redb cannot reuse the pages that the view can read. Views should therefore be short-lived.
@@ -46,7 +45,7 @@ impl Keyspace for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         match self.0.runs.iter().find_map(|run| run.get(key)) {
             // `None` is a deleted row.
-            Some(value) => Ok(value.clone()),
+            Some(value) => Ok(value.map(Bytes::from)),
             None => self.0.checkpoint.get(key),
         }
     }

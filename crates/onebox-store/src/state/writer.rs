@@ -11,7 +11,7 @@ use onebox_service::keyspace::EachRow;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut};
 
 use super::digest::{Chain, removal_hash, row_hash};
-use super::memtable::{Memtable, Slot};
+use super::memtable::{Memtable, RowNumber, Slot};
 use super::merge_scan::{self, RowSource};
 use super::undo_log::{Savepoint, SealedEntry, Write};
 use super::{Committed, State, StatePosition};
@@ -22,7 +22,7 @@ use onebox_service::Time;
 /// read and then written, or read by many requests.
 #[derive(Debug, Default)]
 pub(super) struct RowCache {
-    slots: Vec<Option<(Bytes, Slot)>>,
+    slots: Vec<Option<(Vec<u8>, Slot)>>,
     hasher: FixedState,
 }
 
@@ -42,7 +42,9 @@ impl RowCache {
     fn insert(&mut self, key: &[u8], slot: &Slot) {
         self.slots.resize(ROW_CACHE_SLOTS, None);
         let slot_index = self.slot_index(key);
-        self.slots[slot_index] = Some((Bytes::from(key), slot.clone()));
+        let held = self.slots[slot_index].get_or_insert_default();
+        key.clone_into(&mut held.0);
+        held.1.clone_from(slot);
     }
 
     /// Updates cached rows after a flush wrote them to the checkpoint.
@@ -76,7 +78,7 @@ impl State {
             && let Some(write) = self.open.pop()
         {
             self.totals = write.totals_before;
-            self.active.restore(&write.key, write.before);
+            self.active.restore(write.row, write.before);
         }
     }
 
@@ -93,9 +95,10 @@ impl State {
         let open = &mut self.open;
         let totals_before =
             self.in_flight.back().map_or(self.committed.totals, |entry| entry.totals);
+        let next_writes = Vec::with_capacity(open.writes.len());
         self.in_flight.push_back(SealedEntry {
             memtable: self.active_number,
-            writes: std::mem::take(&mut open.writes),
+            writes: std::mem::replace(&mut open.writes, next_writes),
             chain_before: self.chain,
             totals_before,
             chain,
@@ -116,7 +119,7 @@ impl State {
         assert!(self.open.is_empty(), "roll back the open entry first");
         let entry = self.in_flight.pop_back().expect("no entry is in flight");
         for write in entry.writes.into_iter().rev() {
-            self.memtable_mut(entry.memtable).restore(&write.key, write.before);
+            self.memtable_mut(entry.memtable).restore(write.row, write.before);
         }
         self.chain = entry.chain_before;
         self.totals = entry.totals_before;
@@ -138,9 +141,9 @@ impl State {
             totals: entry.totals,
         };
         if !self.replaying {
-            let runs = self.runs_mut(entry.memtable);
+            let (memtable, runs) = self.memtable_and_runs(entry.memtable);
             for write in entry.writes {
-                runs.collect(write.key, write.after);
+                runs.collect((memtable.key(write.row), write.after.as_deref()));
             }
         }
         self.entry_settled(entry.memtable);
@@ -170,7 +173,7 @@ impl State {
         self.log_hash = hash;
     }
 
-    /// Returns the number of lookups in the checkpoint. Each of them may have waited for the disk.
+    /// Returns the number of lookups during which the checkpoint file was read.
     #[must_use]
     pub fn checkpoint_reads(&self) -> u64 {
         self.checkpoint_reads.get()
@@ -208,30 +211,34 @@ impl State {
         if let Some(slot) = self.row_cache.borrow().get(key) {
             return Ok(slot);
         }
-        self.checkpoint_reads.set(self.checkpoint_reads.get() + 1);
+        let file_reads = self.checkpoint.file_reads();
         let slot = self.checkpoint.get(key)?;
+        if self.checkpoint.file_reads() != file_reads {
+            self.checkpoint_reads.set(self.checkpoint_reads.get() + 1);
+        }
         self.row_cache.borrow_mut().insert(key, &slot);
         Ok(slot)
     }
 
     /// Updates digest, chain and undo log after a write. `replaced` is the previous content of the
-    /// active memtable, `before` the previously visible value.
-    fn record_write(&mut self, key: Bytes, replaced: Option<Slot>, before: &Slot, after: Slot) {
+    /// active memtable, and `below` the visible value if there was none.
+    fn record_write(&mut self, row: RowNumber, replaced: Option<Slot>, below: &Slot, after: Slot) {
+        let key = self.active.key(row);
         let totals_before = self.totals;
-        if let Some(value) = before {
-            self.totals.remove(row_hash(&key, value, &mut self.scratch));
+        if let Some(value) = replaced.as_ref().unwrap_or(below) {
+            self.totals.remove(row_hash(key, value, &mut self.scratch));
         }
         let hash = match &after {
             Some(value) => {
-                let hash = row_hash(&key, value, &mut self.scratch);
+                let hash = row_hash(key, value, &mut self.scratch);
                 self.totals.add(hash);
                 hash
             }
-            None => removal_hash(&key, &mut self.scratch),
+            None => removal_hash(key, &mut self.scratch),
         };
         self.open.add_hash(hash);
         if !self.replaying {
-            self.open.writes.push(Write { key, before: replaced, after, totals_before });
+            self.open.writes.push(Write { row, before: replaced, after, totals_before });
         }
     }
 }
@@ -269,21 +276,18 @@ impl KeyspaceMut for State {
         // Write first. Most keys are already in the active memtable, so the write also returns the
         // old value.
         let after = Some(Bytes::from(value));
-        let (key, replaced) = self.active.write(key, after.clone());
-        let before = match &replaced {
-            Some(slot) => Ok(slot.clone()),
-            None => self.below_active(&key),
-        };
-        let before = before.inspect_err(|_| self.active.restore(&key, None))?;
-        self.record_write(key, replaced, &before, after);
+        let (row, replaced) = self.active.write(key, after.clone());
+        let below = if replaced.is_some() { Ok(None) } else { self.below_active(key) };
+        let below = below.inspect_err(|_| self.active.restore(row, None))?;
+        self.record_write(row, replaced, &below, after);
         Ok(())
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
         let before = self.visible(key)?;
         if before.is_some() {
-            let (key, replaced) = self.active.write(key, None);
-            self.record_write(key, replaced, &before, None);
+            let (row, replaced) = self.active.write(key, None);
+            self.record_write(row, replaced, &before, None);
         }
         Ok(())
     }

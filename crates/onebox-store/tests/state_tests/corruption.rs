@@ -1,5 +1,4 @@
-//! Corruption anywhere in the checkpoint file causes a fault or has no effect on reads. The
-//! exceptions are missing and stale rows, which only a scrub detects.
+//! Corruption anywhere in the checkpoint file causes a fault or has no effect on reads.
 
 use std::panic;
 use std::sync::Arc;
@@ -48,9 +47,7 @@ fn valid_checkpoint() -> (Vec<u8>, Vec<Rows>) {
 struct Found {
     faults: u32,
     missing_rows: u32,
-    /// The number of reads that returned an earlier version of a row. This happens if a page was
-    /// overwritten by an older one: the checksum of the old row is valid. Only a scrub detects
-    /// this.
+    /// The number of reads that returned an earlier version of a row.
     stale_rows: u32,
     scrub_failed: bool,
     write_failed: bool,
@@ -136,7 +133,7 @@ fn write_to_corrupt_checkpoint(state: &mut State) -> Result<(), Fault> {
 }
 
 #[test]
-fn corruption_is_detected_by_reads_or_by_a_scrub() {
+fn corruption_is_detected_by_reads_and_by_a_scrub() {
     // redb panics on some corrupt pages. Suppress the messages of these panics.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -185,12 +182,12 @@ fn corruption_is_detected_by_reads_or_by_a_scrub() {
         };
         let found = check(&bytes, &versions, &what);
         met += u32::from(found.faults > 0);
-        absent += u32::from(found.missing_rows > 0);
+        absent += u32::from(found.missing_rows + found.stale_rows > 0);
         scrubbed += u32::from(found.scrub_failed);
         written += u32::from(found.write_failed);
     }
     assert!(
-        met > 60 && absent > 10 && scrubbed > 60 && written > 40,
+        met > 60 && absent == 0 && scrubbed > 60 && written > 40,
         "{met} {absent} {scrubbed} {written}"
     );
     for cut in 1..=40 {
@@ -214,20 +211,20 @@ fn a_corrupt_row_is_reported_with_its_key() {
     disk.flip_bit(FILE, last as u64);
     let (state, _) = fixture::open(&disk, usize::MAX).expect("opens");
     let faults: Vec<Fault> = (0..3).filter_map(|number| state.get(&key(number)).err()).collect();
-    let [fault] = &faults[..] else { panic!("one row is corrupt: {faults:?}") };
+    let [fault, _, _] = &faults[..] else { panic!("the rows share a block: {faults:?}") };
     let words = fault.to_string();
     assert!(
         words.starts_with(
-            "corrupt data: cannot read checkpoint.redb: checksum mismatch in the row at \
-             tenant 1, table 7, index 0, key 15"
+            "corrupt data: cannot read checkpoint.redb: checksum mismatch in block 0 with the \
+             rows near tenant 1, table 7, index 0, key 14"
         ),
         "{words}"
     );
     let words = fixture::scrub(state.scrub_job(), 100).expect_err("the row is corrupt").to_string();
     assert!(
         words.starts_with(
-            "corrupt data: cannot read checkpoint.redb: checksum mismatch in the row at \
-             tenant 1, table 7, index 0, key 15"
+            "corrupt data: cannot read checkpoint.redb: checksum mismatch in block 0 with the \
+             rows near tenant 1, table 7, index 0, key 14"
         ),
         "{words}"
     );

@@ -1,5 +1,6 @@
 //! Tests of the state: random operations against a model, power losses, corruption and formats.
 
+mod compaction;
 mod corruption;
 mod crash;
 mod fixture;

@@ -1,0 +1,129 @@
+//! Scans the checkpoint: merges the layers of one region after the other, and skips removed rows.
+
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use onebox_service::Fault;
+
+use super::checkpoint::{Block, CheckpointReader};
+use super::regions::Region;
+use super::row_buffer::{Row, decode_row};
+
+/// A scan of `from <= key < to` in progress.
+pub(crate) struct CheckpointScan<'a> {
+    checkpoint: &'a CheckpointReader,
+    from: &'a [u8],
+    to: Option<&'a [u8]>,
+    /// The regions after the current one.
+    regions: &'a [Arc<Region>],
+    /// The layers of the current region, from the newest to the oldest.
+    cursors: Vec<Cursor>,
+}
+
+/// A row in a block.
+#[derive(Clone)]
+pub(crate) struct CheckpointRow {
+    block: Rc<Block>,
+    offset: usize,
+}
+
+/// A position in a layer.
+struct Cursor {
+    /// `None` at the end of the layer.
+    row: Option<CheckpointRow>,
+    /// The blocks after the current one.
+    blocks: Range<u64>,
+}
+
+impl<'a> CheckpointScan<'a> {
+    pub(crate) fn new(
+        checkpoint: &'a CheckpointReader,
+        from: &'a [u8],
+        to: Option<&'a [u8]>,
+    ) -> CheckpointScan<'a> {
+        let directory = checkpoint.directory();
+        let regions = &directory.regions[directory.position(from)..];
+        CheckpointScan { checkpoint, from, to, regions, cursors: Vec::new() }
+    }
+
+    pub(crate) fn next(&mut self) -> Result<Option<CheckpointRow>, Fault> {
+        loop {
+            // Of equal keys, `min_by_key` returns the first, which is the newest.
+            let rows = self.cursors.iter().filter_map(|cursor| cursor.row.as_ref());
+            let Some(first) = rows.min_by_key(|row| row.key()).cloned() else {
+                match self.regions.split_off_first() {
+                    Some(region) if !self.is_past_end(&region.first_key) => self.enter(region)?,
+                    Some(_) | None => return Ok(None),
+                }
+                continue;
+            };
+            let (key, value) = first.decode();
+            if self.is_past_end(key) {
+                return Ok(None);
+            }
+            for cursor in &mut self.cursors {
+                cursor.skip_while(self.checkpoint, key, |other| other == key)?;
+            }
+            if value.is_some() {
+                return Ok(Some(first));
+            }
+        }
+    }
+
+    fn is_past_end(&self, key: &[u8]) -> bool {
+        self.to.is_some_and(|to| key >= to)
+    }
+
+    fn enter(&mut self, region: &Arc<Region>) -> Result<(), Fault> {
+        self.cursors.clear();
+        let from = self.from.max(&region.first_key);
+        for (layer, index) in region.layers.iter().zip(&*self.checkpoint.index(region)?).rev() {
+            let mut cursor = Cursor { row: None, blocks: layer.blocks_from(index, from) };
+            cursor.skip_while(self.checkpoint, from, |key| key < from)?;
+            self.cursors.push(cursor);
+        }
+        Ok(())
+    }
+}
+
+impl Cursor {
+    /// Moves to the first row whose key is not skipped. A fault names the key `near`.
+    fn skip_while(
+        &mut self,
+        checkpoint: &CheckpointReader,
+        near: &[u8],
+        is_skipped: impl Fn(&[u8]) -> bool,
+    ) -> Result<(), Fault> {
+        loop {
+            if let Some(CheckpointRow { block, offset }) = &mut self.row {
+                let content = block.content();
+                let mut rest = &content[*offset..];
+                while !rest.is_empty() {
+                    *offset = content.len() - rest.len();
+                    if !is_skipped(decode_row(&mut rest).0) {
+                        return Ok(());
+                    }
+                }
+            }
+            self.row = None;
+            let Some(number) = self.blocks.next() else { return Ok(()) };
+            let block = Rc::new(checkpoint.block(number, near)?);
+            self.row = Some(CheckpointRow { block, offset: 0 });
+        }
+    }
+}
+
+impl CheckpointRow {
+    pub(crate) fn key(&self) -> &[u8] {
+        self.decode().0
+    }
+
+    pub(crate) fn value(&self) -> &[u8] {
+        self.decode().1.expect("a scan returns no tombstones")
+    }
+
+    fn decode(&self) -> Row<'_> {
+        decode_row(&mut &self.block.content()[self.offset..])
+    }
+}

@@ -1,0 +1,166 @@
+//! Adds the rows of a flush to their regions, as size-tiered compaction within each region.
+//!
+//! A flush adds one layer to each region that it changes. The new layer absorbs older layers that
+//! are not much larger. A flush thus writes rows next to each other, wherever their keys are, and
+//! rewrites each row only a logarithmic number of times.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use onebox_service::Fault;
+use onebox_service::mutant::mutant;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::checkpoint::CheckpointReader;
+use super::layer::{FilterKey, Layer, NewBlocks};
+use super::regions::{Region, RegionIndex};
+use super::row_buffer::{self, Row, decode_rows, row_bytes};
+
+/// A layer is merged when the newer layers together have this many percent of its bytes.
+const MERGE_AT_PERCENT: Range<u64> = 80..240;
+
+/// A layer is always merged if this many layers of its size fit into a region.
+const SMALL_LAYERS_PER_REGION: u64 = 512;
+
+/// All layers of a region are merged if it has fewer rows per tombstone. Scans must skip tombstones.
+const ROWS_PER_TOMBSTONE_MIN: Range<u64> = 16..64;
+
+/// The change of one region.
+pub(crate) struct Compaction<'a> {
+    /// The position of the region in the directory.
+    pub(crate) position: usize,
+    /// `None` if the checkpoint has no rows.
+    pub(crate) region: Option<&'a Arc<Region>>,
+    rows: Vec<Row<'a>>,
+    /// The number of oldest layers that stay unchanged.
+    kept: usize,
+}
+
+/// Assigns sorted rows to their regions. Postpones merges that would rewrite more than
+/// `merge_bytes_max` in total.
+pub(crate) fn plan<'a>(
+    checkpoint: &'a CheckpointReader,
+    rows: impl Iterator<Item = Row<'a>>,
+    mut merge_bytes_max: u64,
+) -> Result<Vec<Compaction<'a>>, Fault> {
+    let (directory, mut rows, mut plan) = (checkpoint.directory(), rows.peekable(), Vec::new());
+    while let Some((first, _)) = rows.peek() {
+        let position = directory.position(first);
+        let (region, next) = (directory.regions.get(position), directory.regions.get(position + 1));
+        let index = region.map(|region| checkpoint.index(region)).transpose()?.unwrap_or_default();
+        let is_in_region = |(key, _): &Row<'_>| next.is_none_or(|next| **key < next.first_key[..]);
+        // A row that was created and removed between two flushes needs no tombstone.
+        let is_needed = |(key, value): &Row<'_>| {
+            value.is_some() || index.iter().any(|layer| layer.may_contain(FilterKey::of(key)))
+        };
+        let rows: Vec<_> =
+            std::iter::from_fn(|| rows.next_if(is_in_region)).filter(is_needed).collect();
+        if !rows.is_empty() {
+            let layers = region.map_or(&[][..], |region| &region.layers);
+            let mut kept = layers_to_keep(layers, &rows, checkpoint.region_bytes() as u64);
+            let merge_bytes = layers[kept..].iter().map(|layer| layer.bytes).sum();
+            match merge_bytes_max.checked_sub(merge_bytes) {
+                Some(left) => merge_bytes_max = left,
+                None => kept = layers.len(),
+            }
+            plan.push(Compaction { position, region, rows, kept });
+        }
+    }
+    Ok(plan)
+}
+
+fn layers_to_keep(layers: &[Layer], rows: &[Row<'_>], region_bytes: u64) -> usize {
+    let Some(oldest) = layers.first() else { return 0 };
+    let tombstones = rows.iter().filter(|(_, value)| value.is_none()).count() as u64
+        + layers.iter().map(|layer| layer.tombstones).sum::<u64>();
+    if tombstones * threshold(oldest, ROWS_PER_TOMBSTONE_MIN)
+        > layers.iter().map(|layer| layer.rows).sum()
+    {
+        return 0;
+    }
+    let (mut kept, mut newer_bytes) = (layers.len(), bytes_of(rows) as u64);
+    for (position, layer) in layers.iter().enumerate().rev() {
+        if newer_bytes * 100 >= layer.bytes * threshold(layer, MERGE_AT_PERCENT)
+            || layer.bytes * SMALL_LAYERS_PER_REGION < region_bytes
+        {
+            kept = position;
+        }
+        newer_bytes += layer.bytes;
+    }
+    kept
+}
+
+/// Selects a value for a layer. With equal thresholds, one flush would rewrite all regions of a
+/// table that changes evenly.
+fn threshold(layer: &Layer, range: Range<u64>) -> u64 {
+    range.start + xxh3_64(&layer.blocks.start.to_le_bytes()) % (range.end - range.start)
+}
+
+impl Compaction<'_> {
+    /// Returns the layers that this compaction replaces.
+    pub(crate) fn merged_layers(&self) -> &[Layer] {
+        self.region.map_or(&[], |region| &region.layers[self.kept..])
+    }
+
+    /// Returns the most bytes of rows that this compaction writes.
+    pub(crate) fn bytes(&self) -> u64 {
+        let merged = self.merged_layers().iter().map(|layer| layer.bytes);
+        bytes_of(&self.rows) as u64 + merged.sum::<u64>()
+    }
+
+    /// Encodes the new blocks. Returns the regions that replace the old one: none if no row is
+    /// left, and several if the region has become large.
+    pub(crate) fn run(
+        &self,
+        checkpoint: &CheckpointReader,
+        out: &mut NewBlocks,
+    ) -> Result<Vec<(Arc<Region>, RegionIndex)>, Fault> {
+        let merged = self.merged_layers();
+        let numbers = merged.iter().flat_map(|layer| layer.blocks.clone());
+        let blocks = numbers.map(|number| checkpoint.block(number, self.rows[0].0));
+        let blocks = blocks.collect::<Result<Vec<_>, _>>()?;
+        let old = blocks.iter().flat_map(|block| decode_rows(block.content()));
+        let count = self.rows.len() + merged.iter().map(|layer| layer.rows as usize).sum::<usize>();
+        let mut rows: Vec<_> =
+            row_buffer::sorted(count, old.chain(self.rows.iter().copied())).collect();
+        if mutant("compaction loses a row") && !merged.is_empty() && rows.len() > 1 {
+            rows.pop();
+        }
+        let Some(region) = self.region.filter(|_| self.kept > 0) else {
+            rows.retain(|(_, value)| value.is_some());
+            return Ok(split(&rows, checkpoint.region_bytes(), out));
+        };
+        let (layer, layer_index) = Layer::build(&rows, out);
+        let layers = region.layers[..self.kept].iter().cloned().chain([layer]).collect();
+        let index = checkpoint.index(region)?;
+        let index = index[..self.kept].iter().cloned().chain([layer_index]).collect();
+        Ok(vec![(Region::new(rows[0].0.min(&region.first_key), layers), index)])
+    }
+}
+
+/// Divides rows into regions of equal size, between `region_bytes` and twice as much.
+fn split(
+    rows: &[Row<'_>],
+    region_bytes: usize,
+    out: &mut NewBlocks,
+) -> Vec<(Arc<Region>, RegionIndex)> {
+    let total = bytes_of(rows);
+    let (target, mut bytes) = (total.div_ceil((total / region_bytes).max(1)), 0);
+    let ends_region = |row: &Row<'_>| {
+        bytes += row_bytes(*row);
+        let is_full = bytes >= target;
+        if is_full {
+            bytes = 0;
+        }
+        is_full
+    };
+    let build = |rows: &[Row<'_>]| {
+        let (layer, index) = Layer::build(rows, out);
+        (Region::new(rows[0].0, vec![layer]), RegionIndex::from([index]))
+    };
+    rows.split_inclusive(ends_region).map(build).collect()
+}
+
+fn bytes_of(rows: &[Row<'_>]) -> usize {
+    rows.iter().copied().map(row_bytes).sum()
+}

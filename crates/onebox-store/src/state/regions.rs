@@ -1,0 +1,177 @@
+//! The directory of the checkpoint. It divides the keys into regions, and lists the layers of each.
+//!
+//! ```text
+//!            region a..f     region f..p     region p..
+//! newest     [layer]                         [layer]
+//!            [  layer  ]     [layer]
+//! oldest     [   layer   ]   [   layer   ]   [   layer   ]
+//! ```
+//!
+//! Invariants: regions do not overlap. Newer layers hide older ones. The oldest layer of a region
+//! has no tombstones.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::layer::{Layer, LayerIndex};
+use super::row_buffer::{RowBuffer, decode_row, encode_row};
+
+/// The indexes of the layers of a region, from the oldest to the newest.
+pub(crate) type RegionIndex = Arc<[LayerIndex]>;
+
+/// All regions in key order. The first region also holds the keys before its first key.
+#[derive(Default)]
+pub(crate) struct Directory {
+    pub(crate) regions: Vec<Arc<Region>>,
+    /// The first keys of the regions, in one buffer for a fast search.
+    first_keys: RowBuffer,
+    pub(crate) next_block: u64,
+}
+
+impl Directory {
+    pub(crate) fn new(regions: Vec<Arc<Region>>, next_block: u64) -> Directory {
+        let first_keys = regions.iter().map(|region| (&region.first_key[..], None)).collect();
+        Directory { regions, first_keys, next_block }
+    }
+
+    /// Returns the position of the region of a key, or 0 if there are no regions.
+    pub(crate) fn position(&self, key: &[u8]) -> usize {
+        let next = self.first_keys.seek(key);
+        let is_first_key = self.first_keys.get(next).is_some_and(|(first, _)| first == key);
+        if is_first_key { next } else { next.saturating_sub(1) }
+    }
+
+    /// Returns a hash that reveals a corrupt, missing or stale region.
+    pub(crate) fn hash(&self) -> u64 {
+        self.regions.iter().fold(self.next_block, |sum, region| sum.wrapping_add(region.hash))
+    }
+}
+
+/// The rows from a key up to the first key of the next region.
+pub(crate) struct Region {
+    pub(crate) first_key: Vec<u8>,
+    /// From the oldest to the newest. Never empty.
+    pub(crate) layers: Vec<Layer>,
+    hash: u64,
+    cached_index: Mutex<Option<RegionIndex>>,
+    /// The cached index was used since the cache last considered its eviction.
+    was_used: AtomicBool,
+}
+
+impl Region {
+    pub(crate) fn new(first_key: &[u8], layers: Vec<Layer>) -> Arc<Region> {
+        let first_key = first_key.to_vec();
+        let region = Region {
+            first_key,
+            layers,
+            hash: 0,
+            cached_index: Mutex::default(),
+            was_used: false.into(),
+        };
+        Arc::new(Region { hash: xxh3_64(&region.encode()), ..region })
+    }
+
+    /// Returns the number under which the checkpoint stores this region.
+    pub(crate) fn number(&self) -> u64 {
+        self.layers[0].blocks.start
+    }
+
+    pub(crate) fn cached_index(&self) -> Option<RegionIndex> {
+        let index = lock(&self.cached_index).clone();
+        self.was_used.store(index.is_some(), Ordering::Relaxed);
+        index
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        encode_row((&self.first_key, None), &mut out);
+        self.layers.iter().for_each(|layer| layer.encode(&mut out));
+        out
+    }
+
+    pub(crate) fn decode(mut encoded: &[u8]) -> Arc<Region> {
+        let (first_key, _) = decode_row(&mut encoded);
+        let next = || (!encoded.is_empty()).then(|| Layer::decode(&mut encoded));
+        Region::new(first_key, std::iter::from_fn(next).collect())
+    }
+}
+
+/// Bounds the memory of the indexes that regions cache. Evicts with the CLOCK algorithm.
+pub(crate) struct IndexCache {
+    bytes_max: usize,
+    cached: Mutex<Cached>,
+}
+
+#[derive(Default)]
+struct Cached {
+    /// Each region with the bytes of its index.
+    regions: VecDeque<(Weak<Region>, usize)>,
+    bytes: usize,
+}
+
+impl IndexCache {
+    pub(crate) fn new(bytes_max: usize) -> IndexCache {
+        IndexCache { bytes_max, cached: Mutex::default() }
+    }
+
+    pub(crate) fn insert(&self, region: &Arc<Region>, index: RegionIndex) {
+        let bytes = index.iter().map(LayerIndex::memory).sum();
+        let mut cached = lock(&self.cached);
+        if lock(&region.cached_index).replace(index).is_some() {
+            return;
+        }
+        cached.regions.push_back((Arc::downgrade(region), bytes));
+        cached.bytes += bytes;
+        while cached.bytes > self.bytes_max
+            && let Some((oldest, bytes)) = cached.regions.pop_front()
+        {
+            if let Some(region) = oldest.upgrade() {
+                if region.was_used.swap(false, Ordering::Relaxed) {
+                    cached.regions.push_back((oldest, bytes));
+                    continue;
+                }
+                *lock(&region.cached_index) = None;
+            }
+            cached.bytes -= bytes;
+        }
+    }
+
+    /// Stops counting the regions that a flush has replaced. Their successors share most of their
+    /// indexes, and the rest is freed with the last view of the old checkpoint.
+    pub(crate) fn retain(&self, directory: &Directory) {
+        let is_current = |region: Arc<Region>| {
+            let current = directory.regions.get(directory.position(&region.first_key));
+            current.is_some_and(|current| Arc::ptr_eq(current, &region))
+        };
+        let mut cached = lock(&self.cached);
+        cached.regions.retain(|(region, _)| region.upgrade().is_some_and(is_current));
+        cached.bytes = cached.regions.iter().map(|(_, bytes)| bytes).sum();
+    }
+
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::layer::NewBlocks;
+    use super::*;
+
+    #[test]
+    fn a_full_cache_evicts_the_oldest_index() {
+        let mut out = NewBlocks { next_number: 0, blocks: Vec::new() };
+        let (layer, index) = Layer::build(&[(b"key", None)], &mut out);
+        let cache = IndexCache::new(2 * index.memory());
+        let regions = [b"a", b"b", b"c"].map(|key| Region::new(key, vec![layer.clone()]));
+        regions.iter().for_each(|region| cache.insert(region, [index.clone()].into()));
+        assert_eq!(regions.map(|region| region.cached_index().is_some()), [false, true, true]);
+    }
+}

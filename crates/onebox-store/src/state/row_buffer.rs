@@ -1,0 +1,140 @@
+//! Rows in one contiguous buffer. Runs in memory and blocks of the checkpoint share this encoding.
+//!
+//! Merging such buffers reads memory in order, and freeing one takes constant time.
+
+/// A key with its value, or with `None` as the tombstone of a removed row.
+pub(crate) type Row<'a> = (&'a [u8], Option<&'a [u8]>);
+
+/// Encoded rows that can be read by their number.
+#[derive(Debug, Default)]
+pub(crate) struct RowBuffer {
+    bytes: Vec<u8>,
+    starts: Vec<usize>,
+}
+
+impl RowBuffer {
+    pub(crate) fn with_capacity(rows: usize, bytes: usize) -> RowBuffer {
+        RowBuffer { bytes: Vec::with_capacity(bytes), starts: Vec::with_capacity(rows) }
+    }
+
+    pub(crate) fn push(&mut self, row: Row<'_>) {
+        self.starts.push(self.bytes.len());
+        encode_row(row, &mut self.bytes);
+    }
+
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.bytes.shrink_to_fit();
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.starts.len()
+    }
+
+    pub(crate) fn encoded(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Returns the memory of the rows in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.starts[..])
+    }
+
+    pub(crate) fn get(&self, number: usize) -> Option<Row<'_>> {
+        self.iter_from(number).next()
+    }
+
+    pub(crate) fn iter_from(&self, number: usize) -> impl Iterator<Item = Row<'_>> {
+        decode_rows(self.starts.get(number).map_or(&[], |start| &self.bytes[*start..]))
+    }
+
+    /// Returns the number of the first row whose key is at least `key`. The rows must be sorted.
+    pub(crate) fn seek(&self, key: &[u8]) -> usize {
+        self.starts.partition_point(|start| decode_row(&mut &self.bytes[*start..]).0 < key)
+    }
+}
+
+impl<'a> FromIterator<Row<'a>> for RowBuffer {
+    fn from_iter<I: IntoIterator<Item = Row<'a>>>(rows: I) -> RowBuffer {
+        let mut buffer = RowBuffer::default();
+        rows.into_iter().for_each(|row| buffer.push(row));
+        buffer
+    }
+}
+
+/// Sorts `count` rows by key, and keeps the last row of each key. The sort detects sorted parts of
+/// its input, so this is also a merge.
+pub(crate) fn sorted<'a>(
+    count: usize,
+    rows: impl Iterator<Item = Row<'a>>,
+) -> impl ExactSizeIterator<Item = Row<'a>> {
+    // The first 16 bytes decide most comparisons, which then follow no pointer.
+    let mut all = Vec::with_capacity(count);
+    rows.for_each(|(key, value)| all.push((u128::from_be_bytes(key_prefix(key)), key, value)));
+    all.sort_by(|left, right| left.0.cmp(&right.0).then_with(|| left.1.cmp(right.1)));
+    all.dedup_by(|later, kept| {
+        let is_same = later.0 == kept.0 && later.1 == kept.1;
+        if is_same {
+            kept.2 = later.2;
+        }
+        is_same
+    });
+    all.into_iter().map(|(_, key, value)| (key, value))
+}
+
+/// Returns the first bytes of a key, padded with zeros. A greater key never has a smaller prefix.
+pub(crate) fn key_prefix<const N: usize>(key: &[u8]) -> [u8; N] {
+    key.first_chunk().copied().unwrap_or_else(|| {
+        let mut padded = [0; N];
+        padded[..key.len()].copy_from_slice(key);
+        padded
+    })
+}
+
+/// Returns the encoded size of a row with a short key and a short value.
+pub(crate) fn row_bytes((key, value): Row<'_>) -> usize {
+    2 + key.len() + value.map_or(0, <[u8]>::len)
+}
+
+#[inline]
+pub(crate) fn encode_row((key, value): Row<'_>, out: &mut Vec<u8>) {
+    encode_number(key.len() as u64, out);
+    encode_number(value.map_or(0, |value| value.len() as u64 + 1), out);
+    out.extend_from_slice(key);
+    out.extend_from_slice(value.unwrap_or_default());
+}
+
+/// Decodes the first row and advances `bytes`. Bytes from the disk must have passed their checksum.
+#[inline]
+pub(crate) fn decode_row<'a>(bytes: &mut &'a [u8]) -> Row<'a> {
+    let key_bytes = decode_number(bytes) as usize;
+    let value_bytes = (decode_number(bytes) as usize).checked_sub(1);
+    let mut take = |count| bytes.split_off(..count).expect("the row is complete");
+    (take(key_bytes), value_bytes.map(take))
+}
+
+pub(crate) fn decode_rows(mut bytes: &[u8]) -> impl Iterator<Item = Row<'_>> {
+    std::iter::from_fn(move || (!bytes.is_empty()).then(|| decode_row(&mut bytes)))
+}
+
+/// Appends a number as LEB128.
+#[inline]
+pub(crate) fn encode_number(mut number: u64, out: &mut Vec<u8>) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+#[inline]
+pub(crate) fn decode_number(bytes: &mut &[u8]) -> u64 {
+    let (mut number, mut shift) = (0, 0);
+    loop {
+        let byte = *bytes.split_off_first().expect("the number is complete");
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return number;
+        }
+        shift += 7;
+    }
+}
