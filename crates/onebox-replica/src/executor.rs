@@ -1282,8 +1282,8 @@ fn entry_seed(secret: u64) -> u64 {
 /// Derives the seed of a request's `random()` from its entry's seed and its id. Both are in the
 /// log.
 fn request_seed(entry_seed: u64, id: RequestId) -> u64 {
-    let id = [id.session.0.to_le_bytes(), id.sequence.0.to_le_bytes()].concat();
-    xxhash_rust::xxh3::xxh3_64_with_seed(&id, entry_seed)
+    let id = [id.session.0.to_le_bytes(), id.sequence.0.to_le_bytes()];
+    xxhash_rust::xxh3::xxh3_64_with_seed(id.as_flattened(), entry_seed)
 }
 
 /// Hashes a request and the name of its caller, to recognize a different request with the same

@@ -54,7 +54,12 @@ pub trait KeyspaceMut: Keyspace {
 
 /// Appends the prefix that all keys of an index share.
 pub fn pack_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
-    pack_onto(&(tenant.0, table, index), out);
+    // Every access to a row runs this function, and `pack_onto` takes several times as long.
+    for number in [tenant.0, table.into(), index.into()] {
+        let length = 8 - number.leading_zeros() / 8;
+        out.push(0x14 + length as u8);
+        (0..length).rev().for_each(|byte| out.push((number >> (8 * byte)) as u8));
+    }
 }
 
 /// Returns the tenant in an encoded key, or `None` if the bytes are not a key.
@@ -97,6 +102,8 @@ mod tests {
     #[test]
     fn a_key_contains_its_tenant() {
         for tenant in [0, 1, 255, 256, 10_000, u64::from(u32::MAX), u64::MAX].map(TenantId) {
+            let packed = foundationdb_tuple::pack(&(tenant.0, 300, 0, "field"));
+            assert_eq!(key(tenant, 300, 0, &"field"), packed);
             assert_eq!(tenant_of(&key(tenant, 7, 0, &"field")), Some(tenant));
         }
         for no_key in [&b""[..], b"\x01", b"\x15", b"\x1d12345678"] {

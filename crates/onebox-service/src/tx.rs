@@ -26,6 +26,9 @@ use crate::{
 /// Index number, in the platform table of each tenant, of the row with the id counter.
 const COUNTER_INDEX: u32 = 0;
 
+/// The initial size of the buffer for written rows.
+const ROW_BYTES_TYPICAL: usize = 256;
+
 /// Read access to the rows of one tenant. The generated table accessors, for example
 /// `tx.locations()`, use this trait.
 pub trait Read {
@@ -72,6 +75,8 @@ pub(crate) struct Access {
     version: Cell<Option<u32>>,
     /// The buffer in which each key is encoded.
     key_buffer: RefCell<Vec<u8>>,
+    /// The buffer in which each written row is encoded.
+    value_buffer: Cell<Vec<u8>>,
 }
 
 impl Access {
@@ -83,6 +88,7 @@ impl Access {
             meter,
             version: Cell::new(None),
             key_buffer: RefCell::new(Vec::with_capacity(64)),
+            value_buffer: Cell::default(),
         }
     }
 
@@ -412,9 +418,13 @@ impl<'a> Rows<'a> {
     }
 
     pub(crate) fn put_message<R: Row>(&mut self, table: u32, primary: &[u8], row: &R) {
-        let mut value = Vec::with_capacity(row.encoded_len());
-        let _ = row.encode(&mut value);
+        let mut value = self.access.value_buffer.take();
+        value.clear();
+        value.reserve(ROW_BYTES_TYPICAL);
+        // Unlike `encode`, this does not compute the length first.
+        row.encode_raw(&mut value);
         self.put_raw(table, 0, primary, &value);
+        self.access.value_buffer.set(value);
     }
 
     pub(crate) fn put_raw(&mut self, table: u32, index: u32, fields: &[u8], value: &[u8]) {
