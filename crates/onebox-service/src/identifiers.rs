@@ -43,7 +43,7 @@ pub struct MethodId(pub u16);
 pub struct EventId(pub u32);
 
 /// Log time: the time that the leader assigns to a log entry, in microseconds since
-/// 1970-01-01T00:00:00Z. Log time never goes back within a partition.
+/// 1970-01-01T00:00:00Z. Log time never goes back within a timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Time(pub u64);
 

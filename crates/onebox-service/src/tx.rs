@@ -36,7 +36,7 @@ pub trait Read {
     fn tenant(&self) -> TenantId;
     /// Returns the log time. For features and `apply`, this is the time of the log entry that
     /// contains the request. For queries, it is the time of the last entry that the query can see.
-    /// Log time never goes back. Use it instead of the system clock.
+    /// Only `cluster reset-time` sets log time back. Use log time instead of the system clock.
     fn now(&self) -> Time;
     /// Returns the active version of `apply`. All replicas switch to a new version at the same log
     /// entry.
