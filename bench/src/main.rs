@@ -1,4 +1,4 @@
-//! The benchmarks. `cargo xtask bench NAME` runs one of them, by default `http`.
+//! The benchmarks. `cargo xtask bench NAME` runs one of them, by default `ledger`.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
@@ -9,6 +9,7 @@ mod disk;
 mod etcd;
 mod executor;
 mod http;
+mod ledger;
 mod load;
 mod meter;
 mod quantiles;
@@ -19,7 +20,8 @@ mod subscribers;
 
 /// The names and descriptions of the benchmarks.
 const BENCHMARKS: &str = "\
-http         one node over HTTP/JSON and gRPC, fsync on (the default)
+ledger       transfers in onebox, PostgreSQL, Redis, SQLite and TigerBeetle (the default)
+http         one node over HTTP/JSON and gRPC, fsync on
 disk         the raw rate of fdatasync
 executor     one partition in this process, with its log in memory
 scripts      a thousand tenants with scripts of their own
@@ -31,9 +33,10 @@ fn main() -> ExitCode {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
     // Options without the name of a benchmark belong to the default benchmark.
     if arguments.first().is_none_or(|first| first.starts_with("--") && first != "--help") {
-        arguments.insert(0, "http".to_owned());
+        arguments.insert(0, "ledger".to_owned());
     }
     match arguments[0].as_str() {
+        "ledger" => ledger::run(&arguments),
         "http" => http::run(&arguments),
         "disk" => disk::run(&arguments),
         "executor" => {

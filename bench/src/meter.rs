@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// The unit of the times in `/proc/PID/stat`, in microseconds. It is the same on all Linux systems.
-const TICK_MICROS: u64 = 10_000;
+pub(crate) const TICK_MICROS: u64 = 10_000;
 
 /// The files that contain the counters.
 #[derive(Debug, Clone)]

@@ -162,7 +162,7 @@ impl Server {
 
 /// Returns an address with a free port. If another process takes the port before the server does,
 /// the server reports an error.
-fn free_port() -> Result<SocketAddr, String> {
+pub(crate) fn free_port() -> Result<SocketAddr, String> {
     let port = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     port.map_err(|error| format!("cannot find a free port: {error}"))
 }

@@ -22,9 +22,10 @@ Checks
   tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
 
 Benchmarks
-  bench [executor | replay | http | disk | scripts | subscribers] [ARGUMENTS]
-              Run one benchmark in a release build [default: http]. `http --nodes 3` measures a
-              cluster. bench/postgres and bench/etcd measure those systems for comparison.
+  bench [ledger | executor | replay | http | disk | scripts | subscribers] [ARGUMENTS]
+              Run one benchmark in a release build [default: ledger]. `ledger` compares onebox with
+              other systems and writes bench/RESULTS.md (bench/README.md). `http --nodes 3` measures
+              a cluster; bench/postgres and bench/etcd run its load on those systems.
 
 Simulation (docs/simulation.md)
   simulate [ARGUMENTS]
@@ -81,6 +82,13 @@ fn main() -> ExitCode {
 }
 
 fn bench(arguments: &[OsString]) -> ExitCode {
+    let name = arguments.first().map(|name| name.to_string_lossy());
+    if name.is_none_or(|name| name == "ledger" || name.starts_with("--")) {
+        let built = exit_code_of(cargo().args(["build", "--release", "--package", "ledger"]));
+        if built != ExitCode::SUCCESS {
+            return built;
+        }
+    }
     let mut command = cargo();
     exit_code_of(
         command

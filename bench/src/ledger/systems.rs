@@ -1,0 +1,217 @@
+//! Runs one cell on one system. Each cell starts a new server with new accounts.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Signal, geteuid};
+
+use super::figures::{Figures, Recorder, Runs};
+use super::generator::Generator;
+use super::nodes::Nodes;
+use super::process::{Process, output, retry};
+use super::protocol::Protocol;
+use super::workload::{Cell, HOT_ACCOUNTS, Workload};
+use super::{Bench, Result};
+use crate::server::free_port;
+
+// The caches have 512 MiB, the sum of onebox's defaults for `cache_bytes` and `dirty_bytes_max`.
+const POSTGRES: &str = "fsync=on synchronous_commit=on shared_buffers=512MB wal_buffers=64MB \
+    wal_level=minimal max_wal_senders=0 min_wal_size=2GB max_wal_size=8GB checkpoint_timeout=30min \
+    work_mem=64MB jit=off enable_seqscan=off plan_cache_mode=force_generic_plan";
+const REDIS: &str = "appendonly=yes appendfsync=always auto-aof-rewrite-percentage=0 save=";
+const SQLITE: &str = "locking_mode=exclusive journal_mode=wal synchronous=full cache_size=-524288 \
+    wal_autocheckpoint=10000 secure_delete=off temp_store=memory";
+const TIGERBEETLE: &str = "--cache-grid=512MiB --query-count=0 --validate";
+
+/// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
+const POSTGRES_DEPTH_MAX: u64 = 64;
+const TIGERBEETLE_BATCH_MAX: u64 = 8189;
+/// The user and group `nobody`. PostgreSQL does not run as root.
+const NOBODY: u32 = 65534;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum System {
+    Onebox,
+    Postgres,
+    Redis,
+    Sqlite,
+    Tigerbeetle,
+}
+
+impl System {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            System::Onebox => "onebox",
+            System::Postgres => "PostgreSQL",
+            System::Redis => "Redis",
+            System::Sqlite => "SQLite",
+            System::Tigerbeetle => "TigerBeetle",
+        }
+    }
+
+    pub(super) fn supports(self, cell: Cell) -> bool {
+        cell.depth == 1 || !matches!(self, System::Sqlite | System::Tigerbeetle)
+    }
+
+    /// Prepares the system for its first cell. Returns its version and its settings.
+    pub(super) fn prepare(self, bench: &Bench) -> Result<String> {
+        let folder = &bench.folder.0;
+        let (version, settings) = match self {
+            System::Onebox => return Ok("default settings, with a timeout of 60 s".to_owned()),
+            System::Postgres => (prepare_postgres(&folder.join("postgres"))?, POSTGRES),
+            System::Redis => (output(Command::new("redis-server").arg("--version"))?, REDIS),
+            System::Sqlite => {
+                fs::write(folder.join("sqlite.c"), include_str!("../../peers/sqlite.c"))?;
+                let arguments = ["-O2", "-o", "sqlite", "sqlite.c", "-lsqlite3"];
+                output(Command::new("cc").args(arguments).current_dir(folder))?;
+                (output(&mut Command::new(folder.join("sqlite")))?, SQLITE)
+            }
+            System::Tigerbeetle => {
+                (output(Command::new("tigerbeetle").arg("version"))?, TIGERBEETLE)
+            }
+        };
+        Ok(format!("{version}; `{settings}`"))
+    }
+
+    pub(super) fn measure(self, bench: &Bench, workload: Workload, runs: Runs) -> Result<Figures> {
+        let data = bench.empty_data()?;
+        match self {
+            System::Onebox => {
+                let nodes = Nodes::single(&bench.binary, &data, &[])?;
+                nodes.open_accounts(workload)?;
+                nodes.measure(workload, runs)
+            }
+            // The cells share a directory, so that PostgreSQL can recycle its log segments.
+            System::Postgres => postgres(&bench.folder.0.join("postgres"), workload, runs),
+            System::Redis => redis(&data, workload, runs),
+            System::Sqlite => sqlite(&bench.folder.0.join("sqlite"), &data, workload, runs),
+            System::Tigerbeetle => tigerbeetle(&data, workload, runs),
+        }
+    }
+}
+
+/// Returns a program of the newest PostgreSQL in Debian's location, or else from PATH.
+fn postgres_program(name: &str, data: &Path) -> Command {
+    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let folder = versions.map(|version| version.path().join("bin")).max().unwrap_or_default();
+    let mut command = Command::new(folder.join(name));
+    if geteuid().is_root() {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    command.current_dir(data).env("PGDATA", data);
+    command
+}
+
+fn prepare_postgres(data: &Path) -> Result<String> {
+    fs::create_dir(data)?;
+    if geteuid().is_root() {
+        std::os::unix::fs::chown(data, Some(NOBODY), Some(NOBODY))?;
+    }
+    output(postgres_program("initdb", data).args(["-Upostgres", "-Atrust", "--no-locale"]))?;
+    fs::write(data.join("ledger.sql"), include_str!("../../peers/postgres.sql"))?;
+    output(postgres_program("postgres", data).arg("--version"))
+}
+
+fn postgres(data: &Path, mut workload: Workload, runs: Runs) -> Result<Figures> {
+    workload.cell.depth = workload.cell.depth.min(POSTGRES_DEPTH_MAX);
+    let address = free_port()?;
+    let endpoint = ["-h", "127.0.0.1", "-p", &address.port().to_string()];
+    let mut command = postgres_program("postgres", data);
+    command.args(endpoint).args(["-k", "", "--log_min_messages=panic"]);
+    command.args(POSTGRES.split(' ').map(|setting| format!("--{setting}")));
+    let server = Process::start(&mut command, Signal::INT)?;
+    let psql = |arguments: [&str; 2]| {
+        let options = ["-XAtq", "-Upostgres", "-vON_ERROR_STOP=1"];
+        output(postgres_program("psql", data).args(endpoint).args(options).args(arguments))
+    };
+    retry(|| psql(["-c", "SELECT"]))?;
+    psql([&format!("-vaccounts={}", workload.accounts), "-fledger.sql"])?;
+    let mut load =
+        Generator::connect(address, Protocol::Postgres, workload, vec![server.child.id()])?;
+    let figures = runs.measure(|span| load.saturate(span))?;
+    let balances = psql(["-c", "SELECT balance FROM accounts ORDER BY id"])?;
+    workload.verify_text(load.transfers(), &balances)?;
+    // The processes share most of their memory, so the sum of their sizes has no meaning.
+    Ok(Figures { resident_mib: f64::NAN, ..figures })
+}
+
+fn redis(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
+    let address = free_port()?;
+    let (port, accounts) = (address.port().to_string(), workload.accounts.to_string());
+    let mut command = Command::new("redis-server");
+    command.args(["--bind", "127.0.0.1", "--port", &port]).current_dir(data).stdout(Stdio::null());
+    for (name, value) in REDIS.split(' ').filter_map(|setting| setting.split_once('=')) {
+        command.arg(format!("--{name}")).arg(value);
+    }
+    let server = Process::start(&mut command, Signal::KILL)?;
+    let call =
+        |words: &[&str]| output(Command::new("redis-cli").args(["-e", "-p", &port]).args(words));
+    retry(|| call(&["PING"]))?;
+    call(&["FUNCTION", "LOAD", include_str!("../../peers/redis.lua")])?;
+    call(&["FCALL", "open", "0", &accounts])?;
+    let mut load = Generator::connect(address, Protocol::Redis, workload, vec![server.child.id()])?;
+    let figures = runs.measure(|span| load.saturate(span))?;
+    workload.verify_text(load.transfers(), &call(&["FCALL", "balances", "0", &accounts])?)?;
+    Ok(figures)
+}
+
+fn sqlite(program: &Path, data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
+    let Workload { accounts, cell: Cell { batch, hot_percent, .. }, .. } = workload;
+    let mut command = Command::new(program);
+    command.arg(data.join("ledger.db")).arg(format!("PRAGMA {}", SQLITE.replace(' ', ";PRAGMA ")));
+    command.args([accounts, batch, HOT_ACCOUNTS, hot_percent].map(|number| number.to_string()));
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut process = Process::start(&mut command, Signal::KILL)?;
+    let mut input = process.child.stdin.take().expect("the input is a pipe");
+    let mut lines = BufReader::new(process.child.stdout.take().expect("it is a pipe")).lines();
+    let mut run = |span: Duration| -> Result<String> {
+        writeln!(input, "{}", span.as_micros())?;
+        Ok(lines.next().ok_or("the SQLite program has ended")??)
+    };
+    let mut transfers = 0;
+    let figures = runs.measure(|span| {
+        let (mut recorder, mut now) =
+            (Recorder::new(vec![process.child.id()], batch), Instant::now());
+        for micros in run(span)?.split_whitespace() {
+            let latency = Duration::from_micros(micros.parse()?);
+            now += latency;
+            recorder.record(now, latency, 1);
+            transfers += batch;
+        }
+        Ok(Figures { client_micros: f64::NAN, pause_ms: f64::NAN, ..recorder.restart() })
+    })?;
+    workload.verify_text(transfers, &run(Duration::ZERO)?)?;
+    Ok(figures)
+}
+
+/// Runs TigerBeetle's own benchmark. It takes a number of transfers, which follows from the rate of
+/// the previous run.
+fn tigerbeetle(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
+    let Cell { clients, batch, hot_percent, .. } = workload.cell;
+    let mut rate = 100.0 * batch as f64;
+    runs.measure(|span| {
+        let options = [
+            ("clients", clients),
+            ("account-count", workload.accounts),
+            ("account-count-hot", if hot_percent > 0 { HOT_ACCOUNTS } else { 0 }),
+            ("transfer-hot-percent", hot_percent),
+            ("transfer-batch-count", batch.min(TIGERBEETLE_BATCH_MAX)),
+            ("transfer-count", (clients * batch).max((rate * span.as_secs_f64()) as u64)),
+        ];
+        let mut command = Command::new("tigerbeetle");
+        command.arg("benchmark").args(TIGERBEETLE.split(' ')).current_dir(data);
+        let text = output(command.args(options.map(|(name, value)| format!("--{name}={value}"))))?;
+        let figure = |label: &str| {
+            let line = text.lines().find_map(|line| line.strip_prefix(label));
+            let value = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<f64>().ok());
+            value.ok_or_else(|| format!("the output of TigerBeetle lacks `{label}`: {text}"))
+        };
+        rate = figure("load accepted ")?;
+        let (p50_ms, p99_ms) = (figure("batch latency p50 ")?, figure("batch latency p99 ")?);
+        Ok(Figures { rate, p50_ms, p99_ms, ..Figures::UNKNOWN })
+    })
+}
