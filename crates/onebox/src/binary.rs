@@ -44,7 +44,7 @@ impl Binary {
         Binary { service: Arc::new(service), workload: None, load: None, web: &[] }
     }
 
-    /// Sets the workload of `simulate`. Each simulation run calls `workload` to create its own.
+    /// Sets the workload of `simulate` and `stress`. They call `workload` for each tenant of a run.
     #[must_use]
     pub fn simulation_workload<W: Workload + 'static>(
         self,
@@ -117,6 +117,12 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
         Some(("simulate", arguments)) => {
             exit_code(name, commands::simulate::run_command(&service, workload, arguments))
         }
+        Some(("stress", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| {
+                commands::stress::run(&service, workload, settings, arguments)
+            }),
+        ),
         Some(("call", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::call::run(service.schema(), settings, arguments)),
@@ -229,6 +235,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::client::command())
         .subcommand(commands::spec::command())
         .subcommand(commands::simulate::command())
+        .subcommand(commands::stress::command())
         .subcommand(
             Command::new("schema")
                 .about("Prints the methods, events, refusals and tables of the service"),

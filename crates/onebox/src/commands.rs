@@ -30,6 +30,7 @@ pub(crate) mod spec_report;
 pub(crate) mod spec_service;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+pub(crate) mod stress;
 pub(crate) mod subscription;
 pub(crate) mod terminal;
 pub(crate) mod timers;

@@ -117,7 +117,7 @@ impl Remote<'_> {
 }
 
 /// The innermost cause of an error, which names the failed operation.
-fn root_cause(error: &dyn std::error::Error) -> String {
+pub(super) fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;

@@ -1,14 +1,34 @@
 //! The binary `inventory-endless`, for tests: the service with two bugs. A write that contains the
-//! word `endless` never ends, and neither does a query for the location 2^64 - 1.
+//! word `endless` never ends, and neither does a query for the location 2^64 - 1. The check of
+//! its workload fails.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
+use std::sync::Arc;
 
+use inventory::*;
 use onebox::{BadRequest, EventId, MethodId, Outcome, Reader, Rows, Schema, Service, Spec, Tx};
 
 fn main() -> ExitCode {
-    onebox::main(WithEndlessRequests(inventory::Inventory))
+    onebox::Binary::new(WithEndlessRequests(Inventory)).simulation_workload(|| NoProducts).run()
+}
+
+/// A workload that violates its own invariant.
+struct NoProducts;
+
+impl onebox::Workload for NoProducts {
+    fn service(&self) -> Arc<dyn Service> {
+        Arc::new(Inventory)
+    }
+
+    fn next_call(&mut self, _: usize, _: &mut onebox::Random) -> onebox::Call {
+        onebox::Call::write::<AddProducts>(&AddProductsRequest { skus: vec!["default".into()] })
+    }
+
+    fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
+        state.products().all().try_for_each(|product| Err(format!("found {}", product.sku)))
+    }
 }
 
 struct WithEndlessRequests<S>(S);

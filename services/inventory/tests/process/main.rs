@@ -40,6 +40,7 @@ mod server;
 mod shop;
 mod shutdown;
 mod startup;
+mod stress;
 mod subscriptions;
 mod test_folder;
 mod web_clients;
