@@ -6,40 +6,35 @@
 //! was lost or not mounted, while the other nodes still run the cluster. A second cluster would
 //! acknowledge writes that the first cluster never receives.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use onebox_gateway::{Answer, Backend, Call, EventsQuery, Health, Pending, RequestOutcome, Tls};
+use onebox_gateway::Backend;
 use onebox_replica::PeerId;
 use onebox_replica::formation::{Action, Discovery, Outcome, PeerState};
 use onebox_service::attempt::Reply;
-use onebox_service::delivery::EventsPage;
-use onebox_service::{Caller, Code, Refusal, Service, Time};
+use onebox_service::{Code, Service, Time};
 use onebox_store::LogIndex;
 use onebox_store::names::NodeId;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::Status;
 
 use crate::clients::{ClientPort, try_clone};
 use crate::cluster::{self, Cluster};
-use crate::handle::READ_ID_PREFIX;
 use crate::peers::tls::{HostProof, Security};
 use crate::peers::wire::{Body, CreateClusterMessage, Hello, Packet, PeerResponse, RequestBody};
-use crate::peers::{self, Acceptor, Identity, Outbox, PeerRegistry, Responder, Sender, lock};
+use crate::peers::{self, Acceptor, Identity, Outbox, PeerRegistry, Responder, Sender};
 use crate::settings::Settings;
+use crate::waiting_backend::WaitingBackend;
 use crate::{StartError, partitions};
 
 /// The interval between two probes of the peers.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for one probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The interval at which clients should retry.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The position token of a node without a state.
-const NO_POSITION: &str = "00000000-0-0";
 
 /// A node without a cluster.
 pub(crate) struct AwaitingCluster<'a> {
@@ -69,25 +64,14 @@ impl AwaitingCluster<'_> {
     ) -> Result<Cluster, StartError> {
         let (sender, commands) = mpsc::channel(1);
         let waiting = Arc::new(WaitingNodeHandler {
-            service: Arc::clone(self.service),
+            backend: WaitingBackend::new(self.service),
             node: PeerId::of(self.node).0,
             address: self.address.to_owned(),
-            reason: Mutex::new("starting".to_owned()),
             is_creating: AtomicBool::new(false),
             commands: sender,
         });
         let clone_error = |error| format!("cannot duplicate a listening socket: {error}");
-        let (close, closing) = oneshot::channel::<()>();
-        let gateway = self.settings.gateway.clone();
-        let backend = Arc::clone(&waiting) as Arc<dyn Backend>;
-        let tls = Tls::read(&gateway)?;
-        let metrics = onebox_gateway::Metrics::default();
-        let router = onebox_gateway::router(backend, gateway.clone(), &metrics);
-        // Completes when the sender is dropped.
-        let closed = Box::pin(async move {
-            let _ = closing.await;
-        });
-        tokio::spawn(clients.serve(router, gateway, tls, metrics, closed).map_err(clone_error)?);
+        let close = waiting.backend.serve(clients, self.settings.gateway.clone())?;
         let peer_listener = try_clone(peer_listener).map_err(clone_error)?;
         let serving = peers::serve(
             peer_listener,
@@ -124,7 +108,7 @@ impl AwaitingCluster<'_> {
                     Outcome::Probed(probes.iter().map(peer_state).collect())
                 }
                 Action::AwaitCommand => {
-                    waiting.set_reason(self.reason(&probes));
+                    waiting.backend.set_reason(self.reason(&probes));
                     let received = tokio::time::timeout(PROBE_INTERVAL, commands.recv()).await;
                     init = received.ok().flatten();
                     match &init {
@@ -251,40 +235,11 @@ fn respond(responder: &Responder, reply: Reply) {
 
 /// Handles the requests of clients and of other nodes while this node waits for a cluster.
 struct WaitingNodeHandler {
-    service: Arc<dyn Service>,
+    backend: Arc<WaitingBackend>,
     node: u64,
     address: String,
-    /// Why the node is not ready.
-    reason: Mutex<String>,
     is_creating: AtomicBool,
     commands: mpsc::Sender<(CreateClusterMessage, Responder)>,
-}
-
-impl WaitingNodeHandler {
-    /// Sets the reason, and logs it if it has changed.
-    fn set_reason(&self, reason: String) {
-        let mut last = lock(&self.reason);
-        if *last != reason {
-            tracing::warn!("not ready: {reason}");
-            *last = reason;
-        }
-    }
-
-    fn refusal() -> Refusal {
-        let message = "this node belongs to no cluster yet; GET /health/ready returns the reason";
-        Refusal::platform(Code::Unavailable, message)
-    }
-
-    fn refused_answer() -> Pending<Answer> {
-        let answer = Answer {
-            request_id: format!("{READ_ID_PREFIX}0"),
-            position: NO_POSITION.to_owned(),
-            outcome: Err(WaitingNodeHandler::refusal()),
-            repeated: false,
-            retry_after: Some(RETRY_AFTER),
-        };
-        Box::pin(std::future::ready(answer))
-    }
 }
 
 impl Acceptor for WaitingNodeHandler {
@@ -293,7 +248,7 @@ impl Acceptor for WaitingNodeHandler {
     }
 
     fn handshake(self: Arc<Self>, hello: &Hello, _: &HostProof) -> Result<(Hello, bool), Status> {
-        let service = self.service.schema().service;
+        let service = self.backend.service().schema().service;
         let local = Identity { service, cluster: String::new(), node: self.node, partitions: 1 };
         if !hello.cluster.is_empty() {
             let message =
@@ -336,53 +291,9 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::Timers(_)
                 | RequestBody::Status(()),
             )
-            | None => lock(&self.reason).clone(),
+            | None => self.backend.health().reason,
         };
         respond(&responder, Reply::refused(Code::FailedPrecondition, reason));
-    }
-}
-
-impl Backend for WaitingNodeHandler {
-    fn service(&self) -> &Arc<dyn Service> {
-        &self.service
-    }
-
-    fn call(&self, _: Call) -> Pending<Answer> {
-        WaitingNodeHandler::refused_answer()
-    }
-
-    fn create_tenant(&self, _: Caller, _: String, _: Option<u32>, _: Duration) -> Pending<Answer> {
-        WaitingNodeHandler::refused_answer()
-    }
-
-    fn outcome(
-        &self,
-        _: String,
-        _: Caller,
-        _: String,
-        _: Duration,
-    ) -> Pending<Result<RequestOutcome, Refusal>> {
-        Box::pin(std::future::ready(Err(WaitingNodeHandler::refusal())))
-    }
-
-    fn events(&self, _: String, _: EventsQuery) -> Pending<Result<EventsPage, Refusal>> {
-        Box::pin(std::future::ready(Err(WaitingNodeHandler::refusal())))
-    }
-
-    fn changed(&self, _: String, _: String, _: Duration) -> Pending<Option<bool>> {
-        Box::pin(std::future::ready(None))
-    }
-
-    fn health(&self) -> Health {
-        Health { ready: false, reason: lock(&self.reason).clone() }
-    }
-
-    fn position(&self) -> String {
-        NO_POSITION.to_owned()
-    }
-
-    fn position_of(&self, _: &str) -> String {
-        NO_POSITION.to_owned()
     }
 }
 

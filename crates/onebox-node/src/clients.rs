@@ -5,10 +5,12 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use axum::Router;
-use onebox_gateway::{GatewaySettings, Metrics, Pending, SharedPort, Tls};
+use onebox_gateway::{Backend, GatewaySettings, Metrics, Pending, SharedPort, Tls};
 use onebox_service::Schema;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 
 use crate::StartError;
 use crate::settings::Settings;
@@ -26,11 +28,31 @@ pub(crate) enum ClientPort {
 }
 
 impl ClientPort {
+    /// Starts a task that serves clients until the returned sender is dropped.
+    ///
+    /// # Errors
+    /// The listening socket cannot be duplicated.
+    pub(crate) fn serve_backend(
+        &self,
+        backend: Arc<dyn Backend>,
+        settings: GatewaySettings,
+        tls: Option<Tls>,
+    ) -> Result<(oneshot::Sender<()>, JoinHandle<()>), String> {
+        let metrics = Metrics::default();
+        let router = onebox_gateway::router(backend, settings.clone(), &metrics);
+        let (close, closing) = oneshot::channel();
+        let closed = Box::pin(async move { _ = closing.await });
+        let serving = self
+            .serve(router, settings, tls, metrics, closed)
+            .map_err(|error| format!("cannot duplicate a listening socket: {error}"))?;
+        Ok((close, tokio::spawn(serving)))
+    }
+
     /// Returns the future that serves clients until `closed` completes.
     ///
     /// # Errors
     /// The listening socket cannot be duplicated.
-    pub(crate) fn serve(
+    fn serve(
         &self,
         router: Router,
         settings: GatewaySettings,

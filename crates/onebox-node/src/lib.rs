@@ -43,6 +43,7 @@ mod settings;
 mod slow_request_file;
 mod thread_times;
 mod turn_scheduler;
+mod waiting_backend;
 mod watchdog;
 
 pub use onebox_gateway::{Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner, refusal_to_json};

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_gateway::{Backend, Page, SharedPort, SpecRunner, Tls};
+use onebox_gateway::{Backend, GatewaySettings, Page, SharedPort, SpecRunner, Tls};
 use onebox_replica::{Input, PeerId, StopReason};
 use onebox_service::{Fault, Service};
 use onebox_store::Disk;
@@ -122,11 +122,7 @@ pub fn serve(
     let http = OutgoingHttp::new(settings)?;
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(network_threads(settings.network_threads))
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(|error| format!("cannot start the network threads: {error}"))?;
+    let runtime = network_runtime(settings)?;
     // The task starts now, so that it receives signals that arrive during the start.
     let stop = runtime.spawn(stop);
     let mut stop = Box::pin(async move {
@@ -134,14 +130,7 @@ pub fn serve(
         let _ = stop.await;
     });
     let tls = Tls::read(&settings.gateway)?;
-    let mut gateway = settings.gateway.clone();
-    if gateway.cors_origins.is_empty() && settings.listen.ip().is_loopback() {
-        "local".clone_into(&mut gateway.cors_origins);
-    }
-    // If a node on loopback allows other origins, it is probably behind a proxy. Its callers can
-    // then be on other machines, and need a token.
-    let is_local = settings.listen.ip().is_loopback() && gateway.cors_origins == "local";
-    let authentication = Authentication::new(&settings.gateway, is_local)?;
+    let (gateway, authentication) = client_access(settings)?;
     let schema = service.schema();
     let (clients, address) = match port.clone() {
         Some(port) => {
@@ -214,20 +203,11 @@ pub fn serve(
     });
     let destinations = Destinations { own: Arc::clone(&backend), port, http };
     start_dispatchers(destinations, &partitions, &runtime, &events_sender);
-    let metrics = onebox_gateway::Metrics::default();
-    let router = onebox_gateway::router(backend, gateway, &metrics);
     tracing::info!(%address, data = %settings.data.display(), "serving {}", schema.name);
-    let (close, closing) = tokio::sync::oneshot::channel::<()>();
-    let closed = Box::pin(async move {
-        // Completes when the sender is dropped.
-        let _ = closing.await;
-    });
-    let serving = runtime
-        .block_on(async { clients.serve(router, settings.gateway.clone(), tls, metrics, closed) })
-        .map_err(|error| format!("cannot duplicate a listening socket: {error}"))?;
+    let serving = runtime.block_on(async { clients.serve_backend(backend, gateway, tls) })?;
     drop(clients);
     let (partition, exit) = runtime.block_on(run(
-        (close, runtime.spawn(serving)),
+        serving,
         stop,
         &partitions,
         schedulers,
@@ -263,6 +243,30 @@ fn start_dispatchers(
             dispatcher_host::run(&handle, &destinations, &runtime)
         });
     }
+}
+
+/// Returns the effective settings of the gateway, and the check of tokens.
+pub(crate) fn client_access(
+    settings: &Settings,
+) -> Result<(GatewaySettings, Authentication), String> {
+    let mut gateway = settings.gateway.clone();
+    if gateway.cors_origins.is_empty() && settings.listen.ip().is_loopback() {
+        "local".clone_into(&mut gateway.cors_origins);
+    }
+    // If a node on loopback allows other origins, it is probably behind a proxy. Its callers can
+    // then be on other machines, and need a token.
+    let is_local = settings.listen.ip().is_loopback() && gateway.cors_origins == "local";
+    let authentication = Authentication::new(&settings.gateway, is_local)?;
+    Ok((gateway, authentication))
+}
+
+/// Starts the network threads.
+pub(crate) fn network_runtime(settings: &Settings) -> Result<tokio::runtime::Runtime, String> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(network_threads(settings.network_threads))
+        .enable_all()
+        .build();
+    runtime.map_err(|error| format!("cannot start the network threads: {error}"))
 }
 
 /// Returns the number of network threads. More threads than needed cost processor time, because
