@@ -289,6 +289,8 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::SetApiKey(_)
                 | RequestBody::ApiKeys(())
                 | RequestBody::Timers(_)
+                | RequestBody::LeaderStatus(_)
+                | RequestBody::Events(_)
                 | RequestBody::Status(()),
             )
             | None => self.backend.health().reason,

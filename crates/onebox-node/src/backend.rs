@@ -26,6 +26,7 @@ use crate::authentication::{self, Authentication};
 use crate::client_ids::{ClientIds, EventPosition, Position};
 use crate::clocks::{Clocks, micros};
 use crate::event_feed::{EventFormat, EventsRead};
+use crate::gateway_node::event_reads::EventReads;
 use crate::handle::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest, refusal_of};
 use crate::metrics::NodeMetrics;
 use crate::outgoing_http::new_secret;
@@ -41,10 +42,16 @@ pub(crate) struct NodeBackend {
     pub(crate) specs: Option<Arc<dyn SpecRunner>>,
     /// The pages besides the routes of the service.
     pub(crate) pages: Vec<Page>,
-    pub(crate) event_format: EventFormat,
-    /// The data directory.
-    pub(crate) data: PathBuf,
+    pub(crate) replicas: Replicas,
     pub(crate) authentication: Authentication,
+}
+
+/// The location of the replicas that have the events.
+pub(crate) enum Replicas {
+    /// On this node, in the directory `data`.
+    Local { event_format: EventFormat, data: PathBuf },
+    /// On other nodes. This is a gateway node.
+    Remote(EventReads),
 }
 
 impl Backend for NodeBackend {
@@ -68,7 +75,8 @@ impl Backend for NodeBackend {
     }
 
     fn register_metrics(&self, registry: &mut Registry) {
-        let (partitions, data) = (Arc::clone(&self.partitions), self.data.clone());
+        let Replicas::Local { data, .. } = &self.replicas else { return };
+        let (partitions, data) = (Arc::clone(&self.partitions), data.clone());
         registry.register_collector(Box::new(NodeMetrics { partitions, data }));
     }
 
@@ -125,7 +133,11 @@ impl Backend for NodeBackend {
     }
 
     fn events(&self, tenant: String, query: EventsQuery) -> Pending<Result<EventsPage, Refusal>> {
-        let (partitions, format) = (Arc::clone(&self.partitions), Arc::clone(&self.event_format));
+        let format = match &self.replicas {
+            Replicas::Local { event_format, .. } => Arc::clone(event_format),
+            Replicas::Remote(reads) => return Box::pin(reads.clone().events(tenant, query)),
+        };
+        let partitions = Arc::clone(&self.partitions);
         Box::pin(async move { read_events(&partitions, &format, &tenant, query).await })
     }
 
@@ -156,12 +168,24 @@ impl Backend for NodeBackend {
         start: String,
         deadline: Duration,
     ) -> Pending<Result<String, Refusal>> {
-        let (partitions, format) = (Arc::clone(&self.partitions), Arc::clone(&self.event_format));
+        let format = match &self.replicas {
+            Replicas::Local { event_format, .. } => Arc::clone(event_format),
+            Replicas::Remote(reads) => {
+                return Box::pin(reads.clone().find_position(tenant, start, deadline));
+            }
+        };
+        let partitions = Arc::clone(&self.partitions);
         Box::pin(async move { find_position(&partitions, &format, &tenant, start, deadline).await })
     }
 
     fn changed(&self, tenant: String, position: String, wait: Duration) -> Pending<Option<bool>> {
-        let (partitions, format) = (Arc::clone(&self.partitions), Arc::clone(&self.event_format));
+        let format = match &self.replicas {
+            Replicas::Local { event_format, .. } => Arc::clone(event_format),
+            Replicas::Remote(reads) => {
+                return Box::pin(reads.clone().changed(tenant, position, wait));
+            }
+        };
+        let partitions = Arc::clone(&self.partitions);
         Box::pin(async move { changed(&partitions, &format, &tenant, &position, wait).await })
     }
 
@@ -219,9 +243,10 @@ fn read_position(handle: &PartitionHandle, tenant: &str, token: &str) -> Result<
     };
     let current = handle.client_ids.timeline;
     // Only positions from before a restore are on another timeline.
-    let ended = match handle.status() {
-        Some(status) if position.timeline != current => status.ended_timelines,
-        Some(_) | None => EndedTimelines::default(),
+    let ended = if position.timeline == current {
+        EndedTimelines::default()
+    } else {
+        handle.ended_timelines()
     };
     if position.timeline != current && !ended.has_timeline(position.timeline) {
         return refuse(Code::InvalidArgument, invalid());
@@ -360,12 +385,14 @@ async fn changed(
     position: &str,
     wait: Duration,
 ) -> Option<bool> {
+    // The search caches the placement, which is missing if the query ran through a gateway node.
+    let found = find_tenant(partitions, tenant).await;
     let handle = partitions.of_tenant(tenant);
     let wait_until = Instant::now() + wait;
     let last = ClientIds::read(position).map_or_else(|| handle.published(), |read| read.index);
     let after = EventPosition { entry: last.next(), number: 0 };
-    let event = match handle.events.tenant(tenant).await {
-        Ok(id) => {
+    let event = match found {
+        Ok((_, id)) => {
             let (subject, types) = (tenant, &[][..]);
             let (limit, bytes) = (1, 1);
             let read = EventsRead { tenant: id, subject, after, types, limit, bytes, wait_until };
@@ -401,7 +428,7 @@ fn event_position(
     if timeline == current {
         return Ok(event);
     }
-    let ended = handle.status().map(|status| status.ended_timelines).unwrap_or_default();
+    let ended = handle.ended_timelines();
     // The position before the first event of an entry is also the end of the previous entry.
     let reached =
         if event.number == 0 { LogIndex(event.entry.0.saturating_sub(1)) } else { event.entry };

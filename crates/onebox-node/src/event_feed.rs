@@ -323,7 +323,7 @@ impl EventFeed {
     }
 }
 
-fn stopping() -> Refusal {
+pub(crate) fn stopping() -> Refusal {
     Refusal::platform(Code::Unavailable, "this node is stopping; use another node")
 }
 

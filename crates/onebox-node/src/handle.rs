@@ -11,6 +11,7 @@
 //! Locks: a thread may hold `requests` while it adds an input to the scheduler's inbox, but must
 //! release it before it runs a turn, because the turn returns replies through this handle.
 
+mod leader_status;
 mod peer_requests;
 mod slow_requests;
 
@@ -84,6 +85,8 @@ pub(crate) struct PartitionStatus {
     pub(crate) ended_timelines: EndedTimelines,
     /// The API keys, in the first partition.
     pub(crate) api_keys: Arc<[ApiKey]>,
+    /// Grows with each change of the API keys.
+    pub(crate) api_keys_version: u64,
 }
 
 impl PartitionStatus {
@@ -115,6 +118,7 @@ pub(crate) struct PartitionHandle {
     is_stopping: AtomicBool,
     stop_requests: tokio::sync::Notify,
     status: Mutex<Option<PartitionStatus>>,
+    remote: Mutex<leader_status::RemoteStatus>,
     health: Mutex<Health>,
     /// The uptime at which the scheduler last updated status and health.
     updated_at: AtomicU64,
@@ -157,7 +161,8 @@ enum ReplyTo {
     Attempt(RequestId),
     Read(u64),
     RequestStatus(oneshot::Sender<Result<RequestStatus, Reply>>),
-    AdminCommand(oneshot::Sender<Reply>),
+    /// The sender of an admin command, or of a request of a gateway node.
+    Task(oneshot::Sender<Reply>),
     /// Another node, or an admin client.
     Peer(Responder),
 }
@@ -168,7 +173,7 @@ impl ReplyTo {
     fn validate(&self, reply: Reply) -> Reply {
         let is_invalid = match self {
             ReplyTo::Attempt(id) => matches!(reply, Reply::Opened(_)) && id.session != SessionId(0),
-            ReplyTo::Read(_) | ReplyTo::AdminCommand(_) => {
+            ReplyTo::Read(_) | ReplyTo::Task(_) => {
                 matches!(
                     reply,
                     Reply::NoChange(_) | Reply::Opened(_) | Reply::Withdrawn | Reply::SessionGone
@@ -247,6 +252,7 @@ impl PartitionHandle {
             is_stopping: AtomicBool::new(false),
             stop_requests: tokio::sync::Notify::new(),
             status: Mutex::new(None),
+            remote: Mutex::default(),
             health: Mutex::new(health),
             updated_at: AtomicU64::new(0),
             requests: Mutex::new(requests),
@@ -344,7 +350,7 @@ impl PartitionHandle {
     pub(crate) fn admin_command(&self, command: AdminCommand) -> oneshot::Receiver<Reply> {
         let (sender, receiver) = oneshot::channel();
         self.send_to_leader(
-            ReplyTo::AdminCommand(sender),
+            ReplyTo::Task(sender),
             |token| peer_requests::admin_input(token, command),
             RequestBody::AdminCommand(command),
         );
@@ -571,7 +577,7 @@ impl PartitionHandle {
         let effects = match reply_to {
             ReplyTo::Attempt(id) => requests.client.reply(now, from, id, reply),
             ReplyTo::Read(number) => requests.client.read_reply(now, from, number, reply),
-            ReplyTo::RequestStatus(_) | ReplyTo::AdminCommand(_) => {
+            ReplyTo::RequestStatus(_) | ReplyTo::Task(_) => {
                 if let Reply::NotLeader(leader) = &reply {
                     requests.client.redirect(from, *leader);
                 }
@@ -593,9 +599,10 @@ impl PartitionHandle {
             Some(ReplyTo::Peer(responder)) => responder.respond(PeerResponse::request_status(
                 responder.number,
                 status,
+                self.published(),
                 self.last_entry_time(),
             )),
-            Some(ReplyTo::Attempt(_) | ReplyTo::Read(_) | ReplyTo::AdminCommand(_)) | None => {}
+            Some(ReplyTo::Attempt(_) | ReplyTo::Read(_) | ReplyTo::Task(_)) | None => {}
         }
     }
 
@@ -604,7 +611,7 @@ impl PartitionHandle {
     fn respond(&self, to: ReplyTo, reply: Reply, at: LogIndex) {
         match to {
             ReplyTo::RequestStatus(sender) => drop(sender.send(Err(reply))),
-            ReplyTo::AdminCommand(sender) => drop(sender.send(reply)),
+            ReplyTo::Task(sender) => drop(sender.send(reply)),
             ReplyTo::Peer(responder) => responder.respond(PeerResponse::reply(
                 responder.number,
                 reply,
@@ -809,7 +816,14 @@ impl PartitionHandle {
     /// Returns the API keys as of the last tick.
     pub(crate) fn api_keys(&self) -> Arc<[ApiKey]> {
         let status = lock(&self.status);
-        status.as_ref().map_or_else(|| Arc::from([]), |status| Arc::clone(&status.api_keys))
+        let remote = || Arc::clone(&lock(&self.remote).api_keys);
+        status.as_ref().map_or_else(remote, |status| Arc::clone(&status.api_keys))
+    }
+
+    /// Returns the timelines that the current one continues.
+    pub(crate) fn ended_timelines(&self) -> EndedTimelines {
+        let remote = || lock(&self.remote).ended_timelines.clone();
+        self.status().map_or_else(remote, |status| status.ended_timelines)
     }
 
     /// Returns true if the partition has a voter on another node.

@@ -8,7 +8,7 @@
 //! effects), `turn_scheduler` (turns of the replica), `handle` (requests and responses), `backend`
 //! (the gateway's access to the partitions), `partitions` (tenants and leaders), `peers`
 //! (connections to other nodes), `awaiting_cluster` and `cluster` (creating and joining a cluster),
-//! `admin` (the admin client), `settings`.
+//! `admin` (the admin client), `gateway_node` (a node without data), `settings`.
 
 pub mod admin;
 mod admin_socket;
@@ -26,6 +26,7 @@ mod directory_lock;
 mod dispatcher_host;
 mod event_feed;
 pub mod folder;
+mod gateway_node;
 mod handle;
 mod identity;
 mod metrics;
@@ -50,6 +51,7 @@ pub use onebox_gateway::{Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner,
 
 pub use clients::serve_shared_port;
 pub use event_feed::EventFormat;
+pub use gateway_node::serve_gateway;
 pub use node::{Exit, StartError, serve};
 pub use offline::read_offline;
 pub use peers::tls::PeerTls;

@@ -20,7 +20,7 @@ use tracing::Instrument;
 use crate::admin_socket;
 use crate::authentication::Authentication;
 use crate::awaiting_cluster::AwaitingCluster;
-use crate::backend::NodeBackend;
+use crate::backend::{NodeBackend, Replicas};
 use crate::client_ids::ClientIds;
 use crate::clients::{ClientPort, listen};
 use crate::clocks::Clocks;
@@ -197,10 +197,10 @@ pub fn serve(
         partitions: Arc::clone(&partitions),
         specs,
         pages,
-        event_format,
-        data,
+        replicas: Replicas::Local { event_format, data },
         authentication,
     });
+    partitions.event_requests.set_backend(&backend);
     let destinations = Destinations { own: Arc::clone(&backend), port, http };
     start_dispatchers(destinations, &partitions, &runtime, &events_sender);
     tracing::info!(%address, data = %settings.data.display(), "serving {}", schema.name);

@@ -320,9 +320,16 @@ impl ReplicaHost {
         {
             self.api_keys = (version, keys.into());
         }
-        let api_keys = Arc::clone(&self.api_keys.1);
-        let status =
-            PartitionStatus { replica, members, digest, is_paused, ended_timelines, api_keys };
+        let (api_keys_version, api_keys) = self.api_keys.clone();
+        let status = PartitionStatus {
+            replica,
+            members,
+            digest,
+            is_paused,
+            ended_timelines,
+            api_keys,
+            api_keys_version,
+        };
         self.effects.handle.update_status(status, health, leader_began_serving);
     }
 

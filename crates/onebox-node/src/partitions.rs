@@ -20,9 +20,10 @@ use onebox_store::LogIndex;
 use tokio::time::Instant;
 
 use crate::client_ids::partition_of_request_id;
+use crate::gateway_node::requests::EventRequests;
 use crate::handle::{PartitionHandle, PartitionStatus};
 use crate::identity::write_durably;
-use crate::peers::wire::{PeerRequest, PeerResponse, ReplicaMessage};
+use crate::peers::wire::{PeerRequest, PeerResponse, ReplicaMessage, RequestBody};
 use crate::peers::{PeerHandler, Peers, Responder, lock};
 use crate::settings::Settings;
 
@@ -160,11 +161,17 @@ pub(crate) struct Partitions {
     /// The cached placements of tenants outside their home partition.
     placements: Mutex<HashMap<String, u32>>,
     peers: OnceLock<Arc<Peers>>,
+    pub(crate) event_requests: EventRequests,
 }
 
 impl Partitions {
     pub(crate) fn new(handles: Vec<Arc<PartitionHandle>>) -> Arc<Partitions> {
-        Arc::new(Partitions { handles, placements: Mutex::default(), peers: OnceLock::new() })
+        Arc::new(Partitions {
+            handles,
+            placements: Mutex::default(),
+            peers: OnceLock::new(),
+            event_requests: EventRequests::new(),
+        })
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<PartitionHandle>> {
@@ -389,6 +396,9 @@ impl PeerHandler for Partitions {
     }
 
     fn handle_request(&self, responder: Responder, request: PeerRequest) {
+        if let Some(RequestBody::Events(request)) = request.body {
+            return self.event_requests.handle(responder, request);
+        }
         match self.get(request.partition) {
             Some(handle) => handle.handle_request(responder, request),
             None => {

@@ -31,13 +31,17 @@ use self::observers::Observers;
 pub(crate) use self::registry::{HOST_CHARS_MAX, PeerRegistry, is_address, is_host};
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};
-use self::wire::{Body, Hello, KnownPeer, Packet, PeerRequest, PeerResponse, ReplicaMessage};
+use self::wire::{
+    Body, Hello, KnownPeer, NodeAddress, Packet, PeerRequest, PeerResponse, ReplicaMessage,
+};
 use crate::cluster_key::ClusterKey;
 
 /// The newest protocol version that this build supports.
 pub(crate) const PROTOCOL: u32 = 1;
 /// The oldest protocol version that this build supports.
 pub(crate) const PROTOCOL_MIN: u32 = 1;
+/// The identity of every gateway node. No data node has this identity.
+pub(crate) const GATEWAY_NODE: u64 = 0;
 /// Packets in an outbox.
 const OUTBOX_PACKETS_MAX: usize = 16_384;
 /// Bytes in an outbox.
@@ -156,6 +160,23 @@ impl Peers {
             .collect()
     }
 
+    /// Returns the connected node that follows `node` in a cycle, or `node` if there is none.
+    pub(crate) fn next_connected(&self, node: u64) -> u64 {
+        let connected = self.known().into_iter().filter(|peer| peer.is_connected);
+        connected.map(|peer| peer.node).min_by_key(|next| (*next <= node, *next)).unwrap_or(node)
+    }
+
+    /// Returns the content of the registry.
+    pub(crate) fn node_addresses(&self) -> Vec<NodeAddress> {
+        lock(&self.registry).addresses()
+    }
+
+    /// Replaces the registry of a gateway node.
+    pub(crate) fn set_addresses(self: &Arc<Peers>, known: &[NodeAddress]) {
+        *lock(&self.registry) = PeerRegistry::in_memory(known);
+        self.connect_all();
+    }
+
     /// Returns a voter on the same host as `node`, and the host.
     pub(crate) fn voter_on_same_host(&self, node: u64, voters: &[u64]) -> Option<(u64, String)> {
         lock(&self.registry)
@@ -200,7 +221,7 @@ impl Peers {
     }
 
     /// Merges the addresses that a peer knows into the registry.
-    fn merge_addresses(self: &Arc<Peers>, hello: &Hello, proof: &HostProof) {
+    pub(crate) fn merge_addresses(self: &Arc<Peers>, hello: &Hello, proof: &HostProof) {
         let mut registry = lock(&self.registry);
         let hello = registry.without_unproven(hello, proof);
         let has_changed = registry.merge(self.local.node, &hello);
@@ -310,6 +331,11 @@ pub(crate) struct Responder {
 impl Responder {
     pub(crate) fn new(outbox: &Outbox, number: u64) -> Responder {
         Responder { outbox: outbox.clone(), number }
+    }
+
+    /// Returns true if a quarter of the outbox is in use.
+    pub(crate) fn is_congested(&self) -> bool {
+        self.outbox.bytes.load(Ordering::Relaxed) > OUTBOX_BYTES_MAX / 4
     }
 
     /// Sends the response. Ends the connection if the outbox is full, so that the requester knows

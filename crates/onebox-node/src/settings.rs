@@ -442,6 +442,34 @@ impl Settings {
             ));
         }
         self.check_peers()?;
+        self.check_clients()
+    }
+
+    /// Checks the settings that a gateway node uses.
+    pub(crate) fn check_gateway_node(&self) -> Result<(), SettingsError> {
+        let refuse = |message: String| Err(SettingsError(message));
+        if self.peers().next().is_none() || !self.peers().all(is_address) {
+            return refuse(format!(
+                "peers is {:?}; set peers to addresses of data nodes, each a host and a port, like \
+                 10.0.0.7:7400",
+                self.peers
+            ));
+        }
+        let is_local = |peer: &str| {
+            peer.starts_with("localhost:")
+                || peer.parse().is_ok_and(|peer: SocketAddr| peer.ip().is_loopback())
+        };
+        if !self.peer_tls.is_set() && !self.peer_clear_text && !self.peers().all(is_local) {
+            return refuse(format!(
+                "connections to {} would use clear text, which anyone on the network can read and \
+                 forge; set peer_tls, or set peer_clear_text = true on a private network",
+                self.peers
+            ));
+        }
+        self.check_clients()
+    }
+
+    fn check_clients(&self) -> Result<(), SettingsError> {
         let Settings { listen, gateway, .. } = self;
         if !listen.ip().is_loopback() && gateway.tls_certificate.is_empty() && !gateway.clear_text {
             return Err(SettingsError(format!(

@@ -125,6 +125,13 @@ impl Inbox {
 }
 
 impl TurnScheduler {
+    /// Returns the scheduler of a gateway node, which rejects all inputs.
+    pub(crate) fn without_replica() -> TurnScheduler {
+        let scheduler = TurnScheduler::default();
+        scheduler.inbox().is_closed = true;
+        scheduler
+    }
+
     /// Sets the replica. Inputs that were added earlier wait for its first turn.
     pub(crate) fn set_replica(&self, host: ReplicaHost) {
         *self.lock_replica() = Some(host);

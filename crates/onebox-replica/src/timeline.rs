@@ -122,6 +122,17 @@ impl EndedTimelines {
     pub fn has_timeline(&self, timeline: TimelineId) -> bool {
         self.0.contains_key(&timeline)
     }
+
+    /// Iterates over the timelines.
+    pub fn iter(&self) -> impl Iterator<Item = EndedTimeline> {
+        self.0.iter().map(|(id, last)| EndedTimeline { id: *id, last: *last })
+    }
+}
+
+impl FromIterator<EndedTimeline> for EndedTimelines {
+    fn from_iter<I: IntoIterator<Item = EndedTimeline>>(timelines: I) -> EndedTimelines {
+        EndedTimelines(timelines.into_iter().map(|ended| (ended.id, ended.last)).collect())
+    }
 }
 
 /// Writes the rows of a new timeline: the timeline that ended, and the pause of outgoing work.

@@ -1,4 +1,4 @@
-//! The binary of a service: its command line, its settings, and the subcommand `serve`.
+//! The binary of a service: its command line, its settings, and `serve` and `gateway`.
 
 use std::fmt::Write as _;
 use std::os::unix::process::CommandExt;
@@ -85,6 +85,7 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
         |run: &dyn Fn(&Settings) -> Result<ExitCode, String>| run(&adapt(read_settings(None)?)?);
     match matches.subcommand() {
         Some(("serve", arguments)) => serve(service, web, arguments, adapt),
+        Some(("gateway", arguments)) => exit_code(name, gateway(&service, web, arguments, adapt)),
         Some(("cluster", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::cluster::run(&service, settings, arguments)),
@@ -209,6 +210,14 @@ pub(crate) fn serve_command() -> Command {
         .after_help(settings_help())
 }
 
+fn gateway_command() -> Command {
+    let is_shared = |flag: &&Arg| ["listen", "peers", "settings"].contains(&flag.get_id().as_str());
+    Command::new("gateway")
+        .about("Runs a node without data, which serves the API of a cluster")
+        .args(serve_command().get_arguments().filter(is_shared))
+        .mut_arg("peers", |peers| peers.help("Peer addresses of some nodes, separated by commas"))
+}
+
 /// Returns the command line of a service.
 pub(crate) fn command(name: &'static str) -> Command {
     let command = Command::new(name)
@@ -220,6 +229,7 @@ pub(crate) fn command(name: &'static str) -> Command {
             "`{name} COMMAND --help` describes a command. `{name} serve --help` lists all settings."
         ))
         .subcommand(serve_command())
+        .subcommand(gateway_command())
         .subcommand(commands::demo::command())
         .subcommand(commands::cluster::command())
         .subcommand(commands::backup::backup_command())
@@ -300,6 +310,18 @@ fn serve(
     end(onebox_node::serve(service, &settings, specs, pages, events, None, stop))
 }
 
+fn gateway(
+    service: &Arc<dyn Service>,
+    web: &'static [WebFile],
+    arguments: &ArgMatches,
+    adapt: &Adapt<'_>,
+) -> Result<ExitCode, String> {
+    let settings = adapt(read_settings(Some(arguments))?)?;
+    logging::start(&settings)?;
+    let pages = crate::web::pages(service, web);
+    Ok(end(onebox_node::serve_gateway(service, &settings, pages, Box::pin(stop_signal()))))
+}
+
 fn failed(error: String) -> ExitCode {
     tracing::error!("{error}");
     ExitCode::FAILURE
@@ -361,7 +383,8 @@ pub(crate) fn read_settings(arguments: Option<&ArgMatches>) -> Result<Settings, 
     let mut settings =
         Settings::read(file.map(PathBuf::as_path), variables).map_err(|error| error.to_string())?;
     let Some(arguments) = arguments else { return Ok(settings) };
-    if let Some(data) = arguments.get_one::<PathBuf>("data") {
+    // `gateway` has only some of the flags.
+    if let Ok(Some(data)) = arguments.try_get_one::<PathBuf>("data") {
         settings.data.clone_from(data);
     }
     if let Some(listen) = arguments.get_one::<String>("listen") {
@@ -372,7 +395,7 @@ pub(crate) fn read_settings(arguments: Option<&ArgMatches>) -> Result<Settings, 
     for (name, setting) in
         [("peer-listen", &mut settings.peer_listen), ("peers", &mut settings.peers)]
     {
-        if let Some(given) = arguments.get_one::<String>(name) {
+        if let Ok(Some(given)) = arguments.try_get_one::<String>(name) {
             setting.clone_from(given);
         }
     }

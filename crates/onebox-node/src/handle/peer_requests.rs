@@ -1,5 +1,7 @@
 //! Requests, responses and replica messages that arrive from other nodes and admin clients.
 
+use std::sync::atomic::Ordering;
+
 use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Time};
@@ -10,7 +12,7 @@ use crate::peers::wire::{
     self, AdminCommand, AdminCommandKind, ApiKeysMessage, PeerRequest, PeerResponse, ReadMessage,
     ReplyMessage, RequestBody, StatusMessage,
 };
-use crate::peers::{Responder, lock};
+use crate::peers::{GATEWAY_NODE, Responder, lock};
 
 impl PartitionHandle {
     /// Passes a message to the local replica. If the inbox is full, drops the message, and its
@@ -83,7 +85,17 @@ impl PartitionHandle {
                 let refused = Reply::refused(Code::AlreadyExists, message);
                 self.respond(ReplyTo::Peer(responder), refused, LogIndex(0));
             }
-            None => self.respond(ReplyTo::Peer(responder), wire::unsupported(), LogIndex(0)),
+            Some(RequestBody::LeaderStatus(request)) => {
+                self.respond(
+                    ReplyTo::Peer(responder),
+                    self.leader_status(request),
+                    self.published(),
+                );
+            }
+            // `Partitions` handles the reads of events.
+            Some(RequestBody::Events(_)) | None => {
+                self.respond(ReplyTo::Peer(responder), wire::unsupported(), LogIndex(0))
+            }
         }
     }
 
@@ -166,6 +178,9 @@ impl PartitionHandle {
     pub(crate) fn handle_response(&self, node: u64, response: PeerResponse) {
         lock(&self.requests).client.observe_log_time(Time(response.time));
         let PeerResponse { number, at, reply, .. } = response;
+        if self.local_node == GATEWAY_NODE {
+            self.published.fetch_max(at, Ordering::AcqRel);
+        }
         match reply.map(|reply| reply.decode(self.schema())) {
             Some(Ok(reply)) => self.handle_reply(node, number, reply, LogIndex(at)),
             Some(Err(request_status)) => self.handle_request_status(node, number, request_status),

@@ -32,7 +32,7 @@ pub(crate) const FILE: &str = "peers";
 /// The nodes and their addresses. See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct PeerRegistry {
-    /// `None` for a node that runs alone.
+    /// `None` for a node that runs alone, and for a gateway node.
     path: Option<PathBuf>,
     nodes: BTreeMap<u64, Location>,
     /// Nodes that are no longer members. Only a removed node itself can add its address again,
@@ -95,6 +95,14 @@ impl PeerRegistry {
     /// Creates the registry of a node that runs alone. `address` is its admin socket.
     pub(crate) fn of_single_node(node: u64, address: String) -> PeerRegistry {
         let nodes = BTreeMap::from([(node, Location { address, since: 0, host: String::new() })]);
+        PeerRegistry { path: None, nodes, removed: BTreeSet::new() }
+    }
+
+    /// Creates the registry of a gateway node.
+    pub(crate) fn in_memory(known: &[NodeAddress]) -> PeerRegistry {
+        let location =
+            |NodeAddress { node, address, since, host }| (node, Location { address, since, host });
+        let nodes = known.iter().cloned().map(location).collect();
         PeerRegistry { path: None, nodes, removed: BTreeSet::new() }
     }
 

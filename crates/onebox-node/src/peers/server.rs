@@ -21,8 +21,8 @@ use super::incoming::Incoming;
 use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
-    CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, Responder, check, lock,
-    observers,
+    CONNECT_TIMEOUT, GATEWAY_NODE, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX,
+    Responder, check, lock, observers,
 };
 use crate::admin_socket::AdminListener;
 
@@ -30,6 +30,7 @@ use crate::admin_socket::AdminListener;
 pub(crate) struct Sender {
     /// `None` unless the sender is a node of the same cluster.
     node: Option<u64>,
+    is_gateway: bool,
     proof: HostProof,
 }
 
@@ -168,7 +169,8 @@ async fn accept(
         return Err(Status::invalid_argument("the first packet is not a hello"));
     };
     let (reply, is_peer) = Arc::clone(&acceptor).handshake(&hello, &proof)?;
-    let sender = Sender { node: is_peer.then_some(hello.node), proof };
+    let is_gateway = hello.node == GATEWAY_NODE && !hello.cluster.is_empty();
+    let sender = Sender { node: is_peer.then_some(hello.node), is_gateway, proof };
     let (outbox, batches) = Outbox::new();
     let sent = outbox.send(Packet::of(PacketBody::Hello(reply)));
     sent.map_err(|_| Status::resource_exhausted("the hello is larger than an outbox"))?;
@@ -206,7 +208,7 @@ impl Acceptor for Peers {
     }
 
     fn handle(self: Arc<Self>, sender: &Sender, outbox: &Outbox, packet: Packet) {
-        let is_peer = sender.node.is_some();
+        let is_node = sender.node.is_some() || sender.is_gateway;
         let is_sender = |node| sender.node == Some(node);
         match packet.body {
             Some(PacketBody::Replica(message))
@@ -214,7 +216,7 @@ impl Acceptor for Peers {
             {
                 self.handler.handle_replica_message(message)
             }
-            Some(PacketBody::Request(request)) if is_peer || is_admin_request(&request) => {
+            Some(PacketBody::Request(request)) if is_node || is_admin_request(&request) => {
                 self.handler.handle_request(Responder::new(outbox, request.number), request);
             }
             Some(PacketBody::Hello(hello)) if is_sender(hello.node) => {
@@ -243,8 +245,8 @@ impl Acceptor for Peers {
     }
 }
 
-/// Returns true for a node of this cluster, and false for a node that looks for a cluster and for
-/// an admin client. The latter two have no cluster.
+/// Returns true for a data node of this cluster. Returns false for a gateway node, a node that
+/// looks for a cluster, and an admin client. The latter two have no cluster.
 fn check_hello(peers: &Peers, hello: &Hello, proof: &HostProof) -> Result<bool, Status> {
     if hello.cluster.is_empty() {
         let hello = Hello {
@@ -255,6 +257,9 @@ fn check_hello(peers: &Peers, hello: &Hello, proof: &HostProof) -> Result<bool, 
         return check(&peers.local, &hello).map(|()| false).map_err(Status::failed_precondition);
     }
     check(&peers.local, hello).map_err(Status::failed_precondition)?;
+    if hello.node == GATEWAY_NODE {
+        return Ok(false);
+    }
     lock(&peers.registry).authenticate(hello, proof).map_err(Status::permission_denied)?;
     Ok(true)
 }

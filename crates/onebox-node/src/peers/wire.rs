@@ -14,6 +14,8 @@ use onebox_service::attempt::{
 use onebox_service::{Caller, Code, Schema, Time};
 use onebox_store::LogIndex;
 
+use crate::gateway_node::wire::{EventRequest, LeaderStatusRequest};
+
 /// Packets in order.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Batch {
@@ -59,7 +61,8 @@ pub(crate) struct Hello {
     /// The name of the cluster. Empty for admin clients and for a node without a cluster.
     #[prost(string, tag = "3")]
     pub(crate) cluster: String,
-    /// The identity of the sender. 0 for admin clients, and for a node that looks for a cluster.
+    /// The identity of the sender. 0 for admin clients, for gateway nodes, and for a node that
+    /// looks for a cluster.
     #[prost(uint64, tag = "4")]
     pub(crate) node: u64,
     /// All nodes in the sender's registry, including the sender.
@@ -108,7 +111,7 @@ pub(crate) struct PeerRequest {
     pub(crate) number: u64,
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
-    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub(crate) body: Option<RequestBody>,
 }
 
@@ -141,6 +144,10 @@ pub(crate) enum RequestBody {
     /// Lists, retries or cancels timers. Goes to the leader.
     #[prost(message, tag = "12")]
     Timers(TimerCommand),
+    #[prost(message, tag = "13")]
+    LeaderStatus(LeaderStatusRequest),
+    #[prost(message, tag = "14")]
+    Events(EventRequest),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -561,6 +568,7 @@ impl PeerResponse {
     pub(crate) fn request_status(
         number: u64,
         request_status: RequestStatus,
+        at: LogIndex,
         time: Time,
     ) -> PeerResponse {
         let (kind, method, response) = match request_status {
@@ -574,7 +582,7 @@ impl PeerResponse {
         let request_status = RequestStatusMessage { kind: kind as i32, method, response };
         PeerResponse {
             number,
-            at: 0,
+            at: at.0,
             time: time.0,
             reply: Some(ReplyMessage::RequestStatus(request_status)),
         }

@@ -12,6 +12,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
 
 use crate::client::{Connection, Request};
+use crate::gateway_nodes::{await_reason, start_gateway};
 use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
 use crate::turn;
@@ -568,6 +569,8 @@ fn a_certificate_proves_only_the_nodes_of_its_hosts() {
     second.await_line("is a voter of its cluster");
     // The node rejects the connection before it reads the id.
     check_denied(&["remove", "2f"]);
+    await_reason(&start_gateway(&first, &stranger), "for no host of this cluster");
+    await_reason(&start_gateway(&first, &two), "ready: this is a gateway node");
     second.kill();
 
     // The id of the second node, with the certificate of the first.

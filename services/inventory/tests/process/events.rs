@@ -122,10 +122,10 @@ fn every_node_returns_all_events_in_order() {
 }
 
 /// Reads server-sent events from a socket.
-struct Stream(BufReader<TcpStream>);
+pub(crate) struct Stream(BufReader<TcpStream>);
 
 impl Stream {
-    fn open(address: SocketAddr, path: &str, headers: &str) -> Stream {
+    pub(crate) fn open(address: SocketAddr, path: &str, headers: &str) -> Stream {
         let mut stream = TcpStream::connect(address).expect("the node is running");
         stream.set_read_timeout(Some(Duration::from_secs(60))).expect("the socket is open");
         let head = format!(
@@ -136,7 +136,7 @@ impl Stream {
     }
 
     /// Returns the next event with its id.
-    fn next(&mut self) -> (String, Value) {
+    pub(crate) fn next(&mut self) -> (String, Value) {
         let mut id = String::new();
         loop {
             let mut line = String::new();

@@ -20,6 +20,7 @@ mod endless_requests;
 mod events;
 mod fill;
 mod full_disk;
+mod gateway_nodes;
 mod headers;
 mod history;
 mod invalid_requests;

@@ -1,0 +1,63 @@
+//! The requests that only gateway nodes send. FORMAT.md has the same definitions. The response to
+//! each is a `Done` with an encoded message.
+
+use std::collections::BTreeMap;
+
+use onebox_replica::api_keys::ApiKey;
+use onebox_service::delivery::ReadEvents;
+
+use crate::peers::wire::NodeAddress;
+
+/// The response is a [`LeaderStatus`]. Only a leader that is ready accepts this request.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct LeaderStatusRequest {
+    /// The version of the sender's API keys.
+    #[prost(uint64, tag = "1")]
+    pub(crate) api_keys_version: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct LeaderStatus {
+    #[prost(uint64, tag = "1")]
+    pub(crate) term: u64,
+    /// The current log time. Deadlines then do not depend on the clock of a gateway node.
+    #[prost(fixed64, tag = "2")]
+    pub(crate) log_time: u64,
+    /// The peer registry of the leader.
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) nodes: Vec<NodeAddress>,
+    /// The last entry of each ended timeline.
+    #[prost(btree_map = "uint32, uint64", tag = "4")]
+    pub(crate) ended_timelines: BTreeMap<u32, u64>,
+    #[prost(uint64, tag = "5")]
+    pub(crate) api_keys_version: u64,
+    /// Empty unless the version is newer than that in the request.
+    #[prost(message, repeated, tag = "6")]
+    pub(crate) api_keys: Vec<ApiKey>,
+}
+
+/// A read of a tenant's events. Any data node accepts this request.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct EventRequest {
+    #[prost(string, tag = "1")]
+    pub(crate) tenant: String,
+    #[prost(enumeration = "EventRequestKind", tag = "2")]
+    pub(crate) kind: i32,
+    #[prost(message, required, tag = "3")]
+    pub(crate) read: ReadEvents,
+    /// The size at which a page ends.
+    #[prost(uint64, tag = "4")]
+    pub(crate) bytes: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(crate) enum EventRequestKind {
+    Unspecified = 0,
+    /// `Backend::events`. The response is an `EventsPage`.
+    Page = 1,
+    /// `Backend::find_position` of `read.after`. The response is a `String`.
+    FindPosition = 2,
+    /// `Backend::changed` since `read.after`. The response is a `bool`.
+    Changed = 3,
+}
