@@ -1,7 +1,7 @@
 //! The unacknowledged requests of one session: requests in progress, and requests whose outcome the
 //! caller does not know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use onebox_service::Time;
 use onebox_service::attempt::Command;
@@ -46,7 +46,10 @@ impl Call {
 /// The unacknowledged requests of one session, by sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
-    in_progress: BTreeMap<u64, Call>,
+    /// All requests from the oldest in progress to `last_sequence`. Completed requests are `None`.
+    in_progress: VecDeque<Option<Box<Call>>>,
+    /// The number of requests in progress.
+    count: usize,
     /// Requests with an unknown outcome, and the uptime until which they stay unacknowledged.
     retained: BTreeMap<u64, u64>,
     last_sequence: u64,
@@ -56,16 +59,37 @@ impl Calls {
     /// Adds a request. Returns its sequence number.
     pub(crate) fn add(&mut self, call: Call) -> u64 {
         self.last_sequence += 1;
-        self.in_progress.insert(self.last_sequence, call);
+        self.count += 1;
+        self.in_progress.push_back(Some(Box::new(call)));
         self.last_sequence
     }
 
     pub(crate) fn get_mut(&mut self, sequence: u64) -> Option<&mut Call> {
-        self.in_progress.get_mut(&sequence)
+        self.slot(sequence)?.as_deref_mut()
     }
 
     pub(crate) fn remove(&mut self, sequence: u64) -> Option<Call> {
-        self.in_progress.remove(&sequence)
+        let call = self.slot(sequence)?.take()?;
+        self.count -= 1;
+        while self.in_progress.front().is_some_and(Option::is_none) {
+            self.in_progress.pop_front();
+        }
+        Some(*call)
+    }
+
+    /// The sequence number of the oldest request in progress, or else that of the next request.
+    fn first_sequence(&self) -> u64 {
+        self.last_sequence + 1 - self.in_progress.len() as u64
+    }
+
+    fn slot(&mut self, sequence: u64) -> Option<&mut Option<Box<Call>>> {
+        let index = sequence.checked_sub(self.first_sequence())?;
+        self.in_progress.get_mut(usize::try_from(index).ok()?)
+    }
+
+    fn sequences_where(&self, holds: impl Fn(&Call) -> bool) -> Vec<u64> {
+        let calls = (self.first_sequence()..).zip(&self.in_progress);
+        calls.filter_map(|(sequence, call)| holds(call.as_ref()?).then_some(sequence)).collect()
     }
 
     /// Keeps a request unacknowledged, so that the replicas keep its response.
@@ -87,9 +111,8 @@ impl Calls {
     /// The lowest unacknowledged sequence number. Replicas may delete the stored responses to all
     /// requests with lower numbers.
     pub(crate) fn acknowledged_below(&self) -> u64 {
-        let in_progress = self.in_progress.keys().next();
-        let retained = self.retained.keys().next();
-        in_progress.into_iter().chain(retained).min().copied().unwrap_or(self.last_sequence + 1)
+        let first = self.first_sequence();
+        self.retained.keys().next().map_or(first, |retained| first.min(*retained))
     }
 
     /// The distance between the oldest unacknowledged request and the newest.
@@ -98,12 +121,12 @@ impl Calls {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.in_progress.len()
+        self.count
     }
 
     /// Schedules a retry of each attempt whose reply is overdue. The attempt may have taken effect.
     pub(crate) fn time_out_attempts(&mut self, now: u64) {
-        for call in self.in_progress.values_mut() {
+        for call in self.in_progress.iter_mut().flatten() {
             let is_overdue = call.sent_at.saturating_add(ATTEMPT_TIMEOUT_MICROS) <= now
                 || buggify("an attempt is repeated early", 64);
             if call.command.is_some() && call.retry_at.is_none() && is_overdue {
@@ -115,27 +138,25 @@ impl Calls {
 
     /// Makes all scheduled retries due now and resets their backoff.
     pub(crate) fn retry_now(&mut self, now: u64) {
-        for call in self.in_progress.values_mut().filter(|call| call.retry_at.is_some()) {
+        for call in self.in_progress.iter_mut().flatten().filter(|call| call.retry_at.is_some()) {
             (call.retry_at, call.backoff) = (Some(now), RETRY_FIRST_MICROS);
         }
     }
 
     /// The requests to send again now.
     pub(crate) fn due_retries(&self, now: u64) -> Vec<u64> {
-        let due =
-            self.in_progress.iter().filter(|(_, call)| call.retry_at.is_some_and(|at| at <= now));
-        due.map(|(sequence, _)| *sequence).collect()
+        self.sequences_where(|call| call.retry_at.is_some_and(|at| at <= now))
     }
 
     /// The requests whose callers stop waiting now.
     pub(crate) fn past_deadline(&self, now: u64) -> Vec<u64> {
-        let past =
-            self.in_progress.iter().filter(|(_, call)| call.deadline <= now && call.id.is_some());
-        past.map(|(sequence, _)| *sequence).collect()
+        self.sequences_where(|call| call.deadline <= now && call.id.is_some())
     }
 
     /// Removes all requests in progress and returns them in order.
     pub(crate) fn drain(&mut self) -> Vec<(u64, Call)> {
-        std::mem::take(&mut self.in_progress).into_iter().collect()
+        self.count = 0;
+        let calls = (self.first_sequence()..).zip(std::mem::take(&mut self.in_progress));
+        calls.filter_map(|(sequence, call)| Some((sequence, *call?))).collect()
     }
 }
