@@ -132,6 +132,11 @@ impl Client {
 
     /// Handles an input. Returns the effects to perform.
     pub fn step(&mut self, now: Now, input: Input) -> Vec<Effect> {
+        self.step_in_place(now, input).collect()
+    }
+
+    /// Like [`step`](Self::step), without an allocation for the effects.
+    pub(crate) fn step_in_place(&mut self, now: Now, input: Input) -> std::vec::Drain<'_, Effect> {
         match input {
             Input::Call(id, command, deadline) => self.call(now, id, command, deadline),
             Input::Reply(id, reply) if (id.session, id.sequence) == OPENING => {
@@ -148,7 +153,7 @@ impl Client {
             }
             Input::NodeStopped(why) => self.node_stopped(&why),
         }
-        std::mem::take(&mut self.effects)
+        self.effects.drain(..)
     }
 
     fn call(&mut self, now: Now, id: CallId, command: Command, deadline: u64) {
@@ -312,7 +317,7 @@ impl Client {
         }
     }
 
-    fn call_mut(&mut self, id: RequestId) -> Option<&mut Call> {
+    pub(crate) fn call_mut(&mut self, id: RequestId) -> Option<&mut Call> {
         self.sessions.get_mut(&id.session)?.get_mut(id.sequence.0)
     }
 

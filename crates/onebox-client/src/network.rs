@@ -220,6 +220,18 @@ impl<R: Clone> NetworkClient<R> {
         self.step(now, Input::Reply(id, reply))
     }
 
+    /// Returns the call that waits for a request.
+    pub fn call_of(&mut self, id: RequestId) -> Option<CallId> {
+        self.client.call_mut(id)?.id
+    }
+
+    /// Handles the reply `Overloaded` for a call that should wait instead of fail: sends the request
+    /// again after its backoff.
+    pub fn postpone(&mut self, now: Now, id: RequestId) -> Vec<NetworkEffect<R>> {
+        self.unanswered_since = None;
+        self.step(now, Input::Reply(id, Reply::Retry("the queue is full")))
+    }
+
     /// The node for the next attempt: the leader, if it is known.
     pub fn target(&self) -> u64 {
         self.routes.target()
@@ -301,7 +313,7 @@ impl<R: Clone> NetworkClient<R> {
     }
 
     fn step(&mut self, now: Now, input: Input) -> Vec<NetworkEffect<R>> {
-        let effects = self.client.step(self.with_log_time(now), input);
+        let effects = self.client.step_in_place(self.with_log_time(now), input);
         let network_effect = |effect| match effect {
             Effect::Send(attempt) => {
                 self.unanswered_since.get_or_insert(now.uptime);
@@ -312,6 +324,6 @@ impl<R: Clone> NetworkClient<R> {
                 NetworkEffect::Complete(id, result)
             }
         };
-        effects.into_iter().map(network_effect).collect()
+        effects.map(network_effect).collect()
     }
 }

@@ -25,6 +25,17 @@ pub trait Backend: Send + Sync + 'static {
     /// future does not cancel the call.
     fn call(&self, call: Call) -> Pending<Answer>;
 
+    /// Starts writes of a stream, in order, before it returns. All calls have the same caller and
+    /// deadline. The answers have the order of the calls.
+    fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+        call_each(self, calls)
+    }
+
+    /// Returns false if streams of calls must end, for example because the node stops.
+    fn accepts_streams(&self) -> bool {
+        self.health().ready
+    }
+
     /// Creates a tenant in the given partition. By default, a hash of the name selects the
     /// partition. For an existing tenant, the code of the answer is `ALREADY_EXISTS`. The gateway
     /// has checked the name with [`check_tenant_name`](crate::check_tenant_name).
@@ -168,6 +179,46 @@ pub struct Answer {
     pub repeated: bool,
     /// The header `Retry-After`. `None` unless the node is overloaded or unavailable.
     pub retry_after: Option<Duration>,
+}
+
+/// The answer to a call of a stream. The fields are those of [`Answer`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BatchAnswer {
+    /// Empty unless [`needs_request_id`](Self::needs_request_id), because an id costs a MAC.
+    pub request_id: String,
+    /// The position token, which the answers from one log entry share.
+    pub position: Arc<str>,
+    /// The encoded response, or the refusal.
+    pub outcome: Result<Vec<u8>, Refusal>,
+    /// True if this is the stored response to an earlier request with the same idempotency key.
+    pub repeated: bool,
+}
+
+impl BatchAnswer {
+    /// Returns true if the call failed, but may have taken effect.
+    pub fn needs_request_id(outcome: &Result<Vec<u8>, Refusal>) -> bool {
+        let codes = [Code::Unknown, Code::DeadlineExceeded, Code::DataLoss];
+        outcome.as_ref().is_err_and(|refusal| codes.contains(&refusal.code))
+    }
+}
+
+/// Starts each call by itself. Returns the answers in the order of the calls.
+pub(crate) fn call_each(
+    backend: &(impl Backend + ?Sized),
+    calls: Vec<Call>,
+) -> Pending<Vec<BatchAnswer>> {
+    let pending: Vec<_> = calls.into_iter().map(|call| backend.call(call)).collect();
+    Box::pin(async move {
+        let mut answers = Vec::with_capacity(pending.len());
+        for answer in pending {
+            let Answer { mut request_id, position, outcome, repeated, .. } = answer.await;
+            if !BatchAnswer::needs_request_id(&outcome) {
+                request_id.clear();
+            }
+            answers.push(BatchAnswer { request_id, position: position.into(), outcome, repeated });
+        }
+        answers
+    })
 }
 
 /// The outcome of a request: the request status, as the gateway returns it.

@@ -81,7 +81,10 @@ impl RequestBody {
         Ok((if joined.is_empty() { first } else { Bytes::from(joined) }, permit))
     }
 
-    async fn next_chunk(&mut self, deadline: Instant) -> Result<Option<Bytes>, Box<Problem>> {
+    pub(crate) async fn next_chunk(
+        &mut self,
+        deadline: Instant,
+    ) -> Result<Option<Bytes>, Box<Problem>> {
         loop {
             if self.body.is_end_stream() {
                 return Ok(None);

@@ -32,7 +32,7 @@ use crate::tenant_request::{check_position_length, check_role};
 
 pub(crate) const PATH: &str = "/onebox/v1/events";
 pub(crate) const GRPC_PATH: &str = "/onebox.v1.Events/Stream";
-/// The encoded `FileDescriptorSet` of the gRPC service.
+/// The encoded `FileDescriptorSet` of the gRPC services for events and for calls.
 pub(crate) const DESCRIPTORS: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/events.descriptors"));
 /// The pause of a stream at the end of the log, for each open stream. All streams together thus

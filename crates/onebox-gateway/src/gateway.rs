@@ -18,6 +18,7 @@ use onebox_service::{Code, MethodId, Schema, Service};
 use tokio::time::Instant;
 
 use crate::backend::{Access, Answer, Backend, Call, Consistency};
+use crate::call_stream::{self, Window};
 use crate::delivery::{ResponseGuard, UnsentResponses};
 use crate::headers::{self, RequestHeaders, header_value};
 use crate::limiter::{Limiter, Permit};
@@ -73,6 +74,7 @@ pub(crate) struct Gateway {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) service: Arc<dyn Service>,
     pub(crate) schema: &'static Schema,
+    pub(crate) stream_window: Arc<Window>,
     pub(crate) settings: GatewaySettings,
     pub(crate) routes: Arc<Routes>,
     /// Runs the specs that clients send. `None` if the node does not accept specs.
@@ -145,6 +147,7 @@ impl Gateway {
             backend,
             service,
             schema,
+            stream_window: Arc::default(),
             settings,
             metrics,
         }
@@ -156,6 +159,12 @@ impl Gateway {
         let protocol = protocol_of(&parts);
         let mut reply = match (self.admit(&parts.uri, &parts.headers), protocol) {
             (Err(problem), _) => self.local_reply("(rejected)", Err(problem)),
+            (Ok(head), _) if call_stream::is_requested(&parts, protocol) => {
+                match Box::pin(call_stream::open(self, &parts, body, protocol, head)).await {
+                    Ok(response) => return response,
+                    Err(problem) => self.local_reply(call_stream::PATH, Err(problem)),
+                }
+            }
             (Ok(head), Protocol::Grpc) if parts.uri.path() == events::GRPC_PATH => {
                 match Box::pin(events::grpc_stream(self, &parts, body, head)).await {
                     Ok(response) => {
@@ -170,8 +179,10 @@ impl Gateway {
                 let operation =
                     query.map_or(route.template, |method| self.schema.info(method).name);
                 let stream = match query {
-                    Some(method) => live::stream(self, &parts, &route, method, head).await,
-                    None => events::stream(self, &parts, head).await,
+                    Some(method) => {
+                        Box::pin(live::stream(self, &parts, &route, method, head)).await
+                    }
+                    None => Box::pin(events::stream(self, &parts, head)).await,
                 };
                 match stream {
                     Ok(response) => {
@@ -211,6 +222,7 @@ impl Gateway {
             | Target::Ready
             | Target::CreateTenant
             | Target::RequestOutcome
+            | Target::Calls
             | Target::Subscription(_)
             | Target::Message(_)
             | Target::Spec(_) => None,
@@ -254,6 +266,14 @@ impl Gateway {
         &self,
         headers: &HeaderMap,
     ) -> Result<RequestHeaders, Box<Problem>> {
+        self.parse_headers_and_tenants(headers).map(|(parsed, _)| parsed)
+    }
+
+    /// Like [`parse_headers`](Self::parse_headers). Also returns [`Access::tenants`].
+    pub(crate) fn parse_headers_and_tenants(
+        &self,
+        headers: &HeaderMap,
+    ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
         let Access { caller, tenants } = self.authenticate(headers)?;
         let mut parsed = RequestHeaders::parse(headers, &self.settings)?;
         parsed.caller = caller;
@@ -261,12 +281,9 @@ impl Gateway {
             [] => {}
             [only] if !headers.contains_key("onebox-tenant") => parsed.tenant.clone_from(only),
             allowed if allowed.contains(&parsed.tenant) => {}
-            _ => {
-                let message = format!("the token is not valid for the tenant {:?}", parsed.tenant);
-                return Err(Problem::new(Code::PermissionDenied, message));
-            }
+            _ => return Err(forbidden_tenant(&parsed.tenant)),
         }
-        Ok(parsed)
+        Ok((parsed, tenants))
     }
 
     /// Determines the caller of a request.
@@ -417,6 +434,12 @@ impl Gateway {
         }
         response
     }
+}
+
+/// Returns the error for a tenant that the token does not name.
+pub(crate) fn forbidden_tenant(tenant: &str) -> Box<Problem> {
+    let message = format!("the token is not valid for the tenant {tenant:?}");
+    Problem::new(Code::PermissionDenied, message)
 }
 
 /// Returns the time until the deadline, or an error if it has passed.

@@ -22,7 +22,7 @@ use crate::problem::Problem;
 use crate::specs::{self, SpecEncoding, SpecMethod};
 
 /// The compression byte and the length before each message.
-const PREFIX_BYTES: usize = 5;
+pub(crate) const PREFIX_BYTES: usize = 5;
 
 pub(crate) async fn handle(
     gateway: &Gateway,

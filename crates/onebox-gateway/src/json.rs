@@ -21,7 +21,7 @@ use crate::limits::{EMPTY_OBJECT_BYTES_MAX, QUERY_PARAMETERS_MAX};
 use crate::platform;
 use crate::problem::Problem;
 use crate::routes::{RouteError, RouteMatch, Target};
-use crate::{messages, specs, subscriptions};
+use crate::{call_stream, messages, specs, subscriptions};
 
 /// A request with its route.
 pub(crate) struct RoutedRequest<'r> {
@@ -59,6 +59,7 @@ pub(crate) async fn handle(
         Target::CreateTenant => platform::create_tenant(gateway, request).await,
         Target::RequestOutcome => platform::request_outcome(gateway, request).await,
         Target::Events => events::page(gateway, request).await,
+        Target::Calls => Err(call_stream::wrong_media_type()),
         // These futures are large. Without a box, every request would move their bytes.
         Target::Subscription(route) => {
             Box::pin(subscriptions::handle(gateway, request, route)).await
@@ -74,6 +75,7 @@ pub(crate) async fn handle(
         | Target::CreateTenant
         | Target::RequestOutcome
         | Target::Events
+        | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)
         | Target::Spec(_) => template,

@@ -16,6 +16,7 @@
 //! the two headers, because the gateway rejects them before it has parsed a request.
 //!
 //! Reading order: `gateway` (one request, in either protocol), `routes` and `json`, `grpc`,
+//! `call_stream` (many calls in one request),
 //! `platform`, `health_and_reflection`, `pages` (descriptions of the API), `specs`, `problem`
 //! (errors in both protocols), `delivery` (responses that clients have not received yet), `serve`
 //! and `tls` (connections), `shared_port` (several services), `local` (requests from other
@@ -23,6 +24,7 @@
 
 mod backend;
 mod body;
+mod call_stream;
 mod delivery;
 mod events;
 mod gateway;
@@ -50,7 +52,8 @@ mod tenant_request;
 mod tls;
 
 pub use backend::{
-    Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Pending, RequestOutcome,
+    Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Pending,
+    RequestOutcome,
 };
 pub use gateway::router;
 pub use limits::GatewaySettings;

@@ -45,6 +45,11 @@ impl Limiter {
         Permit { limiter: self.clone(), amount: 0 }
     }
 
+    /// Streams of calls pause while this is true, which leaves room for plain requests.
+    pub(crate) fn is_half_used(&self) -> bool {
+        self.with_whole().any(|limiter| limiter.in_use() > limiter.max / 2)
+    }
+
     pub(crate) fn in_use(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }

@@ -5,7 +5,7 @@
 //! - `2 * bodies_in_flight_bytes_max` for request bodies
 //! - `responses_in_flight_bytes_max` for responses, plus the responses to the writes that were in
 //!   flight when that limit was reached
-//! - `connections_max * (HEAD_BYTES_MAX + H2_WINDOW_BYTES)` for connections
+//! - `connections_max * (HEAD_BYTES_MAX + 2 * H2_WINDOW_BYTES)` for connections
 //! - `HEADS_IN_FLIGHT_BYTES_MAX` for the heads of requests that wait for a body or a response
 //! - `2 * PUBLIC_BYTES_MAX` and `PUBLIC_RESPONSES_MAX` streams for requests without a token
 
@@ -32,8 +32,8 @@ pub(crate) const PUBLIC_RESPONSES_MAX: usize = 1_024;
 pub(crate) const SHARES_MAX: usize = 16_384;
 /// The maximum length of an error message of the gateway, which may repeat text of the client.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 2_048;
-/// The flow control window of an HTTP/2 stream and of its connection. A body of the default maximum
-/// size takes two windows.
+/// The flow control window of an HTTP/2 stream. A body of the default maximum size takes two
+/// windows. A connection has two windows, so that a paused stream does not block other requests.
 pub(crate) const H2_WINDOW_BYTES: u32 = 512 * 1024;
 /// The maximum length of an idempotency key. Two UUIDs and a prefix fit. The node stores each key
 /// in a row.
@@ -89,6 +89,30 @@ pub(crate) const EVENTS_PAGE_BYTES: usize = 1024 * 1024;
 pub(crate) const EVENTS_STREAM_BYTES: usize = 64 * 1024;
 /// The maximum number of streams. Each one needs a connection or an HTTP/2 stream, and a task.
 pub(crate) const STREAMS_MAX: usize = 10_000;
+/// The slots for calls in flight on one stream, and on all streams of a node. A usual write takes
+/// one slot.
+pub(crate) const WINDOW_SLOTS_MAX: u32 = 16_384;
+/// The latency of a batch above which the node's window shrinks. Well below the time after which
+/// `onebox-client` repeats an attempt.
+pub(crate) const WINDOW_LATENCY_MAX: Duration = Duration::from_millis(400);
+/// The slots of the largest batch, and of the smallest window.
+pub(crate) const BATCH_SLOTS_MAX: u32 = 512;
+/// The estimated memory of a call in a batch, or of its error, besides the request.
+pub(crate) const CALL_OVERHEAD_BYTES: usize = 512;
+/// The request bytes per slot.
+pub(crate) const SLOT_BYTES: usize = 256;
+/// The slots of a read, whose response can be large.
+pub(crate) const READ_SLOTS: u32 = 64;
+/// The batches of one stream whose responses are not sent yet.
+pub(crate) const STREAM_BATCHES_MAX: usize = 1_024;
+/// The number of buffered request bytes at which a stream stops reading ahead.
+pub(crate) const STREAM_BUFFER_BYTES: usize = 64 * 1024;
+/// The number of unsent response bytes at which a stream starts no further call.
+pub(crate) const STREAM_UNSENT_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The interval at which a stream that waits for memory checks the limit again.
+pub(crate) const STREAM_PAUSE: Duration = Duration::from_millis(20);
+/// The interval at which an idle stream of calls checks whether the node stops.
+pub(crate) const STREAM_STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which `Health.Watch` checks the health of the node.
 pub(crate) const HEALTH_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of client addresses above which those without a connection are forgotten.
@@ -112,8 +136,8 @@ pub struct GatewaySettings {
     /// dozens of the largest responses. Above the limit, the gateway rejects new calls, but still
     /// sends the responses to writes that took effect.
     pub responses_in_flight_bytes_max: usize,
-    /// The maximum number of calls in flight. Default 16,384, which is also the default length of a
-    /// replica's queue.
+    /// The maximum number of calls in flight, without those of streams. Default 16,384, a quarter
+    /// of the default length of a replica's queue.
     pub calls_in_flight_max: usize,
     /// The maximum number of client connections. Default 2,048: larger numbers of clients usually
     /// share a proxy.

@@ -32,6 +32,7 @@ const LATENCY_BUCKETS: [f64; 14] = [
 #[derive(Debug, Clone)]
 pub struct Metrics {
     requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
+    streamed_calls: Family<RequestLabels, Counter>,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
 }
@@ -46,6 +47,7 @@ impl Default for Metrics {
     fn default() -> Metrics {
         Metrics {
             requests: Family::new_with_constructor(latency_histogram),
+            streamed_calls: Family::default(),
             connections: Gauge::default(),
             connections_refused: Counter::default(),
         }
@@ -64,6 +66,16 @@ impl Metrics {
         self.requests.get_or_create(&labels).observe(took.as_secs_f64());
     }
 
+    /// Counts calls of a stream that have the same method and code.
+    pub(crate) fn count_streamed_calls(
+        &self,
+        method: &'static str,
+        code: &'static str,
+        count: usize,
+    ) {
+        self.streamed_calls.get_or_create(&RequestLabels { method, code }).inc_by(count as u64);
+    }
+
     fn registry(&self) -> Registry {
         let mut registry = Registry::with_prefix("onebox");
         registry.register_with_unit(
@@ -72,6 +84,7 @@ impl Metrics {
             Unit::Seconds,
             self.requests.clone(),
         );
+        registry.register("streamed_calls", "Calls on streams", self.streamed_calls.clone());
         registry.register("connections", "Open client connections", self.connections.clone());
         registry.register(
             "connections_refused",

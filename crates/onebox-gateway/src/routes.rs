@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 use onebox_service::{MethodId, Schema, Verb};
 use percent_encoding::percent_decode_str;
 
-use crate::events;
 use crate::limits::COMPARED_PATH_BYTES_MAX;
 use crate::messages::{self, MessageRoute};
 use crate::specs::SpecMethod;
 use crate::subscriptions::SubscriptionRoute;
+use crate::{call_stream, events};
 
 /// The handler of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub(crate) enum Target {
     RequestOutcome,
     /// `GET /onebox/v1/events`
     Events,
+    /// `POST /onebox/v1/calls`
+    Calls,
     /// A route of named subscriptions.
     Subscription(SubscriptionRoute),
     /// A route of messages and followed services.
@@ -43,13 +45,14 @@ pub(crate) enum Target {
 }
 
 /// The platform routes of every node.
-const PLATFORM: [(Verb, &str, Target); 6] = [
+const PLATFORM: [(Verb, &str, Target); 7] = [
     (Verb::Get, "/", Target::Index),
     (Verb::Get, "/health/live", Target::Live),
     (Verb::Get, "/health/ready", Target::Ready),
     (Verb::Post, "/onebox/v1/tenants", Target::CreateTenant),
     (Verb::Get, "/onebox/v1/requests/{id}", Target::RequestOutcome),
     (Verb::Get, events::PATH, Target::Events),
+    (Verb::Post, call_stream::PATH, Target::Calls),
 ];
 
 const SUBSCRIPTIONS: [(Verb, &str, SubscriptionRoute); 10] = [

@@ -130,7 +130,7 @@ fn builder(settings: &GatewaySettings) -> Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .max_header_list_size(u32::try_from(HEAD_BYTES_MAX).expect("HEAD_BYTES_MAX fits into u32"))
         .initial_stream_window_size(H2_WINDOW_BYTES)
-        .initial_connection_window_size(H2_WINDOW_BYTES)
+        .initial_connection_window_size(2 * H2_WINDOW_BYTES)
         .max_concurrent_streams(settings.streams_per_connection_max)
         .keep_alive_interval(H2_PING_INTERVAL)
         .keep_alive_timeout(H2_PING_INTERVAL);

@@ -90,10 +90,19 @@ impl Messages {
     }
 
     /// Ends a gRPC stream with an error.
-    pub(crate) async fn end_grpc(mut self, problem: &Problem) {
+    pub(crate) async fn end_grpc(self, problem: &Problem) {
         let code = tonic::Code::from(problem.refusal.code as i32);
+        self.send_status(tonic::Status::new(code, &problem.refusal.message)).await;
+    }
+
+    /// Ends a gRPC stream without an error.
+    pub(crate) async fn complete_grpc(self) {
+        self.send_status(tonic::Status::ok("")).await;
+    }
+
+    async fn send_status(mut self, status: tonic::Status) {
         let mut trailers = http::HeaderMap::new();
-        if tonic::Status::new(code, &problem.refusal.message).add_header(&mut trailers).is_ok() {
+        if status.add_header(&mut trailers).is_ok() {
             // The client may have disconnected.
             let _ = self.sender.send_trailers(trailers).await;
         }

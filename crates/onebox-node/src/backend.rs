@@ -1,12 +1,14 @@
 //! The gateway's backend: sends each request to the partition of its tenant.
 
+mod write_batch;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::{
-    Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Page, Pending, RequestOutcome,
-    SpecRunner,
+    Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Page, Pending,
+    RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{self as replica, EndedTimelines};
@@ -91,6 +93,14 @@ impl Backend for NodeBackend {
             return send(&handle, call);
         }
         Box::pin(send_and_follow_placement(Arc::clone(&self.partitions), handle, call))
+    }
+
+    fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+        write_batch::send(&self.partitions, calls)
+    }
+
+    fn accepts_streams(&self) -> bool {
+        !self.partitions.all().any(|handle| handle.is_stopping())
     }
 
     fn create_tenant(

@@ -11,6 +11,7 @@
 //! Locks: a thread may hold `requests` while it adds an input to the scheduler's inbox, but must
 //! release it before it runs a turn, because the turn returns replies through this handle.
 
+mod batches;
 mod leader_status;
 mod peer_requests;
 mod slow_requests;
@@ -20,8 +21,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use foldhash::fast::FixedState;
 use onebox_client::{CallId, CallResult, NetworkClient, NetworkEffect, Now, Outcome, ReadTarget};
-use onebox_gateway::{Answer, Health, latency_histogram};
+use onebox_gateway::{Answer, BatchAnswer, Health, latency_histogram};
 use onebox_replica::api_keys::ApiKey;
 use onebox_replica::peer::PeerBody;
 use onebox_replica::request_ids::RequestOwner;
@@ -35,6 +37,7 @@ use onebox_store::state::View;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::oneshot;
 
+use self::batches::Batches;
 use crate::client_ids::ClientIds;
 use crate::clocks::{Clocks, micros};
 use crate::event_feed::EventFeed;
@@ -53,7 +56,7 @@ const CLIENT_TICK: Duration = Duration::from_millis(20);
 /// The number of pending requests up to which a new leader receives all of them at once. In a
 /// cluster of three nodes, they then fit into the leader's inbox. If more are pending, the client
 /// sends each of them after its backoff.
-const IMMEDIATE_RETRY_PENDING_MAX: usize = 1_024;
+const IMMEDIATE_RETRY_PENDING_MAX: usize = 20_000;
 /// The longest turn during which this node still reports itself as ready. During a longer turn,
 /// another node becomes the leader.
 const TURN_DURATION_MAX: Duration = Duration::from_secs(2);
@@ -123,6 +126,9 @@ pub(crate) struct PartitionHandle {
     /// The uptime at which the scheduler last updated status and health.
     updated_at: AtomicU64,
     requests: Mutex<Requests>,
+    /// Replies of the local replica that wait for a network thread: at most one per sent message.
+    replies: Mutex<Vec<(Token, Reply, LogIndex)>>,
+    has_replies: tokio::sync::Notify,
     pub(crate) events: EventFeed,
     /// How often the leader has changed.
     leader_changes: AtomicU64,
@@ -134,11 +140,12 @@ pub(crate) struct PartitionHandle {
 struct Requests {
     client: NetworkClient<ReadRequest>,
     last_number: u64,
-    calls: HashMap<u64, oneshot::Sender<Completed>>,
-    reads: HashMap<u64, oneshot::Sender<Completed>>,
+    calls: HashMap<u64, oneshot::Sender<Completed>, FixedState>,
+    batches: Batches,
+    reads: HashMap<u64, oneshot::Sender<Completed>, FixedState>,
     /// Messages that wait for a reply. For each, the node to which it was sent and the receiver of
     /// the reply.
-    sent: HashMap<u64, (u64, ReplyTo)>,
+    sent: HashMap<u64, (u64, ReplyTo), FixedState>,
 }
 
 /// The response to a call or a read. The waiting task converts it to an [`Answer`], so that no lock
@@ -212,6 +219,22 @@ impl Requests {
         number
     }
 
+    /// Passes the reply to an attempt to the client. A full queue only delays a call of a batch.
+    fn attempt_reply(
+        &mut self,
+        now: Now,
+        from: u64,
+        id: RequestId,
+        reply: Reply,
+    ) -> Vec<NetworkEffect<ReadRequest>> {
+        if matches!(reply, Reply::Overloaded)
+            && self.client.call_of(id).is_some_and(|call| !self.calls.contains_key(&call.0))
+        {
+            return self.client.postpone(now, id);
+        }
+        self.client.reply(now, from, id, reply)
+    }
+
     /// Removes the message to which `node` replies. Returns `None` for late and foreign replies.
     fn remove_sent(&mut self, node: u64, number: u64) -> Option<ReplyTo> {
         self.sent.get(&number).filter(|(to, _)| *to == node)?;
@@ -232,9 +255,10 @@ impl PartitionHandle {
         let requests = Requests {
             client: NetworkClient::new(vec![local_node.0]),
             last_number: u64::from(partition),
-            calls: HashMap::new(),
-            reads: HashMap::new(),
-            sent: HashMap::new(),
+            calls: HashMap::default(),
+            batches: Batches::default(),
+            reads: HashMap::default(),
+            sent: HashMap::default(),
         };
         let health = Health { ready: false, reason: "starting".to_owned() };
         Arc::new(PartitionHandle {
@@ -256,6 +280,8 @@ impl PartitionHandle {
             health: Mutex::new(health),
             updated_at: AtomicU64::new(0),
             requests: Mutex::new(requests),
+            replies: Mutex::default(),
+            has_replies: tokio::sync::Notify::new(),
             events: EventFeed::default(),
             leader_changes: AtomicU64::new(0),
             sync_duration: latency_histogram(),
@@ -297,6 +323,26 @@ impl PartitionHandle {
         receiver
     }
 
+    /// Starts one or more calls in order. Their responses arrive together, in the same order.
+    pub(crate) fn call_batch(
+        &self,
+        commands: impl ExactSizeIterator<Item = Command>,
+        timeout: Duration,
+    ) -> oneshot::Receiver<Vec<Completed>> {
+        let (sender, receiver) = oneshot::channel();
+        let mut requests = lock(&self.requests);
+        let now = self.now();
+        let deadline = now.uptime.saturating_add(micros(timeout));
+        let Requests { batches, last_number, .. } = &mut *requests;
+        for (number, command) in batches.add(last_number, commands.len(), sender).zip(commands) {
+            let effects = requests.client.call(now, CallId(number), command, deadline);
+            self.perform(&mut requests, now, effects, LogIndex(0));
+        }
+        drop(requests);
+        self.scheduler.schedule_turn();
+        receiver
+    }
+
     /// Starts a read. The response arrives by the deadline at the latest.
     pub(crate) fn read(&self, read: ReadRequest) -> oneshot::Receiver<Completed> {
         let (sender, receiver) = oneshot::channel();
@@ -318,13 +364,39 @@ impl PartitionHandle {
 
     /// Formats the response to a request for the gateway.
     pub(crate) fn answer(&self, owner: RequestOwner<'_>, completed: Completed) -> Answer {
-        let Completed { id, number, at, outcome, repeated, retry_after } = completed;
-        let request_id = id.map_or_else(
-            || format!("{READ_ID_PREFIX}{number:x}"),
-            |id| self.client_ids.requests().write(owner, self.partition, id),
-        );
+        let request_id = self.request_id(owner, &completed);
+        let Completed { at, outcome, repeated, retry_after, .. } = completed;
         let position = self.client_ids.write(self.partition, at);
         Answer { request_id, position, outcome, repeated, retry_after }
+    }
+
+    /// Formats the responses to a batch for the gateway.
+    pub(crate) fn answer_batch<'o>(
+        &self,
+        owners: impl Iterator<Item = RequestOwner<'o>>,
+        batch: Vec<Completed>,
+    ) -> Vec<BatchAnswer> {
+        let mut answers = Vec::with_capacity(batch.len());
+        let (mut last, mut position) = (None, Arc::<str>::default());
+        for (owner, completed) in owners.zip(batch) {
+            let request_id = match BatchAnswer::needs_request_id(&completed.outcome) {
+                true => self.request_id(owner, &completed),
+                false => String::new(),
+            };
+            let Completed { at, outcome, repeated, .. } = completed;
+            if last.replace(at) != Some(at) {
+                position = self.client_ids.write(self.partition, at).into();
+            }
+            answers.push(BatchAnswer { request_id, position: position.clone(), outcome, repeated });
+        }
+        answers
+    }
+
+    fn request_id(&self, owner: RequestOwner<'_>, completed: &Completed) -> String {
+        completed.id.map_or_else(
+            || format!("{READ_ID_PREFIX}{:x}", completed.number),
+            |id| self.client_ids.requests().write(owner, self.partition, id),
+        )
     }
 
     /// Returns a request id for a request that is refused before it is sent.
@@ -444,7 +516,7 @@ impl PartitionHandle {
         };
         let Err(reply) = sent else { return Vec::new() };
         requests.sent.remove(&number);
-        requests.client.reply(now, to, id, reply)
+        requests.attempt_reply(now, to, id, reply)
     }
 
     fn send_read(
@@ -509,7 +581,6 @@ impl PartitionHandle {
         result: CallResult,
         at: LogIndex,
     ) {
-        let Some(sender) = requests.calls.remove(&call.0) else { return };
         let (outcome, repeated, retry_after) = match result.outcome {
             Outcome::Done { response, repeated } => (Ok(response), repeated, None),
             Outcome::Refused(refusal) => {
@@ -519,8 +590,12 @@ impl PartitionHandle {
             Outcome::Overloaded => (Err(refusal_of(Reply::Overloaded)), false, Some(RETRY_AFTER)),
         };
         let (id, number, at) = (result.id, call.0, self.position_or_published(at));
-        // The gateway drops the receiver when a client disconnects.
-        let _ = sender.send(Completed { id, number, at, outcome, repeated, retry_after });
+        let completed = Completed { id, number, at, outcome, repeated, retry_after };
+        match requests.calls.remove(&number) {
+            // The gateway drops the receiver when a client disconnects.
+            Some(sender) => drop(sender.send(completed)),
+            None => requests.batches.complete(completed),
+        }
     }
 
     fn complete_read(
@@ -547,6 +622,25 @@ impl PartitionHandle {
 
     // ---- replies ----
 
+    /// Takes the replies of a turn. A network thread delivers them, so that the replica's thread
+    /// needs one short lock and one wake-up for all of them.
+    pub(crate) fn queue_replies(&self, replies: &mut Vec<(Token, Reply, LogIndex)>) {
+        if !replies.is_empty() {
+            lock(&self.replies).append(replies);
+            self.has_replies.notify_one();
+        }
+    }
+
+    /// Delivers the queued replies. Takes them while `requests` is locked, so that no other thread
+    /// still holds undelivered replies when this function returns.
+    pub(crate) fn deliver_replies(&self) {
+        let mut requests = lock(&self.requests);
+        let (replies, now) = (std::mem::take(&mut *lock(&self.replies)), self.now());
+        for reply in replies {
+            self.deliver_reply(&mut requests, now, self.local_node, reply);
+        }
+    }
+
     /// Handles a reply of the local replica.
     pub(crate) fn on_reply(&self, to: Token, reply: Reply, at: LogIndex) {
         self.handle_reply(self.local_node, to.0, reply, at);
@@ -571,25 +665,30 @@ impl PartitionHandle {
 
     fn handle_reply(&self, from: u64, number: u64, reply: Reply, at: LogIndex) {
         let mut requests = lock(&self.requests);
+        self.deliver_reply(&mut requests, self.now(), from, (Token(number), reply, at));
+    }
+
+    fn deliver_reply(
+        &self,
+        requests: &mut Requests,
+        now: Now,
+        from: u64,
+        (Token(number), reply, at): (Token, Reply, LogIndex),
+    ) {
         let Some(reply_to) = requests.remove_sent(from, number) else { return };
         let reply = reply_to.validate(reply);
-        let now = self.now();
         let effects = match reply_to {
-            ReplyTo::Attempt(id) => requests.client.reply(now, from, id, reply),
+            ReplyTo::Attempt(id) => requests.attempt_reply(now, from, id, reply),
             ReplyTo::Read(number) => requests.client.read_reply(now, from, number, reply),
             ReplyTo::RequestStatus(_) | ReplyTo::Task(_) => {
                 if let Reply::NotLeader(leader) = &reply {
                     requests.client.redirect(from, *leader);
                 }
-                drop(requests);
                 return self.respond(reply_to, reply, at);
             }
-            ReplyTo::Peer(_) => {
-                drop(requests);
-                return self.respond(reply_to, reply, at);
-            }
+            ReplyTo::Peer(_) => return self.respond(reply_to, reply, at),
         };
-        self.perform(&mut requests, now, effects, at);
+        self.perform(requests, now, effects, at);
     }
 
     fn handle_request_status(&self, from: u64, number: u64, status: RequestStatus) {
@@ -850,18 +949,23 @@ impl PartitionHandle {
         }
     }
 
-    /// Enforces deadlines, timeouts and retries, even while the scheduler is busy. Runs as long as
-    /// the node.
+    /// Delivers queued replies. Enforces deadlines, timeouts and retries, even while the scheduler
+    /// is busy. Runs as long as the node.
     pub(crate) async fn run_request_ticks(self: Arc<PartitionHandle>) {
         let mut ticks = tokio::time::interval(CLIENT_TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
-            let mut requests = lock(&self.requests);
-            let now = self.now();
-            let effects = requests.client.tick(now);
-            self.perform(&mut requests, now, effects, LogIndex(0));
-            drop(requests);
+            let is_tick = tokio::select! {
+                _ = ticks.tick() => true,
+                () = self.has_replies.notified() => false,
+            };
+            self.deliver_replies();
+            if is_tick {
+                let mut requests = lock(&self.requests);
+                let now = self.now();
+                let effects = requests.client.tick(now);
+                self.perform(&mut requests, now, effects, LogIndex(0));
+            }
             self.scheduler.schedule_turn();
         }
     }

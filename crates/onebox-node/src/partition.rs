@@ -146,6 +146,7 @@ pub(crate) fn start(parts: PartitionParts) {
         readers,
         slow_request_file,
         events: Arc::clone(&events),
+        replies: Vec::new(),
         has_stopped: false,
     };
     let host = ReplicaHost {
@@ -259,6 +260,7 @@ impl ReplicaHost {
         let needs_turn =
             take_turn(&mut self.replica, clock, self.batch.drain(..), &mut self.effects);
         self.effects.handle.set_log_time_estimate(self.replica.log_time(clock), clock.uptime);
+        self.effects.handle.queue_replies(&mut self.effects.replies);
         let serving = self.replica.status().serving_leader;
         if serving != self.serving {
             self.serving = serving;
@@ -394,7 +396,17 @@ struct EffectHost {
     readers: Readers,
     slow_request_file: Arc<SlowRequestFile>,
     events: Reports,
+    /// The replies of the current turn.
+    replies: Vec<(Token, Reply, LogIndex)>,
     has_stopped: bool,
+}
+
+impl EffectHost {
+    /// Delivers all replies on this thread. The requests without a reply fail afterwards.
+    fn deliver_last_replies(&mut self) {
+        self.handle.queue_replies(&mut self.replies);
+        self.handle.deliver_replies();
+    }
 }
 
 impl Host for EffectHost {
@@ -411,7 +423,7 @@ impl Host for EffectHost {
     }
 
     fn reply(&mut self, to: Token, reply: Reply, at: LogIndex) {
-        self.handle.on_reply(to, reply, at);
+        self.replies.push((to, reply, at));
     }
 
     fn send_request_status(&mut self, to: Token, request_status: RequestStatus) {
@@ -605,11 +617,13 @@ impl Host for EffectHost {
     }
 
     fn drained(&mut self) {
+        self.deliver_last_replies();
         self.has_stopped = true;
         (self.events)(PartitionReport::Drained);
     }
 
     fn stop(&mut self, stop: StopReason) {
+        self.deliver_last_replies();
         self.has_stopped = true;
         self.handle.replica_stopped(&stop.to_string());
         (self.events)(PartitionReport::Stopped(stop));

@@ -42,8 +42,8 @@ pub(crate) const PROTOCOL: u32 = 1;
 pub(crate) const PROTOCOL_MIN: u32 = 1;
 /// The identity of every gateway node. No data node has this identity.
 pub(crate) const GATEWAY_NODE: u64 = 0;
-/// Packets in an outbox.
-const OUTBOX_PACKETS_MAX: usize = 16_384;
+/// Packets in an outbox: twice the calls that a node can have in flight.
+const OUTBOX_PACKETS_MAX: usize = 65_536;
 /// Bytes in an outbox.
 const OUTBOX_BYTES_MAX: usize = 64 << 20;
 /// A batch accepts no further packet once it has this many bytes.

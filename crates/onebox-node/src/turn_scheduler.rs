@@ -22,10 +22,11 @@ use onebox_replica::{Input, PersistBatch};
 
 use crate::partition::ReplicaHost;
 
-/// Inputs from clients and peers that may wait for a turn.
-const INBOX_INPUTS_MAX: usize = 4_096;
-/// Inputs that one turn takes.
-const TURN_INPUTS_MAX: usize = 1_024;
+/// Inputs from clients and peers that may wait for a turn. The full streams of three nodes fit.
+const INBOX_INPUTS_MAX: usize = 65_536;
+/// Inputs that one turn takes. Attempts only move to the replica's queue, and must not delay the
+/// acknowledgements behind them for many turns.
+const TURN_INPUTS_MAX: usize = 4_096;
 /// While a frame is being synced, attempts wait in the inbox until there are this many, or until
 /// the sync ends. The log could not write their entry earlier anyway.
 const SYNC_ATTEMPTS_MAX: usize = 16;
@@ -172,8 +173,12 @@ impl TurnScheduler {
     /// Runs a turn on the calling thread if all inputs are reads. Otherwise wakes the thread that
     /// should run the next turn. The caller must not hold a lock that a reply needs.
     pub(crate) fn schedule_turn(&self) {
-        let has_only_reads = self.inbox().has_only_reads();
-        if has_only_reads && let Ok(replica) = self.replica.try_lock() {
+        let inbox = self.inbox();
+        if !inbox.has_only_reads() {
+            return self.wake(inbox);
+        }
+        drop(inbox);
+        if let Ok(replica) = self.replica.try_lock() {
             let inbox = self.inbox();
             if inbox.has_only_reads() {
                 return self.run_locked(replica, inbox, Vec::new());

@@ -42,7 +42,8 @@ pub struct Limits {
     pub index_fill_rows_max: u32,
     /// Bytes of rows at which such a step ends early; at least 1.
     pub index_fill_bytes_max: u32,
-    /// Requests in the queue: about 100 ms of work. Further requests are rejected as overload.
+    /// Requests in the queue: the full streams of three nodes fit, with room for plain requests.
+    /// Further requests are rejected as overload.
     pub queue_requests_max: usize,
     /// Bytes of the requests in the queue.
     pub queue_bytes_max: usize,
@@ -218,7 +219,7 @@ impl Default for Limits {
             turn_rows_max: 50_000,
             index_fill_rows_max: 1024,
             index_fill_bytes_max: MIB as u32,
-            queue_requests_max: 16 * KIB,
+            queue_requests_max: 64 * KIB,
             queue_bytes_max: 64 * MIB,
             reads_waiting_max: 16 * KIB,
             held_replies_max: 16 * KIB,

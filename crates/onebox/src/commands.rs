@@ -5,6 +5,7 @@
 mod admin_api;
 pub(crate) mod backup;
 pub(crate) mod call;
+mod call_stream;
 pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod demo;

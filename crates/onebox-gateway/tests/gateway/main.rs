@@ -6,6 +6,7 @@ mod fake;
 
 mod access;
 mod bounds;
+mod call_streams;
 mod calls;
 mod errors;
 mod grpc;

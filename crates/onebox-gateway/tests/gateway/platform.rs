@@ -46,6 +46,7 @@ async fn the_index_lists_methods_and_routes() {
                     "POST /onebox/v1/tenants",
                     "GET /onebox/v1/requests/{id}",
                     "GET /onebox/v1/events",
+                    "POST /onebox/v1/calls",
                     "GET /onebox/v1/subscriptions",
                     "PUT /onebox/v1/subscriptions/{name}",
                     "GET /onebox/v1/subscriptions/{name}",

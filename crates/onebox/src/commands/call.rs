@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_service::{MethodId, Schema};
 use onebox_spec::{Catalogue, catalogue};
@@ -26,7 +26,7 @@ pub(crate) fn command() -> Command {
         .arg(
             Arg::new("method")
                 .value_name("METHOD")
-                .required_unless_present("file")
+                .required_unless_present_any(["file", "stream"])
                 .help("Name of the method, as `schema` prints it"),
         )
         .arg(Arg::new("request").value_name("JSON").default_value("{}").help("The request"))
@@ -40,6 +40,13 @@ pub(crate) fn command() -> Command {
                     "File with a method and a request on each line; a line that took effect \
                      earlier has no effect when the file is sent again",
                 ),
+        )
+        .arg(
+            Arg::new("stream")
+                .long("stream")
+                .action(ArgAction::SetTrue)
+                .conflicts_with_all(["method", "file", "key"])
+                .help("Sends the lines of standard input in batches; the format is that of --file"),
         )
         .args(connection_arguments())
         .arg(
@@ -123,6 +130,13 @@ pub(crate) fn run(
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     let client = client_of(settings, arguments)?;
     let (codec, catalogue) = (Codec::new(schema), Catalogue::new(schema));
+    if arguments.get_flag("stream") {
+        return super::call_stream::run(|mut request| {
+            request.tenant = given("tenant").map(str::to_owned);
+            request.token = given("token").map(str::to_owned);
+            Ok(runtime.block_on(client.send(&request, None, &mut 0))?.body)
+        });
+    }
     for Request { method, json, key } in requests {
         let id = find(schema, method)?;
         let mut request = codec.request(id, &encode(&catalogue, id, json)?)?;

@@ -37,6 +37,11 @@ pub(crate) struct HttpRequest {
 }
 
 impl HttpRequest {
+    fn media_type(&self) -> &'static str {
+        let is_stream = self.path == super::call_stream::PATH;
+        if is_stream { "application/x-ndjson" } else { "application/json" }
+    }
+
     pub(crate) fn get(path: String) -> HttpRequest {
         let (method, body) = (HttpMethod::GET, Bytes::new());
         HttpRequest { method, path, body, tenant: None, token: None }
@@ -130,7 +135,7 @@ impl HttpClient {
         let mut builder = Request::builder()
             .method(&request.method)
             .uri(format!("{address}{}", request.path))
-            .header(header::CONTENT_TYPE, "application/json");
+            .header(header::CONTENT_TYPE, request.media_type());
         if let Some(service) = self.service {
             builder = builder.header(header::HOST, format!("{service}.localhost"));
         }

@@ -11,6 +11,7 @@ mod attacks;
 mod authentication;
 mod backup;
 mod balancers;
+mod call_streams;
 mod client;
 mod cluster;
 mod corruption;

@@ -1,0 +1,72 @@
+//! Sends a batch of writes from a stream to the partitions of their tenants.
+//!
+//! Invariant: each function starts its calls before it returns a future, so that consecutive
+//! batches reach a partition in order.
+
+use std::sync::Arc;
+
+use onebox_gateway::{BatchAnswer, Call, Pending};
+use onebox_replica::request_ids::RequestOwner;
+use onebox_service::attempt::Command;
+
+use crate::handle::PartitionHandle;
+use crate::partitions::Partitions;
+
+/// See [`onebox_gateway::Backend::write_batch`].
+pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+    if partitions.first().partitions == 1 {
+        return send_to(partitions.first(), calls);
+    }
+    let (answers, partitions) = (distribute(partitions, calls.clone()), Arc::clone(partitions));
+    Box::pin(async move {
+        let mut answers = answers.await;
+        // A home partition refuses the calls of a tenant that was placed in another partition.
+        let is_misplaced = |(answer, call): &(&mut BatchAnswer, Call)| {
+            let placed = |refusal| partitions.record_tenant_placement(&call.tenant, refusal);
+            answer.outcome.as_ref().err().and_then(placed).is_some()
+        };
+        let (refused, calls): (Vec<_>, _) =
+            answers.iter_mut().zip(calls).filter(is_misplaced).unzip();
+        let repeated = distribute(&partitions, calls).await;
+        refused.into_iter().zip(repeated).for_each(|(refused, answer)| *refused = answer);
+        answers
+    })
+}
+
+/// Sends one batch to each partition. Returns the answers in the order of the calls.
+fn distribute(partitions: &Partitions, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+    let mut batches = vec![Vec::new(); partitions.first().partitions as usize];
+    let mut order = Vec::with_capacity(calls.len());
+    for call in calls {
+        let partition = partitions.of_tenant(&call.tenant).partition as usize;
+        order.push(partition);
+        batches[partition].push(call);
+    }
+    let pending: Vec<_> =
+        partitions.all().zip(batches).map(|(handle, calls)| send_to(handle, calls)).collect();
+    Box::pin(async move {
+        let mut answers = Vec::new();
+        for batch in pending {
+            answers.push(batch.await.into_iter());
+        }
+        order.into_iter().filter_map(|partition| answers[partition].next()).collect()
+    })
+}
+
+fn send_to(handle: &Arc<PartitionHandle>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+    let Some(first) = calls.first() else { return Box::pin(std::future::ready(Vec::new())) };
+    let (caller, timeout) = (first.caller.name.clone(), first.deadline);
+    let runs = calls.chunk_by(|call, next| call.tenant == next.tenant);
+    let tenants: Vec<_> = runs.map(|run| (run[0].tenant.clone(), run.len())).collect();
+    let commands = calls.into_iter().map(|Call { tenant, method, body, key, caller, .. }| {
+        Command::Call { tenant, method, body, key, caller }
+    });
+    let (receiver, handle) = (handle.call_batch(commands, timeout), Arc::clone(handle));
+    Box::pin(async move {
+        let completed = receiver.await.expect("the client completes every call");
+        let owners = tenants.iter().flat_map(|(tenant, count)| {
+            std::iter::repeat_n(RequestOwner { tenant, caller: &caller }, *count)
+        });
+        handle.answer_batch(owners, completed)
+    })
+}
