@@ -3,12 +3,17 @@
 //   import { SERVICE_CLASSClient } from "./MODULE_NAME.mjs";
 //   const client = new SERVICE_CLASSClient({ urls: ["http://127.0.0.1:8080"] });
 
-// For each method: HTTP method, path, whether the fields are sent in a body, whether it only reads.
+// For each method: HTTP method, path, whether the fields are sent in a body, whether it only reads,
+// and its name in the schema.
 const METHODS = METHOD_TABLE;
 
 const BACKOFF_MS = 25;
 const BACKOFF_MS_MAX = 1000;
 const ATTEMPT_MS_MAX = 10000;
+// Overlapping writes travel in batches. A larger call is a plain request.
+const BATCHES_MAX = 2;
+const BATCH_CALLS_MAX = 1000;
+const BATCH_LINE_CHARS_MAX = 4096;
 
 /** The service refused the request, or the request is invalid. It had no effect. */
 export class Refused extends Error {
@@ -35,6 +40,10 @@ export class SERVICE_CLASSClient {
   #options;
   #node = 0;
   #position;
+  #writes = 0;
+  #batches = 0;
+  #waiting = new Set();
+  #hasStreams = true;
 
   constructor(options = {}) {
     const urls = [options.urls ?? globalThis.location?.origin ?? "http://127.0.0.1:8080"].flat();
@@ -45,6 +54,84 @@ export class SERVICE_CLASSClient {
   METHOD_FUNCTIONS
 
   async #call(name, request = {}, { signal, key = randomKey(), timeoutMs = this.#options.timeoutMs } = {}) {
+    const [, , , isRead, method] = METHODS[name];
+    const options = { signal, key, timeoutMs, end: Date.now() + timeoutMs };
+    if (isRead) return this.#send(name, request, options);
+    signal?.throwIfAborted();
+    try {
+      if (this.#writes++ > 0 && this.#hasStreams) {
+        const line = toJson({ method, request, idempotencyKey: key });
+        const answer = await this.#enqueue(line, options);
+        if (answer?.response) {
+          this.#position = answer.position;
+          return answer.response;
+        }
+        if (answer?.error?.refusal) throw new Refused(answer.error);
+        // The caller may have changed its object meanwhile.
+        request = JSON.parse(line).request;
+      }
+      // The key makes it safe to repeat a call that a batch did not complete.
+      return await this.#send(name, request, options);
+    } finally {
+      this.#writes--;
+    }
+  }
+
+  // Resolves to the line of the response, or to undefined if there is none in time.
+  #enqueue(line, { signal, timeoutMs }) {
+    if (line.length > BATCH_LINE_CHARS_MAX) return undefined;
+    return new Promise((resolve) => {
+      const giveUp = () => call.finish();
+      const timer = setTimeout(giveUp, timeoutMs);
+      const finish = (answer) => {
+        this.#waiting.delete(call);
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", giveUp);
+        resolve(answer);
+      };
+      const call = { line, finish };
+      signal?.addEventListener("abort", giveUp);
+      this.#waiting.add(call);
+      queueMicrotask(() => this.#sendWaiting());
+    });
+  }
+
+  async #sendWaiting() {
+    while (this.#waiting.size && this.#batches < BATCHES_MAX) {
+      const calls = [];
+      for (const call of this.#waiting) {
+        this.#waiting.delete(call);
+        if (calls.push(call) === BATCH_CALLS_MAX) break;
+      }
+      this.#batches++;
+      const answers = await this.#sendBatch(calls).catch(() => []);
+      this.#batches--;
+      calls.forEach((call, index) => call.finish(answers[index]));
+    }
+  }
+
+  async #sendBatch(calls) {
+    const url = `${this.#urls[this.#node % this.#urls.length]}/onebox/v1/calls`;
+    const response = await (this.#options.fetch ?? fetch)(url, {
+      method: "POST",
+      headers: { ...this.#headers(ATTEMPT_MS_MAX), "Content-Type": "application/x-ndjson" },
+      body: calls.map((call) => call.line).join("\n"),
+      signal: AbortSignal.timeout(ATTEMPT_MS_MAX + 500),
+    });
+    // A proxy, or a port of several services, may not have the route.
+    if (response.status === 404) this.#hasStreams = false;
+    const text = await response.text();
+    return response.ok ? text.trim().split("\n").map((line) => JSON.parse(line)) : [];
+  }
+
+  #headers(leftMs) {
+    const headers = { "Onebox-Timeout": `${Math.ceil(Math.min(leftMs, ATTEMPT_MS_MAX))}ms` };
+    if (this.#options.token) headers["Authorization"] = `Bearer ${this.#options.token}`;
+    if (this.#options.tenant) headers["Onebox-Tenant"] = this.#options.tenant;
+    return headers;
+  }
+
+  async #send(name, request, { signal, key, timeoutMs, end }) {
     const [verb, template, hasBody, isRead] = METHODS[name];
     const fields = { ...request };
     let path = template.replace(/\{(\w+)\}/g, (_, field) => {
@@ -54,22 +141,19 @@ export class SERVICE_CLASSClient {
     });
     let body;
     if (hasBody) {
-      body = JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? value.toString() : value));
+      body = toJson(fields);
     } else {
       const given = Object.entries(fields).filter(([, value]) => value !== undefined);
       const text = (value) => (value instanceof Date ? value.toISOString() : String(value));
       if (given.length) path += `?${new URLSearchParams(given.map(([field, value]) => [field, text(value)]))}`;
     }
 
-    const end = Date.now() + timeoutMs;
     let problem = "";
     for (let attempt = 0; ; attempt++) {
       signal?.throwIfAborted();
       const left = end - Date.now();
       if (left <= 0) throw new Unavailable(`no node answered ${name} within ${timeoutMs} ms: ${problem}`, key);
-      const headers = { "Onebox-Timeout": `${Math.ceil(Math.min(left, ATTEMPT_MS_MAX))}ms` };
-      if (this.#options.token) headers["Authorization"] = `Bearer ${this.#options.token}`;
-      if (this.#options.tenant) headers["Onebox-Tenant"] = this.#options.tenant;
+      const headers = this.#headers(left);
       if (hasBody) headers["Content-Type"] = "application/json";
       if (!isRead) headers["Idempotency-Key"] = key;
       else if (this.#options.reads === "any") headers["Onebox-Read"] = "stale";
@@ -110,6 +194,10 @@ export class SERVICE_CLASSClient {
       await new Promise((resolve) => setTimeout(resolve, Math.min(wait, Math.max(end - Date.now(), 0))));
     }
   }
+}
+
+function toJson(fields) {
+  return JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? value.toString() : value));
 }
 
 function parseProblem(text, status) {

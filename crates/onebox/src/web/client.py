@@ -22,6 +22,9 @@ from typing import Any, Callable, Literal, Sequence
 _BACKOFF = 0.025
 _BACKOFF_MAX = 1.0
 _ATTEMPT_MAX = 10.0
+# Overlapping writes travel in batches. A larger call is a plain request.
+_BATCH_CALLS_MAX = 1000
+_BATCH_LINE_CHARS_MAX = 4096
 
 
 class Refused(Exception):
@@ -44,6 +47,14 @@ class Unavailable(Exception):
     def __init__(self, message: str, key: str):
         super().__init__(message)
         self.key = key
+
+
+@dataclass(eq=False)
+class _Waiting:
+    """A call in a batch. Its answer is empty if the batch has failed."""
+
+    line: str
+    answer: dict[str, Any] | None = None
 
 
 # ---- conversion of values to JSON and back ----
@@ -134,12 +145,83 @@ class SERVICE_CLASSClient:
         self._timeout, self._reads = timeout, reads
         self._node, self._position = 0, None
         self._local = threading.local()
+        # The condition guards the fields after it.
+        self._changed = threading.Condition()
+        self._writes, self._is_sending, self._has_streams = 0, False, True
+        self._waiting: list[_Waiting] = []
 
 METHOD_FUNCTIONS
     def _call(self, method: tuple, values: dict[str, Any], key: str | None, timeout: float | None) -> Any:
-        verb, path, has_body, is_read, fields, response_type = method
+        name, _, _, _, is_read, fields, response_type = method
         request = _encode(fields, values)
         key = key or uuid.uuid4().hex
+        timeout = self._timeout if timeout is None else timeout
+        end = time.monotonic() + timeout
+        if is_read:
+            return self._call_alone(method, request, key, timeout, end)
+        with self._changed:
+            self._writes += 1
+            overlaps = self._writes > 1 and self._has_streams
+        try:
+            if overlaps:
+                line = json.dumps({"method": name, "request": request, "idempotencyKey": key})
+                answer = self._call_in_batch(_Waiting(line), end)
+                if "response" in answer:
+                    self._position = answer["position"]
+                    return response_type.decode(answer["response"])
+                if "refusal" in answer.get("error", {}):
+                    raise Refused(answer["error"])
+            # The key makes it safe to repeat a call that a batch did not complete.
+            return self._call_alone(method, request, key, timeout, end)
+        finally:
+            with self._changed:
+                self._writes -= 1
+
+    def _call_in_batch(self, own: _Waiting, end: float) -> dict[str, Any]:
+        """Returns the line of the response, or {}. One waiting thread sends the calls of all."""
+        with self._changed:
+            if len(own.line) > _BATCH_LINE_CHARS_MAX or len(self._waiting) >= _BATCH_CALLS_MAX:
+                return {}
+            self._waiting.append(own)
+            self._changed.wait_for(lambda: own.answer is not None or not self._is_sending, end - time.monotonic())
+            if own.answer is not None:
+                return own.answer
+            if self._is_sending:
+                self._waiting = [call for call in self._waiting if call is not own]
+                return {}
+            calls, self._waiting, self._is_sending = self._waiting, [], True
+        answers = []
+        try:
+            answers = self._send_batch(calls, min(end - time.monotonic(), _ATTEMPT_MAX))
+        finally:
+            with self._changed:
+                for index, call in enumerate(calls):
+                    call.answer = answers[index] if index < len(answers) else {}
+                self._is_sending = False
+                self._changed.notify_all()
+        return own.answer or {}
+
+    def _send_batch(self, calls: list[_Waiting], left: float) -> list[dict[str, Any]]:
+        headers = {**self._headers(left), "Content-Type": "application/x-ndjson"}
+        body = "\n".join(call.line for call in calls)
+        try:
+            response, text = self._send("POST", "/onebox/v1/calls", body, headers, left + 0.5)
+            # A proxy, or a port of several services, may not have the route.
+            self._has_streams = response.status != 404
+            return [json.loads(line) for line in text.splitlines() if response.status == 200]
+        except (OSError, ValueError, http.client.HTTPException):
+            return []
+
+    def _headers(self, left: float) -> dict[str, str]:
+        headers = {"Onebox-Timeout": f"{max(int(min(left, _ATTEMPT_MAX) * 1000), 1)}ms"}
+        if self._token:
+            headers["Authorization"] = f"Bearer {self._token}"
+        if self._tenant:
+            headers["Onebox-Tenant"] = self._tenant
+        return headers
+
+    def _call_alone(self, method: tuple, request: dict[str, Any], key: str, timeout: float, end: float) -> Any:
+        _, verb, path, has_body, is_read, _, response_type = method
         path = re.sub(r"\{(\w+)\}", lambda m: urllib.parse.quote(str(request.pop(m[1], "")), safe=""), path)
         body = None
         if has_body:
@@ -147,14 +229,9 @@ METHOD_FUNCTIONS
         elif request:
             text = {k: str(v).lower() if isinstance(v, bool) else v for k, v in request.items()}
             path += "?" + urllib.parse.urlencode(text)
-        timeout = self._timeout if timeout is None else timeout
-        end, attempt, problem = time.monotonic() + timeout, 0, ""
+        attempt, problem = 0, ""
         while (left := end - time.monotonic()) > 0:
-            headers = {"Onebox-Timeout": f"{max(int(min(left, _ATTEMPT_MAX) * 1000), 1)}ms"}
-            if self._token:
-                headers["Authorization"] = f"Bearer {self._token}"
-            if self._tenant:
-                headers["Onebox-Tenant"] = self._tenant
+            headers = self._headers(left)
             if has_body:
                 headers["Content-Type"] = "application/json"
             if not is_read:

@@ -118,11 +118,12 @@ fn method_text(catalogue: &Catalogue, method: &MethodInfo) -> String {
     format!(
         "    def {name}(\n        self,\n        *,\n{arguments}        key: str | None = None,\n        \
          timeout: float | None = None,\n    ) -> {result}:\n        \"\"\"{about}\"\"\"\n        method = \
-         ({verb:?}, {path:?}, {body}, {read}, {request}._FIELDS, {result})\n        return \
+         ({rpc:?}, {verb:?}, {path:?}, {body}, {read}, {request}._FIELDS, {result})\n        return \
          self._call(method, {{{values}}}, key, timeout)\n\n",
         name = safe(&snake(method.name)),
         result = class_name(catalogue, &response),
         request = class_name(catalogue, &request),
+        rpc = method.name,
         verb = verb_name(route.verb),
         body = if route.body { "True" } else { "False" },
         read = if method.read_only { "True" } else { "False" },

@@ -44,11 +44,12 @@ pub(crate) fn files(schema: &'static Schema) -> [(String, String); 2] {
         let route = client_route(method);
         let _ = writeln!(
             table,
-            "  {name}: [{:?}, {:?}, {}, {}],",
+            "  {name}: [{:?}, {:?}, {}, {}, {:?}],",
             verb_name(route.verb),
             camel_variables(route.path),
             route.body,
-            method.read_only
+            method.read_only,
+            method.name
         );
         let _ = writeln!(
             functions,

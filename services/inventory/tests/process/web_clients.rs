@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, ErrorKind};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use crate::client::Request;
 use crate::cluster::Cluster;
 use crate::headers::add_product_and_location;
 use crate::server::command;
@@ -56,4 +57,10 @@ fn count_while_the_leader_is_killed(language: &str, interpreter: &str, script: &
     let status = child.wait().expect("the script ends");
     assert!(status.success(), "the script failed; its error is above");
     assert_eq!(rest, ["done"]);
+    let has_streamed = |offset| {
+        let mut connection = cluster.server((leader + offset) % 3).connect();
+        let metrics = connection.request(&Request::get("/metrics")).to_string();
+        metrics.contains(r#"streamed_calls_total{method="UpdateStock",code="OK"}"#)
+    };
+    assert!(has_streamed(1) || has_streamed(2), "overlapping writes did not use a stream");
 }

@@ -37,6 +37,15 @@ await assert.rejects(client.updateStock({ location, product, change: -1_000_000 
   return true;
 });
 
+// Overlapping calls share requests, and each call gets its own result.
+let requests = 0;
+const counting = new InventoryClient({ urls: urls.split(","), fetch: (...all) => (requests++, fetch(...all)) });
+await counting.getStock({ location });
+const changes = Array.from({ length: 200 }, (_, index) => (index % 2 ? -1_000_000 : 1));
+const results = await Promise.allSettled(changes.map((change) => counting.updateStock({ location, product, change })));
+assert.deepEqual(results.map(({ reason }) => reason instanceof Refused), changes.map((change) => change < 0));
+assert.ok(requests < 20, `${requests} requests`);
+
 const cancelled = new AbortController();
 cancelled.abort(new Error("cancelled"));
 await assert.rejects(client.getStock({ location }, { signal: cancelled.signal }), /cancelled/);
