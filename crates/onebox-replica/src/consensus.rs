@@ -229,6 +229,16 @@ impl Consensus {
         Term(self.node.raft.raft_log.last_term())
     }
 
+    /// Returns the number of entries that wait for this replica's disk.
+    pub(crate) fn entries_unpersisted(&self) -> u64 {
+        self.last_index().0 - self.node.raft.raft_log.persisted
+    }
+
+    /// Returns the bytes of this leader's entries that are not committed.
+    pub(crate) fn uncommitted_bytes(&self) -> u64 {
+        self.node.raft.uncommitted_size() as u64
+    }
+
     fn applied(&self) -> u64 {
         self.node.raft.raft_log.applied()
     }

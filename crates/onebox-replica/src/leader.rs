@@ -28,6 +28,10 @@ pub(crate) struct Leader {
     committed: VecDeque<SealedEntry>,
     /// The number of the last acknowledged entry.
     acknowledged: u64,
+    /// The uptime of the current turn, in microseconds.
+    uptime: u64,
+    /// The uptime at which the last entry was sealed.
+    sealed_at: u64,
     /// The entry that began a membership change, and the caller.
     membership_change: Option<(LogIndex, Token)>,
 }
@@ -53,6 +57,8 @@ impl Leader {
             in_flight: VecDeque::new(),
             committed: VecDeque::from([inherited]),
             acknowledged: 0,
+            uptime: 0,
+            sealed_at: 0,
             membership_change: None,
         }
     }
@@ -81,6 +87,15 @@ impl Leader {
     /// Records that the open entry was sealed and proposed.
     pub(crate) fn add_sealed(&mut self, entry: SealedEntry) {
         self.in_flight.push_back(entry);
+        self.sealed_at = self.uptime;
+    }
+
+    pub(crate) fn set_uptime(&mut self, uptime: u64) {
+        self.uptime = uptime;
+    }
+
+    pub(crate) fn micros_since_seal(&self) -> u64 {
+        self.uptime.saturating_sub(self.sealed_at)
     }
 
     /// Returns the time of the last sealed entry that is not committed.

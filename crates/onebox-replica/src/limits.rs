@@ -27,6 +27,12 @@ pub struct Limits {
     /// Sealed entries that are not committed yet. With two, one entry can be synced while the next
     /// one waits.
     pub entries_in_flight_max: usize,
+    /// The same limit while the entries wait for followers, and not for the leader's disk. With the
+    /// default interval, this number covers a round trip of 320 ms.
+    pub entries_pipelined_max: usize,
+    /// Microseconds between two entries beyond `entries_in_flight_max`, unless the entry is full. A
+    /// fast network commits sooner, so pipelining does not split its entries.
+    pub pipeline_interval_min: u64,
     /// Bytes at which the open entry is sealed. Large enough to spread the cost of a sync over
     /// thousands of requests, small enough to be written in about a millisecond.
     pub entry_bytes_max: usize,
@@ -213,6 +219,8 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             entries_in_flight_max: 2,
+            entries_pipelined_max: 32,
+            pipeline_interval_min: SECOND / 100,
             entry_bytes_max: MIB,
             turn_requests_max: 256,
             turn_timers_max: 64,

@@ -210,7 +210,8 @@ impl Replica {
 
     fn advance(&mut self, clock: Clock) -> Result<(), StopReason> {
         self.commit()?;
-        if self.is_leader() {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.set_uptime(clock.uptime);
             self.fill_index(clock).map_err(StopReason::Fault)?;
             self.fire_timers(clock)?;
             self.execute_queue(clock)?;

@@ -184,6 +184,8 @@ impl Plan {
         // Tables are small, so only small steps let faults interrupt the fill of an index.
         plan.limits.index_fill_rows_max = random.choose(&[1, 1, 3, 1024]);
         plan.limits.index_fill_bytes_max = random.choose(&[16, 1024]);
+        plan.limits.entries_pipelined_max = random.choose(&[1, 6, 32]);
+        plan.limits.pipeline_interval_min = random.choose(&[0, 10_000]);
         plan.gateways = plan.gateways.max(plan.partitions);
         plan
     }

@@ -269,9 +269,22 @@ impl Replica {
 
     fn has_room_for_entry(&self) -> bool {
         self.leader().is_some_and(|leader| {
-            leader.entries_in_flight() < self.limits.entries_in_flight_max
+            (leader.entries_in_flight() < self.limits.entries_in_flight_max
+                || self.can_pipeline(leader))
                 && leader.committed_unacknowledged() < self.limits.entries_unapplied_max
         })
+    }
+
+    /// Returns true if a further entry should be sent while earlier ones wait for distant followers.
+    fn can_pipeline(&self, leader: &Leader) -> bool {
+        let limits = &self.limits;
+        let is_due = self.executor.open_bytes() >= limits.entry_bytes_max
+            || leader.micros_since_seal() >= limits.pipeline_interval_min;
+        is_due
+            && leader.entries_in_flight() < limits.entries_pipelined_max
+            && self.consensus.entries_unpersisted() < limits.entries_in_flight_max as u64
+            // At the limit itself, the consensus would reject the executed entry.
+            && self.consensus.uncommitted_bytes() < limits.uncommitted_bytes_max / 2
     }
 
     /// Seals the open entry and proposes it. Returns false if the entry was rejected and undone.

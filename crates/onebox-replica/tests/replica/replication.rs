@@ -1,6 +1,7 @@
 //! Tests with three replicas. A test can change or drop their messages.
 
 mod confirmation;
+mod pipeline;
 mod snapshot_window;
 
 use std::ops::RangeInclusive;
