@@ -10,8 +10,8 @@ use inventory::{
 use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Input, Job, Limits, Notice, PeerMessage, PersistBatch, Query,
-    Replica, ReplicaConfig, StopReason, Token,
+    AckPolicy, Bootstrap, Clock, Durability, Input, Job, Limits, Notice, PeerMessage, PersistBatch,
+    Query, Replica, ReplicaConfig, StopReason, Token,
 };
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
@@ -115,6 +115,7 @@ impl LocalReplica {
             election_ticks: 10,
             bootstrap: Bootstrap::Single,
             ack_policy: AckPolicy::Committed,
+            durability: Durability::Disk,
         };
         let Opened { replica, writer, .. } =
             Replica::open(&disk, Arc::new(Inventory), config).expect("the disk opens");

@@ -9,7 +9,7 @@ use libfuzzer_sys::fuzz_target;
 use onebox_replica::replica::{Opened, ReplicaConfig};
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Input, Job, Limits, Notice, PeerId, PeerMessage,
+    AckPolicy, Bootstrap, Clock, Durability, Input, Job, Limits, Notice, PeerId, PeerMessage,
     PersistBatch, Query, Replica, StopReason, Token,
 };
 use onebox_service::Time;
@@ -51,6 +51,7 @@ fuzz_target!(|data: &[u8]| {
         election_ticks: 10,
         bootstrap: Bootstrap::Voters(voters),
         ack_policy: AckPolicy::Committed,
+        durability: Durability::Disk,
     };
     let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
     let Opened { mut replica, .. } =

@@ -85,6 +85,8 @@ pub struct ClusterStatus {
     pub is_paused: bool,
     /// The term of the last entry in the node's log.
     pub last_term: u64,
+    /// Whether the node cannot vote yet after an unclean stop.
+    pub is_rejoining: bool,
 }
 
 impl ClusterStatus {
@@ -665,6 +667,7 @@ fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
         events_missing: status.events_missing,
         is_paused: status.is_paused,
         last_term: status.last_term,
+        is_rejoining: status.is_rejoining,
     }
 }
 

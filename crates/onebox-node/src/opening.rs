@@ -118,6 +118,7 @@ impl PartitionOpener<'_> {
             open(&disk, self.service, config)?
         };
         let scheduler = Arc::new(TurnScheduler::default());
+        scheduler.set_durability(self.settings.durability.into());
         let handle = PartitionHandle::new(
             Arc::clone(self.service),
             PeerId::of(self.node),
@@ -197,6 +198,7 @@ pub(crate) fn replica_config(
         election_ticks: ELECTION_TICKS,
         bootstrap,
         ack_policy: settings.ack_policy.try_into()?,
+        durability: settings.durability.into(),
     })
 }
 
@@ -211,7 +213,7 @@ fn open(
         tracing::info!(
             file = torn.file,
             offset = torn.offset,
-            "truncated a torn write at the end of the log; it was never acknowledged"
+            "truncated a torn write at the end of the log; it was never synced"
         );
     }
     let Status { applied: checkpoint, last: log, .. } = opened.replica.status();

@@ -359,6 +359,11 @@ impl ReplicaHost {
             let reason = "removed from its cluster: stop this node, or add it with cluster add";
             return not_ready(reason.to_owned());
         }
+        if status.is_rejoining && status.snapshot_progress.is_none() {
+            let reason = "rejoining after an unclean stop, which needs a majority without this \
+                          node (see docs/durability.md)";
+            return not_ready(reason.to_owned());
+        }
         let (applied, last) = (status.applied, status.last);
         let own = self.replica.id();
         let followed =
@@ -450,6 +455,7 @@ impl Host for EffectHost {
             | Job::ReadRows(_)
             | Job::Import(_)
             | Job::ReadHistory(_)
+            | Job::SetUncleanFile { .. }
             | Job::WriteHistory(_) => self.background.send(Work::Run(job)),
         };
     }
@@ -596,6 +602,7 @@ impl Host for EffectHost {
                 %fault,
                 "a peer sent wrong old entries; fetching them from another node"
             ),
+            Notice::Rejoined => tracing::info!("this node has rejoined after an unclean stop"),
             Notice::HistoryComplete => {
                 tracing::info!("this node has all events: the missing ones were fetched from peers")
             }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use onebox_gateway::GatewaySettings;
-use onebox_replica::{AckPolicy, Limits};
+use onebox_replica::{AckPolicy, Durability, Limits};
 use serde::{Deserialize, Serialize};
 
 use crate::partitions::PARTITIONS_MAX;
@@ -51,6 +51,25 @@ impl TryFrom<AckPolicySetting> for AckPolicy {
     }
 }
 
+/// When a node acknowledges a log entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DurabilitySetting {
+    /// The node has synced the entry.
+    Disk,
+    /// The node has the entry in memory.
+    Memory,
+}
+
+impl From<DurabilitySetting> for Durability {
+    fn from(setting: DurabilitySetting) -> Durability {
+        match setting {
+            DurabilitySetting::Disk => Durability::Disk,
+            DurabilitySetting::Memory => Durability::Memory,
+        }
+    }
+}
+
 /// The bounds of `heartbeat_ms`.
 const HEARTBEAT_MS_MIN: u64 = 5;
 const HEARTBEAT_MS_MAX: u64 = 1_000;
@@ -84,6 +103,8 @@ pub struct Settings {
     pub heartbeat_ms: u64,
     /// When this node responds to a write while it leads.
     pub ack_policy: AckPolicySetting,
+    /// When this node acknowledges a log entry.
+    pub durability: DurabilitySetting,
     /// The format of the node's log messages.
     pub log_format: LogFormat,
     /// The level of the node's log messages, also per module.
@@ -146,6 +167,7 @@ impl Default for Settings {
             peer_clear_text: false,
             heartbeat_ms: 50,
             ack_policy: AckPolicySetting::Committed,
+            durability: DurabilitySetting::Disk,
             log_format: LogFormat::Auto,
             log_level: "info".to_owned(),
             network_threads: 0,
@@ -241,6 +263,11 @@ pub const SETTINGS: &[SettingDoc] = &[
         "when to respond to a write: committed (a majority of the voters has synced it), applied \
          (a majority has also computed the same state) or executed (a majority has also run the \
          feature with the same result)",
+    ),
+    doc(
+        "durability",
+        "when this node acknowledges a write: disk (after the sync) or memory (before the sync, \
+         with four or more voters; writes can be lost if a majority fails at the same time)",
     ),
     doc(
         "log_format",

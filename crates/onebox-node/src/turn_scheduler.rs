@@ -18,7 +18,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use onebox_replica::{Input, PersistBatch};
+use onebox_replica::{Durability, Input, PersistBatch};
 
 use crate::partition::ReplicaHost;
 
@@ -65,6 +65,7 @@ struct Inbox {
     /// A turn has produced a frame whose sync has not ended.
     is_syncing: bool,
     is_closed: bool,
+    durability: Durability,
 }
 
 fn is_attempt(input: &Input) -> bool {
@@ -112,7 +113,7 @@ impl Inbox {
         let can_wait = !self.needs_turn
             && self.attempts == self.inputs.len()
             && self.attempts < SYNC_ATTEMPTS_MAX;
-        self.is_syncing && self.has_work() && !can_wait
+        self.is_syncing && self.has_work() && (!can_wait || self.durability == Durability::Memory)
     }
 
     fn next_log_work(&mut self) -> LogWork {
@@ -131,6 +132,11 @@ impl TurnScheduler {
         let scheduler = TurnScheduler::default();
         scheduler.inbox().is_closed = true;
         scheduler
+    }
+
+    /// With a quorum in memory, no attempt waits for the end of a sync.
+    pub(crate) fn set_durability(&self, durability: Durability) {
+        self.inbox().durability = durability;
     }
 
     /// Sets the replica. Inputs that were added earlier wait for its first turn.

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use onebox_service::buggify::buggify;
+use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind};
 use onebox_store::LogIndex;
 use onebox_store::log::{ArchiveJob, Archived, LogReader, LogScrub, SegmentNumber};
@@ -53,6 +54,8 @@ pub(crate) struct BackgroundJobs {
 struct Flushes {
     running: bool,
     completed: u64,
+    /// The running flush, while it waits for the sync of this entry.
+    held: Option<(LogIndex, Job)>,
     /// The last flush failed because the disk was full. It is repeated at tick `retry_at`.
     postponed: bool,
     retry_at: u64,
@@ -133,7 +136,13 @@ impl BackgroundJobs {
     }
 
     /// Returns the job that writes a memtable to the checkpoint, if a flush is due.
-    pub(crate) fn flush(&mut self, state: &mut State, limits: &Limits, ticks: u64) -> Option<Job> {
+    pub(crate) fn flush(
+        &mut self,
+        state: &mut State,
+        synced: LogIndex,
+        limits: &Limits,
+        ticks: u64,
+    ) -> Option<Job> {
         if self.flush.log_bytes > limits.log_replay_bytes_max {
             self.flush.log_bytes = 0;
             state.request_flush();
@@ -149,7 +158,15 @@ impl BackgroundJobs {
         let job = state.begin_flush()?;
         self.flush.running = true;
         self.flush.log_bytes = 0;
-        Some(Job::Flush(Box::new(job)))
+        self.flush.held = Some((state.applied().index, Job::Flush(Box::new(job))));
+        self.release_flush(synced)
+    }
+
+    /// Returns the held flush once its entries are synced. A start requires that the log reaches
+    /// the checkpoint. The history and the snapshots end at or before the checkpoint.
+    pub(crate) fn release_flush(&mut self, synced: LogIndex) -> Option<Job> {
+        let is_early = mutant("checkpoint ahead of the synced log");
+        self.flush.held.take_if(|(last, _)| *last <= synced || is_early).map(|(_, job)| job)
     }
 
     /// Records a successful flush. Returns the memory to free.

@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! - No message leaves, and no entry counts as committed, before the log frame it depends on is
-//!   synced.
+//!   synced. `consensus/unsynced.rs` has the exception for a quorum in memory.
 //! - A read index is confirmed by heartbeats that were sent after the read arrived.
 //! - The same inputs lead to the same outputs. The only random choice, the election timeout, is
 //!   derived from the replica's seed.
@@ -15,7 +15,9 @@ mod leadership;
 mod membership_changes;
 mod outbox;
 mod peer_activity;
+mod rejoin;
 mod storage;
+mod unsynced;
 mod validate;
 
 use onebox_service::buggify::buggify;
@@ -30,6 +32,7 @@ pub(crate) use self::convert::membership_after;
 use self::leadership::{ElectionTimeout, PendingTransfer};
 use self::outbox::Outbox;
 use self::peer_activity::PeerActivity;
+use self::rejoin::Rejoins;
 use self::storage::LogStorage;
 use crate::limits::Limits;
 use crate::membership::{Membership, PeerId};
@@ -66,8 +69,8 @@ pub(crate) struct CommittedEntry {
 /// The content of a committed entry.
 #[derive(Debug)]
 pub(crate) enum CommittedPayload {
-    /// The empty entry with which a leader begins its term.
-    TermStart,
+    /// The empty entry with which a leader begins its term, or confirms the rejoin of a peer.
+    Empty,
     /// Executed requests.
     Data(bytes::Bytes),
     /// The membership from this entry on.
@@ -94,6 +97,11 @@ pub(crate) struct Consensus {
     election_timeout: ElectionTimeout,
     pending_transfer: Option<PendingTransfer>,
     peer_activity: PeerActivity,
+    rejoins: Rejoins,
+    acknowledges_unsynced: bool,
+    unsynced_bytes_max: u64,
+    /// The last term and vote that were added to a log frame.
+    collected_vote: (u64, u64),
     /// The role and term reported by the last output.
     role: (StateRole, u64),
     /// Index of the first entry of this leader's term; `u64::MAX` if this replica does not lead.
@@ -137,6 +145,8 @@ pub(crate) struct Start {
     pub(crate) first_membership: Option<Vec<u8>>,
     /// See [`Consensus::await_snapshot`].
     pub(crate) awaiting_snapshot: bool,
+    /// The previous process may have lost entries that it had acknowledged.
+    pub(crate) is_unclean: bool,
 }
 
 impl Consensus {
@@ -173,6 +183,10 @@ impl Consensus {
             election_timeout: ElectionTimeout::new(start.seed, start.id, start.election_ticks),
             pending_transfer: None,
             peer_activity: PeerActivity::default(),
+            rejoins: Rejoins::new(start.is_unclean, start.seed),
+            acknowledges_unsynced: false,
+            unsynced_bytes_max: start.limits.unsynced_bytes_max.min(start.frame_bytes_max / 4),
+            collected_vote: (hard_state.term.0, hard_state.vote),
             role: (StateRole::Follower, 0),
             term_start: u64::MAX,
             received_bytes: 0,
@@ -258,7 +272,7 @@ impl Consensus {
     /// Returns the last entry that all reachable peers have, or `None` if this replica does not
     /// lead.
     pub(crate) fn match_index_min(&self) -> Option<LogIndex> {
-        let peers = self.node.raft.prs().iter().filter(|(peer, _)| self.is_reachable(**peer));
+        let peers = self.node.raft.prs().iter().filter(|(peer, _)| self.is_active(**peer));
         let lowest = peers.map(|(_, progress)| progress.matched).min()?;
         (self.role.0 == StateRole::Leader).then_some(LogIndex(lowest))
     }
@@ -292,6 +306,7 @@ impl Consensus {
 
     pub(crate) fn tick(&mut self) {
         self.peer_activity.tick();
+        self.deactivate_rejoining_peers();
         self.tick_election();
         self.set_election_timeout();
     }
@@ -300,7 +315,7 @@ impl Consensus {
     ///
     /// # Errors
     /// The reason why the message is invalid.
-    pub(crate) fn receive(&mut self, from: PeerId, message: RaftMessage) -> Result<(), String> {
+    pub(crate) fn receive(&mut self, from: PeerId, mut message: RaftMessage) -> Result<(), String> {
         if self.node.raft.prs().get(from.0).is_some() {
             self.peer_activity.record_message(from.0);
         }
@@ -313,7 +328,8 @@ impl Consensus {
         {
             return Err(format!("the acknowledged entry {} is not in the log", message.index));
         }
-        if !self.accepts(from, kind, &message) {
+        self.continue_peer_rejoin(from, &message);
+        if !self.continue_own_rejoin(&mut message) || !self.accepts(from, kind, &message) {
             return Ok(());
         }
         let mut message = convert::message_from_peer(from.0, self.id.0, message)?;
@@ -430,9 +446,15 @@ impl Consensus {
     /// Records that all entries up to `index` are applied.
     pub(crate) fn applied_to(&mut self, index: LogIndex) {
         self.node.advance_apply_to(index.0);
-        self.node.mut_store().release_applied(index.0);
+        self.release_entries(index.0);
         self.campaign_if_sole_voter();
         self.complete_pending_transfer();
+    }
+
+    /// Removes entries up to `index` from memory, as far as they can be read from the disk.
+    fn release_entries(&mut self, index: u64) {
+        let index = index.min(self.synced_index().0);
+        self.node.mut_store().release_applied(index);
     }
 
     /// Resumes replication to a follower that does not need a snapshot after all: its log has every
@@ -472,7 +494,11 @@ impl Consensus {
 
     /// Removes and returns the messages that may be sent now.
     pub(crate) fn take_messages(&mut self) -> impl Iterator<Item = Box<PeerMessage>> {
-        self.outbox.take_messages()
+        let rejoins = &self.rejoins;
+        self.outbox.take_messages().map(move |mut message| {
+            rejoins.adapt(&mut message);
+            message
+        })
     }
 
     /// Returns what happened since the last call. Call it until it returns `None`.
@@ -484,7 +510,10 @@ impl Consensus {
             return Err(fault);
         }
         self.send_snapshot_required();
+        self.acknowledge_unsynced();
         if self.send_only_messages() {
+            // Releases the messages that were held just now.
+            self.acknowledge_unsynced();
             return Ok(None);
         }
         self.load_committed()?;
@@ -559,6 +588,10 @@ impl Consensus {
         let snapshot_index = ready.snapshot().get_metadata().index;
         assert_eq!(snapshot_index, 0, "raft-rs does not transfer snapshots");
         if let Some(hard_state) = ready.hs() {
+            let vote = (hard_state.term, hard_state.vote);
+            if std::mem::replace(&mut self.collected_vote, vote) != vote {
+                self.outbox.require_barrier();
+            }
             self.outbox.set_hard_state(HardState {
                 term: Term(hard_state.term),
                 vote: hard_state.vote,
@@ -577,7 +610,7 @@ impl Consensus {
         if self.awaiting_snapshot {
             // This replica never applies these entries, so they need not stay in memory. Peers that
             // need them receive them from the disk.
-            self.node.mut_store().release_applied(self.returned_index);
+            self.release_entries(self.returned_index);
             return Vec::new();
         }
         committed
@@ -601,7 +634,7 @@ impl Consensus {
         let (index, term) = (LogIndex(entry.index), Term(entry.term));
         self.log_hash = self.log_hash.after(index, term, convert::entry_kind(&entry), &entry.data);
         let payload = match entry.get_entry_type() {
-            EntryType::EntryNormal if entry.data.is_empty() => CommittedPayload::TermStart,
+            EntryType::EntryNormal if entry.data.is_empty() => CommittedPayload::Empty,
             EntryType::EntryNormal => CommittedPayload::Data(entry.data),
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
                 if index > self.membership_since {
@@ -622,10 +655,11 @@ impl Consensus {
         let before = std::mem::replace(&mut self.membership, convert::membership(&state));
         debug_assert_eq!(membership_after(&before, data).as_ref(), Ok(&self.membership));
         self.peer_activity.retain(|peer| self.membership.contains(PeerId(peer)));
+        self.rejoins.retain(|peer| self.membership.contains(PeerId(peer)));
         if !self.membership.is_joint() {
             // Without a sync, a restart could forget that the change is complete. The replica would
             // then need the votes of removed members.
-            self.outbox.require_sync();
+            self.outbox.require_barrier();
         }
         self.step_down_if_removed();
     }

@@ -11,6 +11,7 @@ use onebox_store::state::{
 use onebox_store::{Disk, LogIndex, Term};
 
 use crate::consensus::PersistBatch;
+use crate::durability::UncleanFile;
 use crate::entries_transfer::{EntriesJob, EntriesRead};
 use crate::history_transfer::{HistoryReadJob, HistoryWriteJob, HistoryWritten};
 use crate::input::Token;
@@ -154,6 +155,11 @@ pub enum Job {
     WriteHistory(Box<HistoryWriteJob>),
     /// Reads old entries for a backup.
     ReadEntries(Box<EntriesJob>),
+    /// Creates or removes the file `unclean`.
+    SetUncleanFile {
+        /// True to create the file.
+        should_exist: bool,
+    },
 }
 
 /// The result of a job.
@@ -185,6 +191,8 @@ pub enum JobDone {
     WriteHistory(HistoryWritten),
     /// Of [`Job::ReadEntries`].
     ReadEntries(Result<Box<EntriesRead>, Fault>),
+    /// Of [`Job::SetUncleanFile`].
+    SetUncleanFile(Result<(), Fault>),
 }
 
 impl Job {
@@ -213,6 +221,9 @@ impl Job {
             Job::ReadHistory(job) => JobDone::ReadHistory(job.run(disk)),
             Job::WriteHistory(job) => JobDone::WriteHistory(job.run(disk)),
             Job::ReadEntries(job) => JobDone::ReadEntries(job.run()),
+            Job::SetUncleanFile { should_exist } => {
+                JobDone::SetUncleanFile(UncleanFile::set(disk, should_exist))
+            }
         }
     }
 }
@@ -369,6 +380,8 @@ pub enum Notice {
     },
     /// The history has all entries from the first one on.
     HistoryComplete,
+    /// This replica has caught up after an unclean stop, and votes again.
+    Rejoined,
     /// A message from a peer was invalid, and was ignored.
     InvalidPeerMessage {
         /// The peer.

@@ -22,6 +22,8 @@ pub(crate) struct EntriesSender {
     reading: bool,
     /// The reader of the last request. Only that reader can continue without a search.
     kept: Option<KeptReader>,
+    /// The last request for committed entries that were not synced yet.
+    deferred: Option<(PeerId, EntriesRequest)>,
 }
 
 struct KeptReader {
@@ -57,6 +59,15 @@ impl EntriesSender {
         };
         self.reading = true;
         Some(Job::ReadEntries(Box::new(EntriesJob { to: from, request, reader, committed, bytes })))
+    }
+
+    /// Keeps a request until the next sync of the log.
+    pub(crate) fn defer(&mut self, from: PeerId, request: EntriesRequest) {
+        self.deferred = Some((from, request));
+    }
+
+    pub(crate) fn take_deferred(&mut self) -> Option<(PeerId, EntriesRequest)> {
+        self.deferred.take()
     }
 
     /// Records that a chunk was read. Returns the chunk and its receiver.

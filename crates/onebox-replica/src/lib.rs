@@ -20,6 +20,7 @@ pub mod dialer;
 mod disk_space;
 pub mod dispatcher;
 mod divergence;
+mod durability;
 pub mod effect;
 mod entries_transfer;
 pub mod entry;
@@ -58,6 +59,7 @@ pub mod watchdog;
 
 pub use ack_policy::AckPolicy;
 pub use consensus::PersistBatch;
+pub use durability::Durability;
 pub use effect::{AppliedEntry, Job, JobDone, Notice, Query, StopReason};
 pub use executor::{ExecutionOutcome, Executor, FiredTimer};
 pub use input::{Clock, Consistency, Input, Read, Token};

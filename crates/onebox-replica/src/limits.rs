@@ -80,6 +80,9 @@ pub struct Limits {
     /// leader then transfers its leadership. The default is many times the duration of a slow sync,
     /// and short enough for clients to wait.
     pub sync_stall_max: u64,
+    /// Bytes of unsynced entries above which a replica with a quorum in memory waits for its disk.
+    /// The actual limit is at most a quarter of the largest log frame.
+    pub unsynced_bytes_max: u64,
     /// Tenants in the partition. Thousands are expected; each costs one row.
     pub tenants_max: u64,
     /// Open sessions in the partition. Gateways and batch jobs have sessions, not users.
@@ -182,6 +185,8 @@ pub const UNCONFIRMED_HASHES_MAX: usize = 65_536;
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
 /// Members of a partition, including learners.
 pub const MEMBERS_MAX: usize = 16;
+/// Voters below which a replica syncs entries before it acknowledges them, with any durability.
+pub const MEMORY_QUORUM_VOTERS_MIN: usize = 4;
 /// Committed entries that a learner may lack when it is promoted to voter.
 pub const PROMOTION_LAG_MAX: u64 = 1_000;
 /// Ticks for which a member's report of its supported versions is valid. Installing another build
@@ -238,6 +243,7 @@ impl Default for Limits {
             log_replay_bytes_max: 512 * MIB as u64,
             disk_free_min: 640 * MIB as u64,
             sync_stall_max: SECOND,
+            unsynced_bytes_max: 8 * MIB as u64,
             tenants_max: 10_000,
             sessions_max: 4_096,
             session_idle_max: HOUR,

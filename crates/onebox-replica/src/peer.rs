@@ -149,6 +149,13 @@ pub struct RaftMessage {
     /// `Append` only: the entries to append.
     #[prost(message, repeated, tag = "10")]
     pub entries: Vec<RaftEntry>,
+    /// The random id of a rejoin after an unclean stop; 0 for none. With `rejoin_index` the
+    /// recipient rejoins, otherwise the sender.
+    #[prost(fixed64, tag = "11")]
+    pub rejoin_id: u64,
+    /// Leader only: the entry that completes the rejoin.
+    #[prost(uint64, tag = "12")]
+    pub rejoin_index: u64,
 }
 
 /// Kinds of Raft messages. The numbers are part of the wire format.

@@ -33,6 +33,7 @@ use crate::confirmation::Confirmations;
 use crate::consensus::Consensus;
 use crate::disk_space::DiskSpace;
 use crate::divergence::Divergence;
+use crate::durability::{Durability, UncleanFile};
 use crate::effect::{Effects, StopReason};
 use crate::entries_transfer::EntriesSender;
 use crate::executor::Executor;
@@ -61,6 +62,8 @@ const STOPPED: &str = "this node has stopped";
 pub struct Replica {
     limits: Limits,
     ack_policy: AckPolicy,
+    durability: Durability,
+    unclean_file: UncleanFile,
     node: NodeId,
     role: Role,
     consensus: Consensus,
@@ -153,6 +156,9 @@ pub struct Status {
     pub events_from: LogIndex,
     /// The number of older entries that are missing.
     pub events_missing: u64,
+    /// Whether the replica may have lost acknowledged entries in an unclean stop. It neither votes
+    /// nor counts towards a commit until it has caught up.
+    pub is_rejoining: bool,
 }
 
 impl Replica {
@@ -209,6 +215,7 @@ impl Replica {
     }
 
     fn advance(&mut self, clock: Clock) -> Result<(), StopReason> {
+        self.update_durability();
         self.commit()?;
         if let Role::Leader(leader) = &mut self.role {
             leader.set_uptime(clock.uptime);
@@ -366,6 +373,7 @@ impl Replica {
             snapshot_progress: self.snapshot_receiver.progress(),
             events_from,
             events_missing,
+            is_rejoining: self.consensus.is_rejoining(),
         }
     }
 

@@ -18,6 +18,7 @@ use onebox_store::state::{SnapshotSource, install_snapshot};
 use onebox_store::{Disk, LogIndex, Term};
 
 use crate::consensus::membership_after;
+use crate::durability::UncleanFile;
 use crate::entry::KIND_DATA;
 use crate::membership::{Membership, PeerId};
 use crate::restore::RestoredPartition;
@@ -60,6 +61,7 @@ pub struct Survivor {
     log: LogReader,
     committed: LogIndex,
     members: Membership,
+    is_unclean: bool,
 }
 
 impl Survivor {
@@ -80,7 +82,8 @@ impl Survivor {
         let committed = opened.hard_state.commit.max(applied.index);
         let recorded = rows.metadata().membership.or(opened.membership);
         let members = recorded.and_then(|bytes| Membership::decode(&bytes)).unwrap_or_default();
-        let mut survivor = Survivor { rows, log, committed, members };
+        let is_unclean = UncleanFile::find(&**disk)? != UncleanFile::Absent;
+        let mut survivor = Survivor { rows, log, committed, members, is_unclean };
         survivor.apply_membership_changes()?;
         Ok(survivor)
     }
@@ -100,6 +103,11 @@ impl Survivor {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if the replica may have lost acknowledged entries, and therefore cannot vote.
+    pub fn is_unclean(&self) -> bool {
+        self.is_unclean
     }
 
     /// Returns the end of the log.

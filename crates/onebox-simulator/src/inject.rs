@@ -65,7 +65,7 @@ impl Simulation {
             injection.lasts = 2 * election_timeout;
         }
         let injection = *injection;
-        let injected = self.try_inject(&injection, index);
+        let injected = !self.omits(injection.fault) && self.try_inject(&injection, index);
         let retry_at = self.now + RETRY_INTERVAL;
         if !injected
             && CONDITIONAL.contains(&injection.fault)
@@ -606,6 +606,7 @@ impl Simulation {
         };
         self.machines.iter().all(|machine| !machine.corrupted)
             && !self.is_removal_possible()
+            && self.unclean_machines() == 0
             && self.partitions.iter().enumerate().all(all_vote)
     }
 

@@ -20,6 +20,7 @@ mod inject;
 mod invariants;
 pub mod linearizability;
 mod machine;
+mod memory_quorum;
 mod network;
 mod operator;
 pub mod panics;
@@ -44,6 +45,7 @@ pub mod workload;
 
 pub use faults::{FAULTS, Fault, Injection};
 pub use invariants::{FailedInvariant, Verdict};
+pub use onebox_replica::Durability;
 pub use plan::{Options, PARTITIONS_MAX};
 pub use random::Random;
 pub use simulation::{Report, run};

@@ -309,6 +309,7 @@ impl Machine {
                 flush_bytes_target: plan.flush_bytes,
                 election_ticks: plan.election_ticks,
                 bootstrap: self.bootstrap.clone(),
+                durability: plan.durability,
                 ack_policy: match plan.ack_policy {
                     AckPolicy::Executed { .. } => AckPolicy::Executed { build: self.build as u64 },
                     AckPolicy::Committed | AckPolicy::Applied => plan.ack_policy,

@@ -36,6 +36,7 @@ impl Simulation {
         self.phase == Phase::Faults
             && self.options.faults.contains(&fault)
             && !self.options.is_without_faults()
+            && !self.omits(fault)
     }
 
     /// Upgrades one machine after the other in the second half of a run. Faults then also interrupt

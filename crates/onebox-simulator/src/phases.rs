@@ -27,6 +27,7 @@ const SERVES: &str = "a majority serves requests";
 
 impl Simulation {
     pub(crate) fn update_phase(&mut self) {
+        self.end_if_majority_is_lost();
         match self.phase {
             Phase::Faults if self.now >= self.options.micros => {
                 self.end_all_faults();
@@ -135,6 +136,7 @@ impl Simulation {
                 (status.applied, status.last) == (last, last)
                     && running.has_all_events()
                     && upgraded
+                    && !status.is_rejoining
                     && matches!(fill, Ok(None))
             })
         };
@@ -164,7 +166,13 @@ impl Simulation {
                     status.term,
                     status.applied,
                     status.last,
-                    if status.is_leader { ", leader" } else { "" },
+                    if status.is_leader {
+                        ", leader"
+                    } else if status.is_rejoining {
+                        ", rejoining"
+                    } else {
+                        ""
+                    },
                     status.events_missing,
                     status.queued,
                     status.dirty_bytes,
@@ -183,7 +191,7 @@ impl Simulation {
         )
     }
 
-    fn check_whole_run(&mut self) {
+    pub(crate) fn check_whole_run(&mut self) {
         let budget = self.plan.limits.query_budget;
         let undecided = self.partitions.iter().enumerate().map(|(number, partition)| {
             for running in self.machines.iter().filter_map(|machine| machine.running(number)) {
@@ -255,6 +263,7 @@ impl Simulation {
             operations: (all().count(), unknown.count()),
             methods,
             undecided: self.undecided,
+            needs_recovery: self.needs_recovery,
             entries: checkers().map(|checker| checker.entries.last().0).sum(),
             messages: (self.network.sent, self.network.lost, self.network.duplicated),
             faults: self.fault_counts,

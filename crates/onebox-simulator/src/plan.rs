@@ -2,7 +2,7 @@
 //! (including extreme values) and the faults.
 
 use onebox_replica::dispatcher::DispatcherConfig;
-use onebox_replica::{AckPolicy, Limits};
+use onebox_replica::{AckPolicy, Durability, Limits};
 
 use crate::faults::{self, FAULTS, Fault, Injection, SPECIAL};
 use crate::random::Random;
@@ -25,6 +25,8 @@ pub struct Options {
     /// The number of partitions, each with a replica on every machine; `None` draws it from the
     /// seed.
     pub partitions: Option<usize>,
+    /// The durability of all replicas.
+    pub durability: Durability,
     /// The kinds of faults that may be injected.
     pub faults: Vec<Fault>,
     /// The numbers of the faults to inject, of all faults that are drawn from the seed. `None`
@@ -51,6 +53,7 @@ impl Options {
             micros: 60 * SECOND,
             machines: None,
             partitions: None,
+            durability: Durability::Disk,
             faults,
             keep: None,
             requests_per_second: 60,
@@ -91,6 +94,9 @@ pub(crate) struct Plan {
     /// True if the machines begin with the previous build of the service.
     pub(crate) upgrades: bool,
     pub(crate) ack_policy: AckPolicy,
+    pub(crate) durability: Durability,
+    /// True if faults should leave a majority that can vote, with a quorum in memory.
+    pub(crate) spares_majority: bool,
     /// The timeout of a client's request, in microseconds.
     pub(crate) request_timeout: u64,
     pub(crate) injections: Vec<Injection>,
@@ -99,7 +105,10 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn draw(options: &Options, has_previous_build: bool) -> Plan {
         let mut random = Random::stream(options.seed, "plan", 0);
-        let machines = random.choose(&[3, 3, 3, 3, 5, 1]);
+        let machines = match options.durability {
+            Durability::Disk => random.choose(&[3, 3, 3, 3, 5, 1]),
+            Durability::Memory => random.choose(&[4, 5, 5, 5]),
+        };
         let machines = options.machines.unwrap_or(machines);
         let limits = Limits {
             entries_in_flight_max: random.choose(&[1, 2, 2, 2, 5]),
@@ -179,6 +188,8 @@ impl Plan {
                 slow_retry_max: SECOND,
             },
             has_webhooks: random.one_in(3),
+            durability: options.durability,
+            spares_majority: options.durability == Durability::Memory && !random.one_in(4),
         };
         plan.partitions = options.partitions.unwrap_or(plan.partitions);
         // Tables are small, so only small steps let faults interrupt the fill of an index.
@@ -186,6 +197,7 @@ impl Plan {
         plan.limits.index_fill_bytes_max = random.choose(&[16, 1024]);
         plan.limits.entries_pipelined_max = random.choose(&[1, 6, 32]);
         plan.limits.pipeline_interval_min = random.choose(&[0, 10_000]);
+        plan.limits.unsynced_bytes_max = random.choose(&[KIB, 1024 * KIB, 1024 * KIB]) as u64;
         plan.gateways = plan.gateways.max(plan.partitions);
         plan
     }

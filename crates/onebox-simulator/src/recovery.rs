@@ -47,10 +47,16 @@ const NEW_TIMELINE: TimelineId = TimelineId(2);
 impl Simulation {
     pub(crate) fn rehearse_recovery(&mut self) {
         let mut random = Random::stream(self.options.seed, "recovery", self.now);
-        if !random.one_in(REHEARSALS_ONE_IN) || buggify::happened(LEADER_MEMORY_FAILS) {
+        if random.one_in(REHEARSALS_ONE_IN) {
+            self.rehearse_recovery_now(&mut random);
+        }
+    }
+
+    pub(crate) fn rehearse_recovery_now(&mut self, random: &mut Random) {
+        if buggify::happened(LEADER_MEMORY_FAILS) {
             return;
         }
-        match buggify::without(|| catch(|| self.check_recovery(&mut random))) {
+        match buggify::without(|| catch(|| self.check_recovery(random))) {
             Ok(Ok(())) => {}
             Ok(Err((invariant, message))) => self.violated(invariant, message),
             Err(message) => self.violated("nothing panics", message),

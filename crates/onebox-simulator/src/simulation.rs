@@ -12,7 +12,7 @@ use onebox_replica::LEADER_DECIDES_WRONGLY;
 use onebox_replica::dispatcher::{Action, Completion};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
-    Bootstrap, Input, Membership, Notice, PeerId, PeerMessage, Query, SlowRequest,
+    Bootstrap, Durability, Input, Membership, Notice, PeerId, PeerMessage, Query, SlowRequest,
 };
 use onebox_service::attempt::{Attempt, Reply, RequestId};
 use onebox_service::buggify::{self, FireCounts};
@@ -178,6 +178,7 @@ pub(crate) struct Simulation {
     pub(crate) statuses_known: u64,
     pub(crate) verdict: Option<Verdict>,
     pub(crate) undecided: u64,
+    pub(crate) needs_recovery: bool,
     /// The time until which new leaders fail.
     pub(crate) leaders_fail_until: u64,
     /// A gateway that only sends requests that change nothing, and the time until which it does.
@@ -220,6 +221,8 @@ pub struct Report {
     pub methods: BTreeMap<&'static str, (u64, u64)>,
     /// The number of histories whose linearizability could not be decided within the step limit.
     pub undecided: u64,
+    /// True if the run ended because too few replicas could vote after unclean stops.
+    pub needs_recovery: bool,
     /// The number of committed entries, of all partitions.
     pub entries: u64,
     /// The numbers of messages that were sent, lost and duplicated.
@@ -322,6 +325,7 @@ impl Simulation {
             statuses_known: 0,
             verdict: None,
             undecided: 0,
+            needs_recovery: false,
             leaders_fail_until: 0,
             ineffective_until: (0, 0),
             broken: Vec::new(),
@@ -501,7 +505,12 @@ impl Simulation {
     /// Performs the effects of a turn.
     fn perform(&mut self, replica: ReplicaId, effects: &mut TurnEffects) {
         let ReplicaId { machine, partition } = replica;
-        if self.now < self.leaders_fail_until {
+        if self.plan.durability == Durability::Memory
+            && let Err((invariant, message)) = self.check_memory_quorum(replica, effects)
+        {
+            return self.violated(invariant, message);
+        }
+        if self.now < self.leaders_fail_until && !self.omits(Fault::FailingLeaders) {
             self.fail_new_leader(replica);
         }
         if effects.has_only_messages() {
@@ -614,7 +623,7 @@ impl Simulation {
                     return self.violated(invariant, message);
                 }
                 self.announce_leader(replica);
-                if self.now < self.leaders_fail_until {
+                if self.now < self.leaders_fail_until && !self.omits(Fault::FailingLeaders) {
                     let operations = self.machines[machine].random.below(12);
                     self.machines[machine].lose_power_after(operations);
                 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use onebox_service::mutant::enable_mutant;
 use onebox_simulator::register::RegisterWorkload;
-use onebox_simulator::{Fault, Options, Verdict, panics, run};
+use onebox_simulator::{Durability, Fault, Options, Verdict, panics, run};
 
 /// The mutants, each with the duration of a run in virtual seconds.
 const MUTANTS: &[(&str, u64)] = &[
@@ -79,6 +79,19 @@ const MUTANTS: &[(&str, u64)] = &[
     ("uncommitted entries sent to subscribers", 60),
 ];
 
+/// The mutants that need a quorum in memory.
+const MEMORY_MUTANTS: &[(&str, u64)] = &[
+    ("unclean stop ignored", 30),
+    ("rejoining replica votes", 30),
+    ("rejoining replica counted in the quorum", 30),
+    ("rejoined without catching up", 30),
+    ("checkpoint ahead of the synced log", 30),
+];
+
+/// The faults that reveal these mutants.
+const MEMORY_FAULTS: [Fault; 4] =
+    [Fault::SlowDisk, Fault::Kill, Fault::PowerLossAtWork, Fault::Isolate];
+
 /// The mutants that every test run searches for. Each takes few seeds.
 const SAMPLE: &[&str] = &[
     "repeated message executed again",
@@ -113,19 +126,20 @@ fn setting(name: &str, default: u64) -> u64 {
 fn the_simulator_finds_every_mutant() {
     let (searches, seeds_max) = (setting("MUTANT_RUNS", 1), setting("MUTANT_SEEDS", 2_000));
     let (only, wants_all) = (std::env::var("MUTANT").ok(), setting("MUTANT_ALL", 0) == 1);
+    let mutants = || MUTANTS.iter().chain(MEMORY_MUTANTS);
     let is_selected = |name: &str| match &only {
         Some(only) => only == name,
         None => wants_all || SAMPLE.contains(&name),
     };
     assert!(
-        SAMPLE.iter().all(|sampled| MUTANTS.iter().any(|(name, _)| name == sampled)),
+        SAMPLE.iter().all(|sampled| mutants().any(|(name, _)| name == sampled)),
         "SAMPLE names an unknown mutant"
     );
-    assert!(MUTANTS.iter().any(|(name, _)| is_selected(name)), "unknown mutant {only:?}");
+    assert!(mutants().any(|(name, _)| is_selected(name)), "unknown mutant {only:?}");
     panics::install_hook();
     let mut missed = Vec::new();
     println!("| mutant | found by | seeds, median | seeds, p95 |\n|---|---|---|---|");
-    for (name, seconds) in MUTANTS.iter().filter(|(name, _)| is_selected(name)) {
+    for (name, seconds) in mutants().filter(|(name, _)| is_selected(name)) {
         enable_mutant(name);
         let mut seeds = Vec::new();
         let mut found_by: BTreeMap<&str, u64> = BTreeMap::new();
@@ -135,6 +149,10 @@ fn the_simulator_finds_every_mutant() {
                 options.micros = seconds * 1_000_000;
                 if let Some((_, faults)) = NEEDED_FAULTS.iter().find(|(mutant, _)| mutant == name) {
                     options.faults = faults.to_vec();
+                }
+                if MEMORY_MUTANTS.iter().any(|(mutant, _)| mutant == name) {
+                    options.durability = Durability::Memory;
+                    options.faults = MEMORY_FAULTS.to_vec();
                 }
                 match run(&options, &mut || Box::<RegisterWorkload>::default()).verdict {
                     Verdict::Passed => None,

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::Service;
 use onebox_simulator::register::RegisterWorkload;
-use onebox_simulator::{Call, Fault, Options, Random, Report, Verdict, Workload, panics, run};
+use onebox_simulator::{
+    Call, Durability, Fault, Options, Random, Report, Verdict, Workload, panics, run,
+};
 
 fn simulate(options: &Options) -> Report {
     run(options, &mut || Box::<RegisterWorkload>::default())
@@ -70,6 +72,23 @@ fn another_leader_continues_the_fill_of_an_index() {
         steps.next().is_some_and(|first| steps.any(|step| step.location != first.location))
     };
     assert!((1..=60).any(has_two_leaders), "leadership changes during some fill");
+}
+
+#[test]
+fn replicas_rejoin_a_memory_quorum() {
+    let mut rejoins = 0;
+    for seed in 1..=4 {
+        let report = simulate(&Options {
+            durability: Durability::Memory,
+            micros: 30_000_000,
+            trace: true,
+            ..Options::of_seed(seed)
+        });
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        let events = report.trace.events.iter();
+        rejoins += events.filter(|event| event.to_string().contains("Rejoined")).count();
+    }
+    assert!(rejoins > 2, "{rejoins} rejoins");
 }
 
 #[test]

@@ -225,8 +225,12 @@ fn plan_partition(
     let node = &stopped[from];
     let survivor = &node.partitions[partition];
     let members = survivor.members();
-    let mut survivors: Vec<PeerId> = stopped.iter().map(|node| PeerId::of(node.node)).collect();
-    survivors.extend(running.iter().map(|(_, statuses)| PeerId(statuses[partition].node)));
+    // A node that cannot vote in some partition counts as lost in all partitions, because they are
+    // recovered together.
+    let clean = stopped.iter().filter(|node| !node.partitions.iter().any(Survivor::is_unclean));
+    let voting = running.iter().filter(|(_, statuses)| !statuses.iter().any(|it| it.is_rejoining));
+    let mut survivors: Vec<PeerId> = clean.map(|node| PeerId::of(node.node)).collect();
+    survivors.extend(voting.map(|(_, statuses)| PeerId(statuses[partition].node)));
     let is_majority = have_quorum(members, &survivors);
     if reason == RecoveryReason::LogTimeAhead && !is_majority {
         return Err(format!(

@@ -153,6 +153,7 @@ impl PartitionHandle {
             events_missing: replica.events_missing,
             is_paused,
             last_term: replica.last_term.0,
+            is_rejoining: replica.is_rejoining,
         }
     }
 

@@ -402,6 +402,9 @@ pub(crate) struct StatusMessage {
     /// The term of the last entry in the log.
     #[prost(uint64, tag = "16")]
     pub(crate) last_term: u64,
+    /// The node cannot vote yet after an unclean stop.
+    #[prost(bool, tag = "17")]
+    pub(crate) is_rejoining: bool,
 }
 
 /// A node in the peer registry of another node.

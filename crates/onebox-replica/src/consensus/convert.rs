@@ -212,6 +212,8 @@ fn message_to_peer(message: eraftpb::Message) -> Option<RaftMessage> {
         reject_hint: message.reject_hint,
         context: message.context,
         entries: entries.collect(),
+        rejoin_id: 0,
+        rejoin_index: 0,
     })
 }
 

@@ -127,7 +127,9 @@ impl Consensus {
     /// for membership changes, and panics if one cannot be read. Therefore all of them must be
     /// applied first.
     pub(super) fn can_campaign(&self) -> bool {
-        self.applied() >= self.node.raft.raft_log.committed && !self.awaiting_snapshot
+        self.applied() >= self.node.raft.raft_log.committed
+            && !self.awaiting_snapshot
+            && !self.is_rejoining()
     }
 
     /// Campaigns immediately if this replica is the only voter: no other replica can win.
@@ -236,8 +238,13 @@ impl Consensus {
     }
 
     /// Returns true if the peer sent a message within the minimum election timeout.
-    pub(super) fn is_reachable(&self, peer: u64) -> bool {
+    pub(super) fn is_active(&self, peer: u64) -> bool {
         peer == self.id.0 || self.peer_activity.is_active(peer, self.election_ticks())
+    }
+
+    /// Returns true if the peer is active and can be part of a quorum.
+    pub(super) fn is_reachable(&self, peer: u64) -> bool {
+        self.is_active(peer) && !self.rejoins.contains(peer)
     }
 
     /// Returns true if all voters sent a message within the minimum election timeout.

@@ -38,6 +38,7 @@ impl Member {
             frame_bytes_max: options.frame_bytes_max(),
             election_ticks: 5,
             awaiting_snapshot: false,
+            is_unclean: false,
         };
         Member { consensus: Consensus::start(start), writer: opened.writer, applied: 0 }
     }

@@ -1,11 +1,12 @@
 //! Collects log frames until they are written, and peer messages until they may be sent.
 //!
-//! Invariant: a message leaves only after the log frame that it depends on is synced. At most one
-//! frame is being written at a time.
+//! Invariant: a message leaves only after the log frame that it depends on is synced, or after
+//! [`Outbox::release_unsynced`]. At most one frame is being written at a time.
 
+use onebox_store::LogIndex;
 use onebox_store::log::{Batch, HardState, LogEntry};
 
-use super::PersistBatch;
+use super::{ENTRY_OVERHEAD_BYTES, PersistBatch};
 use crate::peer::PeerMessage;
 
 /// The number of messages that may wait for a sync. So many messages wait only while the disk
@@ -18,6 +19,8 @@ const HELD_MESSAGES_MAX: usize = 4_096;
 pub(super) struct Outbox {
     /// Content of the next frame.
     next: Batch,
+    /// Bytes of the entries that were added to the next frame.
+    next_bytes: u64,
     /// Number of the last `Ready` of raft-rs whose content is in the next frame.
     next_ready: u64,
     /// Messages that depend on the next frame.
@@ -26,6 +29,11 @@ pub(super) struct Outbox {
     sync_required: bool,
     writing: Option<WritingFrame>,
     last_frame: u64,
+    synced_frame: u64,
+    /// No message is released early until this frame is synced.
+    barrier_frame: u64,
+    /// The last frame whose messages were released before its sync.
+    released_frame: u64,
     /// True if the last frame in the log has content. A marker, which is an empty frame, must still
     /// follow to prove that this frame was durable.
     end_marker_missing: bool,
@@ -36,6 +44,8 @@ pub(super) struct Outbox {
 #[derive(Debug)]
 struct WritingFrame {
     number: u64,
+    first_entry: Option<LogIndex>,
+    bytes: u64,
     /// Number of the last `Ready` of raft-rs that is durable once the frame is synced.
     ready: u64,
     /// Messages to send after the sync.
@@ -60,12 +70,51 @@ impl Outbox {
         while self.next.entries.last().is_some_and(|last| last.index >= first) {
             self.next.entries.pop();
         }
-        self.next.entries.extend(entries);
+        for entry in entries {
+            self.next_bytes += entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES;
+            self.next.entries.push(entry);
+        }
     }
 
     /// Requires that the next frame is written, even if it has no entries.
     pub(super) fn require_sync(&mut self) {
         self.sync_required = true;
+    }
+
+    /// Requires that the next frame is synced before its messages leave, with any durability.
+    pub(super) fn require_barrier(&mut self) {
+        self.require_sync();
+        self.barrier_frame = self.last_frame + 1;
+    }
+
+    /// Releases the messages of all unsynced frames, unless one of these frames is a barrier.
+    /// Returns the number of their last `Ready`.
+    pub(super) fn release_unsynced(&mut self) -> Option<u64> {
+        if self.is_idle() || self.barrier_frame > self.synced_frame {
+            return None;
+        }
+        self.released_frame = self.last_frame + u64::from(self.sync_required);
+        let mut ready = self.next_ready;
+        if let Some(writing) = &mut self.writing {
+            self.sendable.append(&mut writing.messages);
+            ready = ready.max(writing.ready);
+        }
+        self.sendable.append(&mut self.next_messages);
+        Some(ready)
+    }
+
+    pub(super) fn has_released_unsynced(&self) -> bool {
+        self.released_frame > self.synced_frame
+    }
+
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        self.next_bytes + self.writing.as_ref().map_or(0, |writing| writing.bytes)
+    }
+
+    /// Returns the lowest index of the entries in unsynced frames.
+    pub(super) fn first_unsynced(&self) -> Option<LogIndex> {
+        let writing = self.writing.as_ref().and_then(|writing| writing.first_entry);
+        writing.into_iter().chain(self.next.entries.first().map(|entry| entry.index)).min()
     }
 
     /// Assigns a `Ready` of raft-rs to the frame whose sync makes it durable.
@@ -138,7 +187,10 @@ impl Outbox {
         self.last_frame += 1;
         let number = self.last_frame;
         let messages = std::mem::take(&mut self.next_messages);
-        self.writing = Some(WritingFrame { number, ready: self.next_ready, messages });
+        let first_entry = self.next.entries.first().map(|entry| entry.index);
+        let bytes = std::mem::take(&mut self.next_bytes);
+        self.writing =
+            Some(WritingFrame { number, first_entry, bytes, ready: self.next_ready, messages });
         PersistBatch {
             number,
             batch: std::mem::take(&mut self.next),
@@ -151,6 +203,7 @@ impl Outbox {
     pub(super) fn frame_synced(&mut self, number: u64) -> u64 {
         let frame = self.writing.take().expect("a frame is being written");
         assert_eq!(frame.number, number, "the synced frame is the one being written");
+        self.synced_frame = number;
         self.sendable.extend(frame.messages);
         frame.ready
     }

@@ -95,6 +95,7 @@ fn follower_at(opened: log::Opened, applied: LogIndex) -> Consensus {
         election_ticks: 5,
         first_membership: None,
         awaiting_snapshot: false,
+        is_unclean: false,
     })
 }
 

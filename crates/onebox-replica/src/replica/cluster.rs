@@ -20,8 +20,9 @@ use crate::input::{Clock, Token};
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::membership::{MembershipChange, PeerId};
 use crate::peer::{
-    HistoryBlock, HistoryRequest, LogPosition, PeerBody, PeerMessage, PeerWritePosition,
-    RaftMessageKind, SnapshotChunk, SnapshotRequest, SnapshotRequired, StateReport,
+    EntriesRequest, HistoryBlock, HistoryRequest, LogPosition, PeerBody, PeerMessage,
+    PeerWritePosition, RaftMessageKind, SnapshotChunk, SnapshotRequest, SnapshotRequired,
+    StateReport,
 };
 use crate::reads::HeldResponse;
 use crate::state_comparison::Verdict;
@@ -80,10 +81,7 @@ impl Replica {
                 Ok(())
             }
             Some(PeerBody::EntriesRequest(request)) => {
-                let committed = self.consensus.applied_index();
-                let (log, bytes) = (self.consensus.reader(), self.limits.snapshot_chunk_bytes);
-                let job = self.entries_sender.request(from, request, (log, committed), bytes);
-                self.effects.jobs.extend(job);
+                self.serve_entries(from, request);
                 Ok(())
             }
             Some(PeerBody::StateReport(report)) => self.receive_state_report(from, &report),
@@ -113,6 +111,7 @@ impl Replica {
         let newest_version = self.newest_version();
         let applied = self.consensus.applied_index().0;
         let unfit_to_lead = self.must_resign()
+            || self.consensus.is_rejoining()
             || matches!(self.role, Role::AwaitingSnapshot(_))
             || self.peers.clocks.is_skewed();
         for message in &mut self.effects.messages {
@@ -165,8 +164,8 @@ impl Replica {
             Err(format!(
                 "cannot transfer leadership to node {to}: it is shutting down, short of disk \
                  space, has a disk that hangs, a corrupt log or state or a wrong clock, computed a \
-                 disputed result, or did not take over lately; choose another node, or check the \
-                 log of node {to}"
+                 disputed result, rejoins after an unclean stop, or did not take over lately; \
+                 choose another node, or check the log of node {to}"
             ))
         };
         let reply = match result {
@@ -522,6 +521,17 @@ impl Replica {
             Err(fault) => self.effects.notices.push(Notice::EntriesUnreadable(fault)),
         }
         self.read_history_block();
+    }
+
+    /// Sends committed entries to an observer. They are read from the disk, so they must be synced.
+    pub(super) fn serve_entries(&mut self, to: PeerId, request: EntriesRequest) {
+        let applied = self.consensus.applied_index();
+        let readable = applied.min(self.consensus.synced_index());
+        if readable.0 < request.from && request.from <= applied.0 {
+            return self.entries_sender.defer(to, request);
+        }
+        let (log, bytes) = (self.consensus.reader(), self.limits.snapshot_chunk_bytes);
+        self.effects.jobs.extend(self.entries_sender.request(to, request, (log, readable), bytes));
     }
 
     pub(super) fn entries_read(&mut self, read: EntriesRead) {

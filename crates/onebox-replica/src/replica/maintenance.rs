@@ -4,15 +4,19 @@ use onebox_service::FaultKind;
 use onebox_service::buggify::buggify;
 
 use super::{Replica, Role};
+use crate::durability::{Durability, UncleanFile};
 use crate::effect::{JobDone, Notice, StopReason};
+use crate::limits::MEMORY_QUORUM_VOTERS_MIN;
 
 impl Replica {
     /// Starts the jobs that are due.
     pub(super) fn start_jobs(&mut self) {
+        let synced = self.consensus.synced_index();
+        self.effects.jobs.extend(self.jobs.release_flush(synced));
         let queue = match &self.role {
             Role::AwaitingSnapshot(Some(divergence)) if divergence.is_confirmed => {
                 let (state, limits, ticks) = (&mut self.executor.state, &self.limits, self.ticks);
-                return self.effects.jobs.extend(self.jobs.flush(state, limits, ticks));
+                return self.effects.jobs.extend(self.jobs.flush(state, synced, limits, ticks));
             }
             Role::AwaitingSnapshot(_) => return,
             Role::Leader(leader) => Some(&leader.queue),
@@ -21,7 +25,7 @@ impl Replica {
         let is_disk_low = self.is_disk_low();
         let (jobs, due) = (&mut self.jobs, &mut self.effects.jobs);
         let (state, limits, ticks) = (&mut self.executor.state, &self.limits, self.ticks);
-        due.extend(jobs.flush(state, limits, ticks));
+        due.extend(jobs.flush(state, synced, limits, ticks));
         due.extend(jobs.merge(state));
         let needed_after = self.snapshot_sender.log_needed_after().filter(|_| !is_disk_low);
         due.extend(jobs.shorten_log(state, needed_after, &mut self.consensus, limits, ticks));
@@ -29,6 +33,35 @@ impl Replica {
         let is_replaying = matches!(self.role, Role::Replaying { .. });
         let state = &self.executor.state;
         jobs.begin_scrubs(state, self.consensus.reader(), is_replaying, ticks);
+    }
+
+    /// Decides whether this turn acknowledges unsynced entries, and updates the file `unclean`.
+    pub(super) fn update_durability(&mut self) {
+        if self.consensus.complete_rejoin() {
+            self.effects.notices.push(Notice::Rejoined);
+        }
+        if self.consensus.is_rejoining() {
+            return;
+        }
+        let is_wanted = self.should_acknowledge_unsynced();
+        let should_exist = is_wanted || self.consensus.has_acknowledged_unsynced();
+        self.effects.jobs.extend(self.unclean_file.change(should_exist, self.ticks));
+        let is_allowed = is_wanted && self.unclean_file == UncleanFile::Durable;
+        self.consensus.set_acknowledges_unsynced(is_allowed);
+    }
+
+    /// Returns false also if a stop of this replica is likely, so that the stop is clean.
+    fn should_acknowledge_unsynced(&self) -> bool {
+        let members = self.consensus.membership();
+        self.durability == Durability::Memory
+            && members.voters.len() >= MEMORY_QUORUM_VOTERS_MIN
+            && members.is_voter(self.consensus.id())
+            && self.consensus.leader().is_some()
+            && self.has_readable_state()
+            && self.snapshot_receiver.progress().is_none()
+            && !self.draining
+            && !self.is_disk_low()
+            && !self.sync_stall.is_stalled()
     }
 
     /// Continues the jobs that take many ticks.
@@ -99,6 +132,11 @@ impl Replica {
                 Ok(Some(notice)) => notices.push(notice),
                 Err(stop) => self.stop(stop),
             },
+            JobDone::SetUncleanFile(result) => {
+                if let Err(fault) = self.unclean_file.changed(result, ticks) {
+                    self.stop(StopReason::Fault(fault));
+                }
+            }
             JobDone::ReadHistory(read) => self.history_block_read(read),
             JobDone::WriteHistory(written) => self.history_block_written(written),
             JobDone::Flush(Err(fault))
@@ -118,6 +156,7 @@ impl Replica {
             || self.leader().is_some_and(|leader| !leader.is_idle())
             || self.jobs.is_flushing()
             || self.has_successor()
+            || (self.unclean_file != UncleanFile::Absent && !self.consensus.is_rejoining())
         {
             return;
         }

@@ -19,6 +19,7 @@ use crate::clock::LogClock;
 use crate::confirmation::Confirmations;
 use crate::consensus::{Consensus, Start};
 use crate::disk_space::DiskSpace;
+use crate::durability::{Durability, UncleanFile};
 use crate::effect::Effects;
 use crate::entries_transfer::EntriesSender;
 use crate::executor::Executor;
@@ -56,6 +57,8 @@ pub struct ReplicaConfig {
     pub bootstrap: Bootstrap,
     /// The condition for sending the response to a write.
     pub ack_policy: AckPolicy,
+    /// The condition for acknowledging an entry.
+    pub durability: Durability,
 }
 
 /// The membership with which a replica without data begins.
@@ -100,6 +103,7 @@ impl Replica {
             election_ticks,
             bootstrap,
             ack_policy,
+            durability,
         } = config;
         let log_options = LogOptions { segment_bytes, node };
         install_snapshot(disk, log_options)?;
@@ -144,6 +148,7 @@ impl Replica {
         } else {
             Role::Follower
         };
+        let unclean_file = UncleanFile::find(&**disk)?;
         let consensus = Consensus::start(Start {
             limits,
             id,
@@ -158,6 +163,7 @@ impl Replica {
             election_ticks: election_ticks.max(ELECTION_TICKS_MIN),
             first_membership,
             awaiting_snapshot: awaits_snapshot,
+            is_unclean: unclean_file != UncleanFile::Absent && !mutant("unclean stop ignored"),
         });
         let view = state.publish();
         let mut comparison = StateComparison::default();
@@ -167,6 +173,8 @@ impl Replica {
         let replica = Replica {
             limits,
             ack_policy,
+            durability,
+            unclean_file,
             node,
             role,
             consensus,

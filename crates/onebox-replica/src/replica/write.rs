@@ -272,6 +272,7 @@ impl Replica {
             (leader.entries_in_flight() < self.limits.entries_in_flight_max
                 || self.can_pipeline(leader))
                 && leader.committed_unacknowledged() < self.limits.entries_unapplied_max
+                && !self.consensus.is_disk_behind()
         })
     }
 
@@ -343,6 +344,9 @@ impl Replica {
         self.consensus.persisted(number, appended);
         self.persisted_at = self.ticks;
         self.effects.notices.extend(self.sync_stall.synced());
+        if let Some((from, request)) = self.entries_sender.take_deferred() {
+            self.serve_entries(from, request);
+        }
         if needs_preallocation {
             self.preallocate_segment();
         }
@@ -407,7 +411,7 @@ impl Replica {
         self.executor.state.set_log_hash(log_hash);
         let mut bytes = 0;
         match payload {
-            CommittedPayload::TermStart => {
+            CommittedPayload::Empty => {
                 self.executor.state.advance(index, term, self.executor.state.applied().time)
             }
             CommittedPayload::Membership(membership) => {

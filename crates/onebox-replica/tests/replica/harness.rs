@@ -9,7 +9,7 @@ use onebox_replica::entry::Entry;
 use onebox_replica::replica::{Opened, ReplicaConfig, TICK_MICROS};
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Consistency, Input, Job, Limits, Notice, PeerMessage,
+    AckPolicy, Bootstrap, Clock, Consistency, Durability, Input, Job, Limits, Notice, PeerMessage,
     PersistBatch, Query, Read, Replica, StopReason, Token,
 };
 use onebox_service::attempt::{
@@ -95,6 +95,7 @@ impl Host for RecordingHost {
             Job::Archive(_) => "archive",
             Job::RemoveSegments(_) => "remove segments",
             Job::Prefetch(_) => "prefetch",
+            Job::SetUncleanFile { .. } => "set unclean file",
             Job::Scrub { .. } => "scrub",
             Job::ScrubLog(_) => "log scrub",
             Job::ReadRows(_) => "read rows",
@@ -123,6 +124,7 @@ pub(crate) struct Member {
     pub(crate) node: NodeId,
     pub(crate) bootstrap: Bootstrap,
     pub(crate) ack_policy: AckPolicy,
+    pub(crate) durability: Durability,
 }
 
 pub(crate) struct Harness {
@@ -157,6 +159,7 @@ impl Harness {
             node: NodeId(7),
             bootstrap: Bootstrap::Single,
             ack_policy: AckPolicy::Committed,
+            durability: Durability::Disk,
         };
         let mut harness = Harness::open(
             MemoryDisk::new(),
@@ -207,6 +210,7 @@ impl Harness {
             election_ticks: 10,
             bootstrap: member.bootstrap.clone(),
             ack_policy: member.ack_policy,
+            durability: member.durability,
         };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let Opened { replica, writer, .. } =

@@ -1,6 +1,7 @@
 //! Tests with three replicas. A test can change or drop their messages.
 
 mod confirmation;
+mod memory_quorum;
 mod pipeline;
 mod snapshot_window;
 
@@ -10,8 +11,8 @@ use std::sync::Arc;
 use onebox_replica::peer::{EntriesRequest, PeerBody, RaftEntry, RaftMessageKind, SnapshotRequest};
 use onebox_replica::restore::{EntriesCheck, RestoredPartition};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Input, Limits, MembershipChange, Notice, PeerId, PeerMessage, StopReason,
-    Token,
+    AckPolicy, Bootstrap, Durability, Input, Limits, MembershipChange, Notice, PeerId, PeerMessage,
+    StopReason, Token,
 };
 use onebox_service::Code;
 use onebox_service::attempt::{Attempt, Command, Reply, Sequence};
@@ -40,9 +41,23 @@ type Filter<'p> = &'p mut dyn FnMut(usize, &mut PeerMessage) -> bool;
 impl Cluster {
     /// Returns three voters, and the index of the leader.
     fn new(limits: Limits, ack_policy: AckPolicy) -> (Cluster, usize) {
-        let nodes = [1, 2, 3].map(NodeId);
+        Cluster::of([1, 2, 3], limits, ack_policy, Durability::Disk)
+    }
+
+    fn of<const N: usize>(
+        nodes: [u128; N],
+        limits: Limits,
+        ack_policy: AckPolicy,
+        durability: Durability,
+    ) -> (Cluster, usize) {
+        let nodes = nodes.map(NodeId);
         let ids: Vec<PeerId> = nodes.map(PeerId::of).to_vec();
-        let member = |node| Member { node, bootstrap: Bootstrap::Voters(ids.clone()), ack_policy };
+        let member = |node| Member {
+            node,
+            bootstrap: Bootstrap::Voters(ids.clone()),
+            ack_policy,
+            durability,
+        };
         let harnesses = nodes
             .map(|node| Harness::member(limits, SEGMENT_BYTES, FLUSH_BYTES, member(node)))
             .into();

@@ -2,8 +2,8 @@
 //! that it has reported to its peers. If the disk has lost such writes without an error, the replica
 //! stops when the message of a peer shows that they are missing.
 
-use onebox_replica::Replica;
-use onebox_replica::peer::{PeerBody, PeerMessage, RaftMessageKind};
+use onebox_replica::peer::{PeerBody, PeerMessage, RaftMessage, RaftMessageKind};
+use onebox_replica::{PeerId, Replica, Status};
 
 use crate::invariants::Violation;
 
@@ -18,6 +18,8 @@ const TURNS_MAX: u32 = 3;
 pub(crate) struct Promises {
     /// The latest term in which the replica voted, and the candidate.
     vote: (u64, u64),
+    /// The latest term in which the replica acknowledged entries, and the last of these entries.
+    acknowledged: (u64, u64),
     /// The position up to which the log was durable.
     write_position: u64,
     /// The number of consecutive turns in which a peer proved that the log lacks writes.
@@ -37,6 +39,33 @@ impl Promises {
         if raft.term > self.vote.0 {
             self.vote = (raft.term, candidate);
         }
+    }
+
+    /// Checks a sent message with a quorum in memory: a replica that has lost acknowledged entries
+    /// rejoins, and a rejoining replica is part of no quorum.
+    pub(crate) fn check_rejoin(
+        &mut self,
+        id: PeerId,
+        status: &Status,
+        sent: &RaftMessage,
+    ) -> Result<(), Violation> {
+        let (term, index) = self.acknowledged;
+        if !status.is_rejoining && status.term.0 == term && status.last.0 < index {
+            return Err((INVARIANT, format!("node {id} lost entry {index}, but does not rejoin")));
+        }
+        let counts = match sent.kind() {
+            _ if sent.reject => false,
+            RaftMessageKind::AppendResponse => {
+                self.acknowledged = self.acknowledged.max((sent.term, sent.index));
+                sent.index > status.committed.0
+            }
+            RaftMessageKind::HeartbeatResponse => !sent.context.is_empty(),
+            _ => true,
+        };
+        if status.is_rejoining && counts {
+            return Err((INVARIANT, format!("node {id} rejoins, but sent {sent:?}")));
+        }
+        Ok(())
     }
 
     /// Checks a replica that has just been opened.

@@ -16,8 +16,8 @@ use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
 use onebox_simulator::{
-    FAULTS, Fault, Options, PARTITIONS_MAX, Report, Verdict, Workload, panics, run, shrink,
-    trace_page,
+    Durability, FAULTS, Fault, Options, PARTITIONS_MAX, Report, Verdict, Workload, panics, run,
+    shrink, trace_page,
 };
 use onebox_spec::{Catalogue, catalogue, text};
 
@@ -60,6 +60,11 @@ pub(crate) fn command() -> Command {
             "N",
             "Number of partitions [default: drawn from the seed, mostly 1]",
         ))
+        .arg(
+            value("durability", "MODE", "Durability of the nodes; memory draws 4 or 5 nodes")
+                .value_parser(["disk", "memory"])
+                .default_value("disk"),
+        )
         .arg(number("rate", "N", "Requests per virtual second").default_value("60"))
         .arg(number("jobs", "N", "Number of seeds to run in parallel").default_value("1"))
         .arg(
@@ -248,6 +253,9 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     }
     options.machines = number("nodes").map(|nodes| nodes as usize);
     options.partitions = number("partitions").map(|partitions| partitions as usize);
+    if arguments.get_one::<String>("durability").is_some_and(|mode| mode == "memory") {
+        options.durability = Durability::Memory;
+    }
     options.requests_per_second = number("rate").unwrap_or(60);
     options.trace = arguments.get_flag("trace") || arguments.get_one::<String>("html").is_some();
     match arguments.get_one::<String>("faults").map_or("all", String::as_str) {
@@ -321,6 +329,8 @@ struct Summary {
     twice: u64,
     micros: u64,
     undecided: u64,
+    /// The number of runs that needed `cluster recover`.
+    recoveries: u64,
     repeated: u64,
     statuses_known: u64,
     leaders: Vec<usize>,
@@ -346,6 +356,7 @@ impl Summary {
         self.micros += report.micros * if second_hash.is_some() { 2 } else { 1 };
         self.hashes.insert(options.seed, report.trace_hash);
         self.undecided += report.undecided;
+        self.recoveries += u64::from(report.needs_recovery);
         self.repeated += report.repeated;
         self.statuses_known += report.statuses_known;
         self.leaders.push(report.leaders);
@@ -435,6 +446,9 @@ impl Summary {
             "{} requests repeated under their key, {} unknown outcomes resolved by a query",
             self.repeated, self.statuses_known
         );
+        if self.recoveries > 0 {
+            let _ = writeln!(out, "{} runs needed a recovery after unclean stops", self.recoveries);
+        }
         if self.undecided > 0 {
             let _ = writeln!(
                 out,
@@ -519,6 +533,9 @@ fn replay_command(name: &str, job: &Job, options: &Options) -> String {
     );
     if let Some(machines) = options.machines {
         let _ = write!(out, " --nodes {machines}");
+    }
+    if options.durability == Durability::Memory {
+        out.push_str(" --durability memory");
     }
     if let Some(partitions) = options.partitions {
         let _ = write!(out, " --partitions {partitions}");

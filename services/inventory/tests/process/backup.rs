@@ -24,7 +24,7 @@ const WORKERS: usize = 6;
 const RESPONSES: u64 = 1_000;
 
 /// Runs a command of the binary. Returns standard output, or standard error if it failed.
-fn run(words: &[&str]) -> Result<String, String> {
+pub(crate) fn run(words: &[&str]) -> Result<String, String> {
     let ran = operator_command(words).output().expect("the binary can be started");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
@@ -40,7 +40,7 @@ fn shown(path: &Path) -> String {
     path.display().to_string()
 }
 
-fn stock(connection: &mut Connection, location: i64) -> i64 {
+pub(crate) fn stock(connection: &mut Connection, location: i64) -> i64 {
     let read = connection.succeed(&Request::get(format!("/v1/locations/{location}/stock")));
     number(&read["items"][0]["onHand"])
 }

@@ -28,6 +28,7 @@ mod invalid_requests;
 mod join;
 mod kill;
 mod load;
+mod memory_quorum;
 mod messages;
 mod network;
 mod new_cluster;

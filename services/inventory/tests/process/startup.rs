@@ -141,11 +141,12 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 31] = [
+const SETTINGS: [&str; 32] = [
     "services",
     "service_tokens",
     "webhook_timeout_ms",
     "ack_policy",
+    "durability",
     "gateway.responses_in_flight_bytes_max",
     "data",
     "listen",
