@@ -32,9 +32,13 @@ pub(crate) const PUBLIC_RESPONSES_MAX: usize = 1_024;
 pub(crate) const SHARES_MAX: usize = 16_384;
 /// The maximum length of an error message of the gateway, which may repeat text of the client.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 2_048;
-/// The flow control window of an HTTP/2 stream. A body of the default maximum size takes two
-/// windows. A connection has two windows, so that a paused stream does not block other requests.
-pub(crate) const H2_WINDOW_BYTES: u32 = 512 * 1024;
+/// The flow control window of an HTTP/2 stream.
+pub(crate) const H2_WINDOW_BYTES: u32 = 128 * 1024;
+
+/// The flow control window of an HTTP/2 connection. h2 counts each unread frame with up to 256 bytes
+/// against half of this window, and closes the connection above it. The size allows one paused
+/// stream of calls in frames of 20 bytes.
+pub(crate) const H2_CONNECTION_WINDOW_BYTES: u32 = 24 * H2_WINDOW_BYTES;
 /// The maximum length of an idempotency key. Two UUIDs and a prefix fit. The node stores each key
 /// in a row.
 pub(crate) const KEY_CHARS_MAX: usize = 128;

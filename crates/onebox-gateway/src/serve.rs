@@ -31,7 +31,8 @@ use crate::backend::Pending;
 use crate::delivery::UnsentResponses;
 use crate::limiter::{Limiter, Permit};
 use crate::limits::{
-    ACCEPT_PAUSE, ADDRESSES_MAX, GatewaySettings, H2_PING_INTERVAL, H2_WINDOW_BYTES, HEAD_BYTES_MAX,
+    ACCEPT_PAUSE, ADDRESSES_MAX, GatewaySettings, H2_CONNECTION_WINDOW_BYTES, H2_PING_INTERVAL,
+    H2_WINDOW_BYTES, HEAD_BYTES_MAX,
 };
 use crate::metrics::Metrics;
 use crate::tls::Tls;
@@ -130,7 +131,7 @@ fn builder(settings: &GatewaySettings) -> Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .max_header_list_size(u32::try_from(HEAD_BYTES_MAX).expect("HEAD_BYTES_MAX fits into u32"))
         .initial_stream_window_size(H2_WINDOW_BYTES)
-        .initial_connection_window_size(2 * H2_WINDOW_BYTES)
+        .initial_connection_window_size(H2_CONNECTION_WINDOW_BYTES)
         .max_concurrent_streams(settings.streams_per_connection_max)
         .keep_alive_interval(H2_PING_INTERVAL)
         .keep_alive_timeout(H2_PING_INTERVAL);
