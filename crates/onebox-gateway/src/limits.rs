@@ -5,7 +5,7 @@
 //! - `2 * bodies_in_flight_bytes_max` for request bodies
 //! - `responses_in_flight_bytes_max` for responses, plus the responses to the writes that were in
 //!   flight when that limit was reached
-//! - `connections_max * (HEAD_BYTES_MAX + 2 * H2_WINDOW_BYTES)` for connections
+//! - `connections_max * (HEAD_BYTES_MAX + H2_CONNECTION_WINDOW_BYTES)` for connections
 //! - `HEADS_IN_FLIGHT_BYTES_MAX` for the heads of requests that wait for a body or a response
 //! - `2 * PUBLIC_BYTES_MAX` and `PUBLIC_RESPONSES_MAX` streams for requests without a token
 

@@ -1,6 +1,7 @@
 //! Decides who sends a request: from an API key that the cluster issued, or from a JWT of another
 //! issuer.
 
+use std::collections::HashMap;
 use std::fs;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,6 +19,8 @@ use crate::peers::lock;
 const API_KEY_PREFIX: &str = "ob_";
 /// The interval at which the file with the keys for JWTs is read again.
 const JWT_KEYS_INTERVAL: Duration = Duration::from_secs(30);
+/// The number of JWTs whose verification is cached.
+const VERIFIED_TOKENS_MAX: usize = 4_096;
 
 /// Checks the tokens of requests.
 pub(crate) struct Authentication {
@@ -39,6 +42,26 @@ enum Mode {
 struct Jwt {
     validation: Validation,
     keys: Arc<Mutex<Arc<JwkSet>>>,
+    verified: Mutex<VerifiedTokens>,
+}
+
+/// The JWTs that were valid in one second. A signature takes longer to verify than most requests
+/// take to execute.
+#[derive(Default)]
+struct VerifiedTokens {
+    second: u64,
+    tokens: HashMap<blake3::Hash, Access>,
+}
+
+impl VerifiedTokens {
+    fn at(&mut self, second: u64) -> &mut HashMap<blake3::Hash, Access> {
+        if std::mem::replace(&mut self.second, second) != second
+            || self.tokens.len() >= VERIFIED_TOKENS_MAX
+        {
+            self.tokens.clear();
+        }
+        &mut self.tokens
+    }
 }
 
 /// The claims of a JWT that onebox reads. `exp`, `aud` and `iss` are checked, too.
@@ -82,7 +105,7 @@ impl Authentication {
             validation.set_issuer(&[&settings.jwt_issuer]);
             validation.required_spec_claims.insert("iss".to_owned());
         }
-        Ok(Authentication { mode, jwt: Some(Jwt { validation, keys }) })
+        Ok(Authentication { mode, jwt: Some(Jwt { validation, keys, verified: Mutex::default() }) })
     }
 
     /// Returns what a token allows.
@@ -99,7 +122,7 @@ impl Authentication {
         };
         match (token.strip_prefix(API_KEY_PREFIX), &self.jwt) {
             (Some(rest), _) => check_api_key(token, rest, keys),
-            (None, Some(jwt)) => jwt.check(token),
+            (None, Some(jwt)) => jwt.check_cached(token),
             (None, None) => Err(refuse("the token is not an API key of this cluster")),
         }
     }
@@ -189,6 +212,16 @@ fn read_regularly(file: String, keys: Weak<Mutex<Arc<JwkSet>>>) {
 }
 
 impl Jwt {
+    fn check_cached(&self, token: &str) -> Result<Access, Refusal> {
+        let (second, hash) = (seconds_since_1970(), blake3::hash(token.as_bytes()));
+        if let Some(access) = lock(&self.verified).at(second).get(&hash) {
+            return Ok(access.clone());
+        }
+        let access = self.check(token)?;
+        lock(&self.verified).at(second).insert(hash, access.clone());
+        Ok(access)
+    }
+
     fn check(&self, token: &str) -> Result<Access, Refusal> {
         let fail =
             |error: &dyn std::fmt::Display| refuse(&format!("the token is invalid: {error}"));
@@ -229,6 +262,16 @@ mod tests {
         let authentication = setting.to_owned();
         let settings = GatewaySettings { authentication, ..GatewaySettings::default() };
         Authentication::new(&settings, is_local).expect("the settings are valid")
+    }
+
+    #[test]
+    fn verified_tokens_are_bounded_and_expire_with_their_second() {
+        let mut verified = VerifiedTokens::default();
+        for number in 0..=VERIFIED_TOKENS_MAX {
+            let access = Access { caller: ANONYMOUS.clone(), tenants: Vec::new() };
+            verified.at(7).insert(blake3::hash(&number.to_le_bytes()), access);
+        }
+        assert_eq!((verified.at(7).len(), verified.at(8).len()), (1, 0));
     }
 
     #[test]

@@ -95,7 +95,7 @@ pub(crate) fn row_bytes((key, value): Row<'_>) -> usize {
     2 + key.len() + value.map_or(0, <[u8]>::len)
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn encode_row((key, value): Row<'_>, out: &mut Vec<u8>) {
     encode_number(key.len() as u64, out);
     encode_number(value.map_or(0, |value| value.len() as u64 + 1), out);
@@ -104,7 +104,7 @@ pub(crate) fn encode_row((key, value): Row<'_>, out: &mut Vec<u8>) {
 }
 
 /// Decodes the first row and advances `bytes`. Bytes from the disk must have passed their checksum.
-#[inline]
+#[inline(always)]
 pub(crate) fn decode_row<'a>(bytes: &mut &'a [u8]) -> Row<'a> {
     let key_bytes = decode_number(bytes) as usize;
     let value_bytes = (decode_number(bytes) as usize).checked_sub(1);
@@ -117,7 +117,7 @@ pub(crate) fn decode_rows(mut bytes: &[u8]) -> impl Iterator<Item = Row<'_>> {
 }
 
 /// Appends a number as LEB128.
-#[inline]
+#[inline(always)]
 pub(crate) fn encode_number(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -126,7 +126,7 @@ pub(crate) fn encode_number(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn decode_number(bytes: &mut &[u8]) -> u64 {
     let (mut number, mut shift) = (0, 0);
     loop {
