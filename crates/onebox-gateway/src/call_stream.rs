@@ -146,7 +146,7 @@ impl CallStream {
         let mut is_reading = false;
         while self.input.fill().await? {
             let Ok(place) = started.reserve().await else { break };
-            while self.unsent_bytes.is_exhausted() || self.gateway.response_bytes.is_half_used() {
+            while self.unsent_bytes.is_exhausted() || self.gateway.response_bytes.pauses_streams() {
                 sleep(STREAM_PAUSE).await;
             }
             let batch = Batch::take(&self.gateway, &self.headers, &mut self.input, self.protocol)?;

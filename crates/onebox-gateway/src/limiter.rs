@@ -46,8 +46,10 @@ impl Limiter {
     }
 
     /// Streams of calls pause while this is true, which leaves room for plain requests.
-    pub(crate) fn is_half_used(&self) -> bool {
-        self.with_whole().any(|limiter| limiter.in_use() > limiter.max / 2)
+    pub(crate) fn pauses_streams(&self) -> bool {
+        // One tenant can fill half of the whole, which must not pause the streams of other tenants.
+        let is_nearly_full = |whole: &Limiter| whole.in_use() > whole.max / 4 * 3;
+        self.in_use() > self.max / 2 || self.whole.as_deref().is_some_and(is_nearly_full)
     }
 
     pub(crate) fn in_use(&self) -> usize {

@@ -53,7 +53,7 @@ impl Input {
         let settings = &self.gateway.settings;
         let (bytes_max, idle_ms) = (settings.body_bytes_max, settings.connection_idle_ms_max);
         let deadline = Instant::now() + Duration::from_millis(idle_ms);
-        while self.gateway.request_bytes.is_half_used() && Instant::now() < deadline {
+        while self.gateway.request_bytes.pauses_streams() && Instant::now() < deadline {
             sleep(STREAM_PAUSE).await;
         }
         while self.peek().is_none() {

@@ -72,10 +72,28 @@ async fn each_line_is_checked_and_answered_in_order() {
         {"method":"PutItem","idempotencyKey":"\n"}
         {"method":"PutItem","request":{"colour":1}}
         {"method":"PutItem"}"#;
-    expect![[""]].assert_eq(&Stream::open(&gateway, "clerk", lines).await.finish().await);
+    expect![[r#"
+        {"response":{"count":1},"position":"p-7","repeated":true}
+        {"error":{"status":403,"title":"Forbidden","detail":"the token is not valid for the tenant \"other\"","code":"PERMISSION_DENIED"}}
+        {"error":{"status":400,"title":"Bad Request","detail":"only 5 left","code":"FAILED_PRECONDITION","refusal":{"type":"shop.v1.ShelfFull","free":"5"}},"position":"p-7"}
+        {"error":{"status":501,"title":"Not Implemented","detail":"there is no method \"Nothing\"; GET / lists all methods","code":"UNIMPLEMENTED"}}
+        {"error":{"status":400,"title":"Bad Request","detail":"the message is not a call: unknown field `key`, expected one of `method`, `request`, `idempotencyKey`, `tenant` at line 1 colum","code":"INVALID_ARGUMENT"}}
+        {"error":{"status":400,"title":"Bad Request","detail":"an idempotency key must have at most 128 characters of printable ASCII","code":"INVALID_ARGUMENT"}}
+        {"error":{"status":400,"title":"Bad Request","detail":"line 1, column 2: field colour: the field does not exist","code":"INVALID_ARGUMENT","field":"colour","line":1,"column":2}}
+        {"error":{"status":504,"title":"Gateway Timeout","detail":"too late","code":"DEADLINE_EXCEEDED"},"position":"p-7","requestId":"r-1"}
+    "#]].assert_eq(&Stream::open(&gateway, "clerk", lines).await.finish().await);
     let auditor = Stream::open(&gateway, "auditor", &[PUT, GET].concat()).await;
-    expect![[""]].assert_eq(&auditor.finish().await);
-    expect![[""]].assert_eq(&gateway.node.describe_calls());
+    expect![[r#"
+        {"error":{"status":403,"title":"Forbidden","detail":"PutItem requires the role clerk","code":"PERMISSION_DENIED"}}
+        {"response":{},"position":"p-7"}
+    "#]].assert_eq(&auditor.finish().await);
+    expect![[r#"
+        PutItem tenant=acme key=Some("k") consistency=Linearizable body={"count":1}
+        PutItem tenant=acme key=None consistency=Linearizable body={}
+        PutItem tenant=acme key=None consistency=Linearizable body={}
+        GetShelf tenant=acme key=None consistency=Linearizable body={}
+    "#]]
+    .assert_eq(&gateway.node.describe_calls());
 }
 
 #[tokio::test]
@@ -87,8 +105,19 @@ async fn each_grpc_message_gets_one_response() {
     );
     let response = gateway.grpc().await.call_raw("/onebox.v1.Calls/Stream", &[], body).await;
     assert_eq!(response.trailers["grpc-status"], "0");
-    expect![[""]].assert_debug_eq(&response.messages);
-    expect![[""]].assert_eq(&gateway.node.describe_calls());
+    expect![[r#"
+        [
+            b"\x10\t\x1a\x0bonly 5 left\"\x0c{\"free\":\"5\"}*\x03p-7B\x11shop.v1.ShelfFull",
+            b"\n\x02{}*\x03p-7",
+            b"\x10\x03\x1a)the request body contains no gRPC message",
+        ]
+    "#]]
+    .assert_debug_eq(&response.messages);
+    expect![[r#"
+        PutItem tenant=t key=Some("k") consistency=Linearizable body={}
+        PutItem tenant=default key=None consistency=Linearizable body=
+    "#]]
+    .assert_eq(&gateway.node.describe_calls());
 }
 
 #[tokio::test]
@@ -133,7 +162,10 @@ async fn a_stream_that_ends_early_answers_its_started_calls_and_states_the_reaso
     let settings = GatewaySettings { body_bytes_max: 100, ..GatewaySettings::default() };
     let gateway = gateway_with(settings).await;
     let too_large = Stream::open(&gateway, "clerk", &[PUT, &"x".repeat(101)].concat()).await;
-    expect![[""]].assert_eq(&too_large.read().await);
+    expect![[r#"
+        {"response":{},"position":"p-7"}
+        {"end":{"status":413,"title":"Payload Too Large","detail":"the request body exceeds 100 bytes; split it into several requests","code":"RESOURCE_EXHAUSTED"}}
+    "#]].assert_eq(&too_large.read().await);
     gateway.node.next_call().await;
 
     gateway.node.hold_calls();
@@ -141,7 +173,10 @@ async fn a_stream_that_ends_early_answers_its_started_calls_and_states_the_reaso
     gateway.node.next_call().await;
     gateway.node.set_health(false, "stopping");
     gateway.node.release_call();
-    expect![[""]].assert_eq(&stopped.read().await);
+    expect![[r#"
+        {"response":{},"position":"p-7"}
+        {"end":{"status":503,"title":"Service Unavailable","detail":"this node starts or stops; the calls without a response had no effect; send them to another node","code":"UNAVAILABLE"}}
+    "#]].assert_eq(&stopped.read().await);
 }
 
 #[tokio::test]
