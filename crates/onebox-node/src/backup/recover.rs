@@ -235,7 +235,8 @@ fn plan_partition(
     if reason == RecoveryReason::LogTimeAhead && !is_majority {
         return Err(format!(
             "the named nodes are not a majority of the voters of partition {partition}, and may \
-             lack acknowledged writes; name more nodes with --survivor or --data"
+             lack acknowledged writes; name more nodes with --survivor or --data (nodes that must \
+             rejoin after an unclean stop do not count, see docs/durability.md)"
         ));
     }
     if reason == RecoveryReason::MajorityLost && is_majority {

@@ -136,8 +136,11 @@ impl PartitionHandle {
         else {
             return StatusMessage { known, health, partitions, ..StatusMessage::default() };
         };
+        // A rejoining replica never campaigns, so it keeps the id of a lost leader. That id would
+        // block `cluster recover`.
+        let leader = replica.leader.filter(|_| replica.has_active_leader || !replica.is_rejoining);
         StatusMessage {
-            leader: replica.leader.map_or(0, |leader| leader.0),
+            leader: leader.map_or(0, |leader| leader.0),
             term: replica.term.0,
             applied: replica.applied.0,
             committed: replica.committed.0,
