@@ -24,6 +24,8 @@ pub(crate) struct RequestBody {
     content_length: Option<u64>,
     /// True if the gateway reads and discards the rest of the body when this value is dropped.
     discard_rest: bool,
+    /// True while the client waits for `100 Continue`, which the first read sends.
+    awaits_continue: bool,
 }
 
 /// The limits for reading a body.
@@ -43,9 +45,9 @@ impl RequestBody {
         // Some clients see the error even if the rest is not discarded. HTTP/2 resets only the
         // stream, after the response. With `Expect: 100-continue`, the client has not sent the body
         // yet.
-        let discard_rest =
-            parts.version < Version::HTTP_2 && !parts.headers.contains_key(header::EXPECT);
-        RequestBody { body, content_length, discard_rest }
+        let discard_rest = parts.version < Version::HTTP_2;
+        let awaits_continue = parts.headers.contains_key(header::EXPECT);
+        RequestBody { body, content_length, discard_rest, awaits_continue }
     }
 
     /// Reads the whole body. The bytes of the body count as in flight until the returned permit is
@@ -85,6 +87,7 @@ impl RequestBody {
         &mut self,
         deadline: Instant,
     ) -> Result<Option<Bytes>, Box<Problem>> {
+        self.awaits_continue = false;
         loop {
             if self.body.is_end_stream() {
                 return Ok(None);
@@ -113,7 +116,7 @@ impl RequestBody {
 
 impl Drop for RequestBody {
     fn drop(&mut self) {
-        if !self.discard_rest || self.body.is_end_stream() {
+        if !self.discard_rest || self.awaits_continue || self.body.is_end_stream() {
             return;
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {

@@ -92,7 +92,7 @@ impl Backend for NodeBackend {
         if handle.partitions == 1 || handle.partition != home {
             return send(&handle, call);
         }
-        Box::pin(send_and_follow_placement(Arc::clone(&self.partitions), handle, call))
+        send_and_follow_placement(Arc::clone(&self.partitions), handle, call)
     }
 
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
@@ -457,11 +457,13 @@ fn event_position(
 
 /// Sends a call to the home partition of its tenant. If the response states that the tenant was
 /// placed in another partition, sends the call to that partition.
-async fn send_and_follow_placement(
+///
+/// The call starts before the function returns, so that the reads of a stream run in parallel.
+fn send_and_follow_placement(
     partitions: Arc<Partitions>,
     home: Arc<PartitionHandle>,
     call: Call,
-) -> Answer {
+) -> Pending<Answer> {
     let until = Instant::now() + call.deadline;
     let is_elsewhere =
         |position: Position| position.partition != home.partition && position.index != LogIndex(0);
@@ -478,13 +480,16 @@ async fn send_and_follow_placement(
     } else {
         call.clone()
     };
-    let answer = send(&home, first).await;
-    let placed = partitions.record_placement(&call.tenant, &answer);
-    if placed.is_none() && !position_is_elsewhere {
-        return answer;
-    }
-    let deadline = until.saturating_duration_since(Instant::now());
-    send(&placed.unwrap_or(home), Call { deadline, ..call }).await
+    let answer = send(&home, first);
+    Box::pin(async move {
+        let answer = answer.await;
+        let placed = partitions.record_placement(&call.tenant, &answer);
+        if placed.is_none() && !position_is_elsewhere {
+            return answer;
+        }
+        let deadline = until.saturating_duration_since(Instant::now());
+        send(&placed.unwrap_or(home), Call { deadline, ..call }).await
+    })
 }
 
 /// Creates a tenant. If the tenant should be in another partition than its home partition, the home
