@@ -157,7 +157,7 @@ impl CallStream {
                 drop(window::acquire(&self.slots, WINDOW_SLOTS_MAX).await);
             }
             let own_slots = window::acquire(&self.slots, batch.slots()).await;
-            let shared_slots = self.gateway.stream_window.acquire(batch.slots()).await;
+            let shared_slots = self.window_of(&batch).acquire(batch.slots()).await;
             check_running(&self.gateway)?;
             place.send((self.start(batch, shared_slots), own_slots));
             // Messages between nodes use the same threads, and must not wait for many batches.
@@ -166,8 +166,16 @@ impl CallStream {
         Ok(())
     }
 
+    fn window_of(&self, batch: &Batch) -> &Arc<Window> {
+        match batch.read_only() {
+            Some(true) => &self.gateway.read_window,
+            Some(false) | None => &self.gateway.stream_window,
+        }
+    }
+
     fn start(&self, mut batch: Batch, slots: OwnedSemaphorePermit) -> JoinHandle<Bytes> {
         let (gateway, protocol) = (Arc::clone(&self.gateway), self.protocol);
+        let window = Arc::clone(self.window_of(&batch));
         let mut unsent = self.unsent_bytes.empty_permit();
         let started = Instant::now();
         let answers = batch.start(&gateway);
@@ -180,7 +188,7 @@ impl CallStream {
             let guard = ResponseGuard { _call: Some(unsent), bytes_permit, unsent: None };
             let responses = guard.attach_to(responses);
             gateway.metrics.count_request(PATH, "OK", took);
-            gateway.stream_window.release(slots, took);
+            window.release(slots, took);
             responses
         })
     }

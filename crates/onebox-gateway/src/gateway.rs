@@ -75,6 +75,8 @@ pub(crate) struct Gateway {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) schema: &'static Schema,
     pub(crate) stream_window: Arc<Window>,
+    /// The window of streamed reads. A client can make a read wait, so tenants do not share it.
+    pub(crate) read_window: Arc<Window>,
     pub(crate) settings: GatewaySettings,
     pub(crate) routes: Arc<Routes>,
     /// Runs the specs that clients send. `None` if the node does not accept specs.
@@ -148,6 +150,7 @@ impl Gateway {
             service,
             schema,
             stream_window: Arc::default(),
+            read_window: Arc::default(),
             settings,
             metrics,
         }

@@ -88,6 +88,7 @@ impl Shares {
             response_bytes: whole.response_bytes.half(),
             calls: whole.calls.half(),
             streams: whole.streams.half(),
+            read_window: Arc::default(),
             ..Gateway::clone(whole)
         };
         Arc::clone(shares.entry(tenants).or_insert_with(|| Arc::new(half())))
