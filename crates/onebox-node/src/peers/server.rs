@@ -11,13 +11,14 @@ use tonic::body::Body;
 use tonic::codegen::{Service, tokio_stream};
 use tonic::server::{Grpc, NamedService, StreamingService};
 use tonic::transport::Server;
+use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use tokio_stream::{Stream, StreamExt};
 
 use super::connection::EXCHANGE;
-use super::incoming::Incoming;
+use super::incoming::{Handshakes, Incoming};
 use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
@@ -25,6 +26,9 @@ use super::{
     Responder, check, lock, observers,
 };
 use crate::admin_socket::AdminListener;
+
+/// The largest batch from a sender whose certificate is refused. Enough for a hello.
+const STRANGER_BYTES_MAX: usize = 16 << 10;
 
 /// The process that has opened a connection.
 pub(crate) struct Sender {
@@ -68,9 +72,10 @@ pub(crate) async fn serve(
             .tls_config(tls)
             .map_err(|error| format!("invalid files in peer_tls: {error}"))?;
     }
+    let handshakes = Handshakes::default();
     server
-        .add_service(PeerService { acceptor, security, configured })
-        .serve_with_incoming(Incoming::new(listener))
+        .add_service(PeerService { acceptor, security, configured, handshakes: handshakes.clone() })
+        .serve_with_incoming(Incoming::new(listener, handshakes))
         .await
         .map_err(|error| error.to_string())
 }
@@ -84,7 +89,12 @@ pub(crate) async fn serve_admin_socket(
     acceptor: Arc<dyn Acceptor>,
 ) -> Result<(), String> {
     // The permissions of the file protect this socket.
-    let service = PeerService { acceptor, security: Security::ClearText, configured: Vec::new() };
+    let service = PeerService {
+        acceptor,
+        security: Security::ClearText,
+        configured: Vec::new(),
+        handshakes: Handshakes::default(),
+    };
     let serving = server().add_service(service).serve_with_incoming(listener);
     serving.await.map_err(|error| error.to_string())
 }
@@ -102,6 +112,7 @@ struct PeerService {
     acceptor: Arc<dyn Acceptor>,
     security: Security,
     configured: Vec<String>,
+    handshakes: Handshakes,
 }
 
 impl NamedService for PeerService {
@@ -120,7 +131,12 @@ impl Service<http::Request<Body>> for PeerService {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let exchange = Exchange(self.clone());
+        let tls = request.extensions().get::<TlsConnectInfo<TcpConnectInfo>>();
+        let certificates = tls.and_then(TlsConnectInfo::peer_certs);
+        let addresses = [self.configured.clone(), self.acceptor.addresses()].concat();
+        let proof = self.security.admit(certificates.as_deref().map(Vec::as_slice), &addresses);
+        let bytes_max = if proof.is_ok() { RECEIVED_BYTES_MAX } else { STRANGER_BYTES_MAX };
+        let exchange = Exchange { service: self.clone(), proof };
         Box::pin(async move {
             if request.uri().path() != EXCHANGE {
                 return Ok(
@@ -128,13 +144,16 @@ impl Service<http::Request<Body>> for PeerService {
                 );
             }
             let codec: ProstCodec<Batch, Batch> = ProstCodec::default();
-            let mut grpc = Grpc::new(codec).max_decoding_message_size(RECEIVED_BYTES_MAX);
+            let mut grpc = Grpc::new(codec).max_decoding_message_size(bytes_max);
             Ok(grpc.streaming(exchange, request).await)
         })
     }
 }
 
-struct Exchange(PeerService);
+struct Exchange {
+    service: PeerService,
+    proof: Result<HostProof, Status>,
+}
 
 impl StreamingService<Batch> for Exchange {
     type Response = Batch;
@@ -142,12 +161,12 @@ impl StreamingService<Batch> for Exchange {
     type Future = Boxed<Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Streaming<Batch>>) -> Self::Future {
-        let PeerService { acceptor, security, configured } = self.0.clone();
+        let PeerService { acceptor, handshakes, .. } = self.service.clone();
+        let (proof, from) = (self.proof.clone(), request.remote_addr());
         Box::pin(async move {
-            let addresses = [configured, acceptor.addresses()].concat();
-            let proof =
-                security.admit(request.peer_certs().as_deref().map(Vec::as_slice), &addresses);
-            accept(acceptor, proof, request.into_inner()).await
+            let response = accept(acceptor, proof, request.into_inner()).await?;
+            handshakes.complete(from);
+            Ok(response)
         })
     }
 }
