@@ -48,6 +48,8 @@ pub enum RecoveryReason {
 pub struct RecoveryPlan {
     reason: RecoveryReason,
     stopped: Vec<StoppedNode>,
+    /// The addresses of the running survivors, and their statuses when the plan was made.
+    running: Vec<(String, Vec<ClusterStatus>)>,
     /// The partitions, in order.
     pub partitions: Vec<PartitionPlan>,
 }
@@ -122,7 +124,8 @@ impl RecoveryPlan {
         let partitions = (0..first.partitions.len())
             .map(|partition| plan_partition(partition, &stopped, &running, reason))
             .collect::<Result<_, _>>()?;
-        Ok(RecoveryPlan { reason, stopped, partitions })
+        let running = running.into_iter().map(|(at, statuses)| (at.clone(), statuses)).collect();
+        Ok(RecoveryPlan { reason, stopped, running, partitions })
     }
 
     /// Creates the data directory of the new cluster. `progress` receives the number of copied rows
@@ -137,7 +140,7 @@ impl RecoveryPlan {
         data: &Path,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), String> {
-        let RecoveryPlan { reason, mut stopped, partitions } = self;
+        let RecoveryPlan { reason, mut stopped, running, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
         let new = NewData::create(data, settings, partitions.len() as u32)?;
         // The last partition first, so that the positions of the others stay valid.
@@ -154,6 +157,18 @@ impl RecoveryPlan {
                 })?;
             }
             replica.finish()?;
+        }
+        if reason == RecoveryReason::LogTimeAhead {
+            for (at, before) in &running {
+                let now = admin::statuses(service.schema(), settings, &admin::address(at)?)?;
+                let log_end = |status: &ClusterStatus| (status.last_term, status.last);
+                if now.iter().map(log_end).ne(before.iter().map(log_end)) {
+                    return Err(format!(
+                        "the log of the node at {at} has changed, so the old cluster runs again; \
+                         keep a majority of the voters stopped, and repeat the command"
+                    ));
+                }
+            }
         }
         new.finish()
     }

@@ -77,7 +77,8 @@ pub(crate) fn connection_arguments() -> [Arg; 3] {
 pub(crate) fn client_of(settings: &Settings, arguments: &ArgMatches) -> Result<HttpClient, String> {
     let at = arguments.get_one::<String>("at").cloned().unwrap_or(settings.listen.to_string());
     let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
-    let (scheme, host) = at.trim_end_matches('/').split_once("://").unwrap_or((default, &at));
+    let at = at.trim_end_matches('/');
+    let (scheme, host) = at.split_once("://").unwrap_or((default, at));
     let addresses = host.to_socket_addrs().ok().filter(|_| ["http", "https"].contains(&scheme));
     let addresses = addresses.ok_or_else(|| {
         format!(

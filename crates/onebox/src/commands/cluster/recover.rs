@@ -133,8 +133,9 @@ fn describe_time_reset(partitions: &[PartitionPlan]) -> String {
              clock\n  the new cluster gets the events from entry {events_from} on\n"
         ));
     }
-    text + "Check that this machine's clock is correct. No acknowledged write is lost. Timers, \
-            events and rows keep their times, also those in the future.\n"
+    text + "Check that this machine's clock is correct. No acknowledged write is lost if the \
+            stopped nodes stay stopped. Timers, events and rows keep their times, \
+            also those in the future.\n"
 }
 
 fn is_confirmed() -> Result<bool, String> {
