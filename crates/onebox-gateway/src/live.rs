@@ -73,6 +73,16 @@ impl Default for LiveQueries {
 }
 
 impl LiveQueries {
+    /// Removes a query without clients, and returns true in this case.
+    fn remove_if_unused(&self, query: &Query) -> bool {
+        let mut queries = self.lock();
+        let is_unused = queries.get(query).is_none_or(|sender| sender.receiver_count() == 0);
+        if is_unused {
+            queries.remove(query);
+        }
+        is_unused
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<Query, watch::Sender<Latest>>> {
         self.queries.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -194,6 +204,9 @@ fn subscribe(gateway: &Arc<Gateway>, query: Query) -> watch::Receiver<Latest> {
 async fn run(gateway: Arc<Gateway>, query: Query) {
     loop {
         let running = gateway.live_queries.running.acquire().await;
+        if gateway.live_queries.remove_if_unused(&query) {
+            return;
+        }
         let started = Instant::now();
         let call = Call {
             method: query.method,
@@ -213,10 +226,11 @@ async fn run(gateway: Arc<Gateway>, query: Query) {
         loop {
             let (tenant, position) = (query.tenant.clone(), answer.position.clone());
             let changed = gateway.backend.changed(tenant, position, CHECK_INTERVAL).await;
-            let mut queries = gateway.live_queries.lock();
-            let has_clients = queries.get(&query).is_some_and(|sender| sender.receiver_count() > 0);
-            if !has_clients || changed.is_none() {
-                queries.remove(&query);
+            if changed.is_none() {
+                gateway.live_queries.lock().remove(&query);
+                return;
+            }
+            if gateway.live_queries.remove_if_unused(&query) {
                 return;
             }
             if changed == Some(true) || !is_published {

@@ -75,7 +75,9 @@ impl Shares {
         self.limit_public(self.public.pass_on(request, next).await, false)
     }
 
-    fn of_tenants(&self, tenants: Vec<String>) -> Arc<Gateway> {
+    fn of_tenants(&self, mut tenants: Vec<String>) -> Arc<Gateway> {
+        tenants.sort_unstable();
+        tenants.dedup();
         let mut shares = self.by_tenants.lock().unwrap_or_else(PoisonError::into_inner);
         if shares.len() >= SHARES_MAX && !shares.contains_key(&tenants) {
             shares.retain(|_, it| Arc::strong_count(it) > 1 || it.response_bytes.in_use() > 0);

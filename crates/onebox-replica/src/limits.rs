@@ -53,7 +53,7 @@ pub struct Limits {
     pub queue_requests_max: usize,
     /// Bytes of the requests in the queue.
     pub queue_bytes_max: usize,
-    /// Reads that wait for the state to reach a log index.
+    /// Reads that wait for the state to reach a log index. As many may wait for a read index.
     pub reads_waiting_max: usize,
     /// Replies of requests without effect that wait for the commit of the entries they read from.
     /// At the limit, execution pauses.

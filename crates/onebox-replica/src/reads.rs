@@ -139,6 +139,13 @@ impl PositionReads {
         self.reads.entry(index).or_default().push(read);
     }
 
+    /// Removes the newest read with the highest position.
+    pub(crate) fn pop_farthest(&mut self) -> Option<Read> {
+        let mut last = self.reads.last_entry()?;
+        self.len -= 1;
+        if last.get().len() > 1 { last.get_mut().pop() } else { last.remove().pop() }
+    }
+
     /// Returns the reads that may run on a state that has applied everything up to `applied`.
     pub(crate) fn take_runnable(&mut self, applied: LogIndex) -> Vec<Read> {
         let mut runnable = Vec::new();

@@ -14,7 +14,8 @@ use crate::reads::HeldResponse;
 impl Replica {
     pub(super) fn admit_read(&mut self, read: Read) {
         let linearizable = self.leader().map_or(0, |leader| leader.reads.len());
-        let is_full = linearizable + self.position_reads.len() >= self.limits.reads_waiting_max;
+        let is_full = matches!(read.consistency, Consistency::Linearizable)
+            && linearizable >= self.limits.reads_waiting_max;
         let can_serve = match read.consistency {
             Consistency::Linearizable => self.is_leader(),
             Consistency::AtLeast(_) => self.has_readable_state(),
@@ -31,7 +32,15 @@ impl Replica {
             return self.reply(read.token, reply);
         }
         match read.consistency {
-            Consistency::AtLeast(index) => self.position_reads.push(index, read),
+            Consistency::AtLeast(index) => {
+                self.position_reads.push(index, read);
+                // A client can name a position far in the future. Such reads must not displace others.
+                if self.position_reads.len() > self.limits.reads_waiting_max
+                    && let Some(farthest) = self.position_reads.pop_farthest()
+                {
+                    self.reply(farthest.token, Reply::Overloaded);
+                }
+            }
             Consistency::Linearizable => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.reads.push(read);

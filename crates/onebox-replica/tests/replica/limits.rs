@@ -115,10 +115,13 @@ fn reads_waiting_max() {
     let session = harness.session();
     harness.set(session, "cell", b"1");
     let ahead = harness.replica.status().applied.next();
+    let far = harness.read_at_least("cell", ahead.next());
     let waiting = [harness.read_at_least("cell", ahead), harness.read_at_least("cell", ahead)];
     harness.run_until_idle();
-    let third = harness.read("cell");
+    assert_eq!(harness.reply(far), Some(&Reply::Overloaded));
+    let [_, second, third] = [(); 3].map(|()| harness.read("cell"));
     harness.run_until_idle();
+    assert!(harness.host.queries.contains_key(&second), "linearizable reads have their own limit");
     assert_eq!(harness.reply(third), Some(&Reply::Overloaded));
     harness.set(session, "cell", b"2");
     assert!(
