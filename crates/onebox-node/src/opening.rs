@@ -24,7 +24,7 @@ use crate::node::{ClusterEndpoint, Exit, StartError};
 use crate::partition::{self, PartitionParts, PartitionReport, Reports};
 use crate::partitions::{check_count, folder_of, span_of};
 use crate::queries::Readers;
-use crate::settings::Settings;
+use crate::settings::{DurabilitySetting, Settings};
 use crate::slow_request_file::SlowRequestFile;
 use crate::turn_scheduler::TurnScheduler;
 
@@ -118,6 +118,9 @@ impl PartitionOpener<'_> {
             open(&disk, self.service, config)?
         };
         let scheduler = Arc::new(TurnScheduler::default());
+        if matches!(self.settings.durability, DurabilitySetting::Memory) {
+            tracing::info!("durability is memory: four or more voters acknowledge before the sync");
+        }
         scheduler.set_durability(self.settings.durability.into());
         let handle = PartitionHandle::new(
             Arc::clone(self.service),

@@ -442,7 +442,7 @@ fn local(schema: &Schema, settings: &Settings, arguments: &ArgMatches) -> Result
     }
     print(
         "Ctrl-C stops all nodes. Try: kill -9 one of the processes, and send requests to the \
-         others.\n",
+         others.\nA restart needs the same ONEBOX_ variables as this command.\n",
     );
     while !is_stopped.load(Ordering::Acquire) && !running.is_empty() {
         // Fails while the nodes start. Their log lines have the reason.
