@@ -59,7 +59,9 @@ pub(crate) async fn handle(
         Target::CreateTenant => platform::create_tenant(gateway, request).await,
         Target::RequestOutcome => platform::request_outcome(gateway, request).await,
         Target::Events => events::page(gateway, request).await,
-        Target::Calls => Err(call_stream::wrong_media_type()),
+        Target::Calls => {
+            gateway.parse_headers(&parts.headers).and(Err(call_stream::wrong_media_type()))
+        }
         // These futures are large. Without a box, every request would move their bytes.
         Target::Subscription(route) => {
             Box::pin(subscriptions::handle(gateway, request, route)).await

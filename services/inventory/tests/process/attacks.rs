@@ -58,8 +58,8 @@ fn silent_connections_to_the_peer_port_are_closed() {
         (0..400).map(|_| TcpStream::connect(peers).expect("the node accepts")).collect();
     for mut stream in silent {
         stream.set_read_timeout(Some(Duration::from_secs(60))).expect("the timeout is valid");
-        match stream.read(&mut [0; 1]) {
-            Ok(0) => {}
+        match stream.read_to_end(&mut Vec::new()) {
+            Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
             other => panic!("the node does not close the connection: {other:?}"),
         }

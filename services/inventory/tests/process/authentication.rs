@@ -83,6 +83,7 @@ fn required_role(path: &str) -> Option<&'static str> {
         "/" | "/docs" | "/openapi.json" => None,
         _ if begins(&["/health/", "/web"]) => None,
         _ if begins(&["/v1/", "/inventory.", "/onebox/v1/requests/"]) => Some(""),
+        "/onebox/v1/calls" | "/onebox.v1.Calls/Stream" => Some(""),
         _ if begins(&["/onebox/v1/specs", "/onebox.spec."]) => Some(""),
         _ if begins(&["/onebox/v1/events", "/onebox.v1.Events/"]) => Some("events"),
         _ if path.ends_with(":pull") || path.ends_with(":ack") => Some("events"),
@@ -102,6 +103,7 @@ fn all_routes(server: &Server) -> Vec<String> {
     }
     let others = [
         "GET /metrics",
+        "GRPC /onebox.v1.Calls/Stream",
         "GRPC /onebox.v1.Events/Stream",
         "GRPC /onebox.spec.v1.SpecService/About",
         "GRPC /onebox.spec.v1.SpecService/Run",
