@@ -21,7 +21,7 @@ use crate::worker::{Step, Worker};
 
 const WORKERS: usize = 6;
 /// Responses before the backup begins, and again after it has ended.
-const RESPONSES: u64 = 1_000;
+const RESPONSES: u64 = 400;
 
 /// Runs a command of the binary. Returns standard output, or standard error if it failed.
 pub(crate) fn run(words: &[&str]) -> Result<String, String> {

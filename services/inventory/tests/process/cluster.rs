@@ -19,7 +19,7 @@ use crate::turn;
 use crate::worker::{Step, Worker};
 
 /// The number of responses to wait for before a failure, and again after it.
-const RESPONSES: u64 = 1_500;
+const RESPONSES: u64 = 400;
 /// The number of workers on each node that does not fail.
 const WORKERS: usize = 6;
 

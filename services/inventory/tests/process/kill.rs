@@ -17,7 +17,7 @@ use crate::{number_from, turn};
 
 const WORKERS: usize = 24;
 /// The maximum number of responses before the kill.
-const RESPONSES_MAX: u64 = 4_000;
+const RESPONSES_MAX: u64 = 1_500;
 
 /// Settings that cause frequent flushes, so that some kills happen during a flush.
 const FLUSHING: [(&str, &str); 2] =

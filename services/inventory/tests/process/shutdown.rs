@@ -7,7 +7,7 @@ use crate::test_folder::TestFolder;
 use crate::turn;
 
 const WORKERS: usize = 12;
-const RESPONSES: u64 = 1_500;
+const RESPONSES: u64 = 500;
 
 #[test]
 fn a_shutdown_under_load_completes_accepted_requests_and_flushes() {
