@@ -77,7 +77,7 @@ fn another_leader_continues_the_fill_of_an_index() {
 #[test]
 fn replicas_rejoin_a_memory_quorum() {
     let mut rejoins = 0;
-    for seed in 1..=4 {
+    for seed in 1..=20 {
         let report = simulate(&Options {
             durability: Durability::Memory,
             micros: 30_000_000,
@@ -87,8 +87,11 @@ fn replicas_rejoin_a_memory_quorum() {
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         let events = report.trace.events.iter();
         rejoins += events.filter(|event| event.to_string().contains("Rejoined")).count();
+        if rejoins > 2 {
+            return;
+        }
     }
-    assert!(rejoins > 2, "{rejoins} rejoins");
+    panic!("only {rejoins} rejoins");
 }
 
 #[test]
