@@ -180,12 +180,17 @@ impl raft::Storage for LogStorage {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
+        if index == 0 {
+            return Ok(0);
+        }
         if let Some((entries, offset)) = self.in_memory(index) {
             return Ok(entries[offset].term);
         }
         let mut reader = self.reader.borrow_mut();
         let index = LogIndex(index);
-        if reader.term(index).is_none() && reader.first_kept() <= index && index <= reader.last() {
+        // An append of the first kept entry contains the term of its predecessor.
+        let is_needed = reader.first_kept() <= index.next() && index <= reader.last();
+        if reader.term(index).is_none() && is_needed && reader.first() <= index {
             // The entry is in the history. Reading it makes its term known.
             if let Err(fault) = reader.read(index, index.next(), 0) {
                 self.fault.set(Some(fault));

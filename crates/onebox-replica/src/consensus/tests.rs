@@ -277,3 +277,27 @@ fn malformed_messages_are_rejected() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+/// A leader that had rebuilt its checkpoint from the history lacked the term before its first kept
+/// entry. A follower at exactly this position then received neither entries nor a snapshot.
+#[test]
+fn the_term_before_the_first_kept_entry_is_known() {
+    let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
+    let options = LogOptions { segment_bytes: 64 << 10, node: NodeId(1) };
+    let open = |index, term| log::open(disk.clone(), options, LogIndex(index), Term(term), None);
+    let (mut opened, mut hash, last) = (open(0, 0).unwrap(), LogHash::default(), LogIndex(40));
+    for index in (1..=last.0).map(LogIndex) {
+        hash = hash.after(index, Term(1), 0, &[]);
+        let entries = vec![LogEntry { index, term: Term(1), kind: 0, data: Vec::new() }];
+        let hard_state = Some(HardState { term: Term(1), vote: 0, commit: index });
+        let batch = Batch { hard_state, membership: None, entries };
+        opened.reader.extend(opened.writer.append(&batch).unwrap());
+    }
+    log::ArchiveJob::new(&opened.reader, last, hash, false).run(&*disk).unwrap();
+    log::remove_segments(&*disk, &opened.reader.sealed_below(last)).unwrap();
+    for (applied, term) in [(0, 0), (3, 1)] {
+        let log::Opened { reader, hard_state, .. } = open(applied, term).unwrap();
+        let storage = LogStorage::new(reader, &Limits::default(), hard_state, members());
+        assert_eq!((storage.first_index(), storage.term(applied)), (Ok(applied + 1), Ok(term)));
+    }
+}
