@@ -318,7 +318,9 @@ fn a_removed_node_can_be_added_again_under_load() {
     };
     cluster.run_load_during(1, |cluster| {
         cluster.admin(&["remove", &node]).expect("two of three are a majority");
-        assert!(is(cluster, " not a member "));
+        // The node that reports the status can be behind the leader.
+        let await_role = |cluster: &Cluster, role| await_condition(role, || is(cluster, role));
+        await_role(cluster, " not a member ");
         await_condition("the removed node reports that it is not ready", || {
             let reply = cluster.server(1).connect().request(&Request::get("/health/ready"));
             reply.status == 503 && reply.to_string().contains("removed from its cluster")
@@ -327,11 +329,11 @@ fn a_removed_node_can_be_added_again_under_load() {
         await_condition("a running node can be added again", || {
             cluster.admin(&["add", &node]).is_ok()
         });
-        assert!(is(cluster, " learner "));
+        await_role(cluster, " learner ");
         cluster.admin(&["add", &node]).expect("a repeated command succeeds");
         assert!(is(cluster, " learner "));
         await_condition("the node can be promoted", || cluster.admin(&["promote", &node]).is_ok());
-        assert!(is(cluster, " voter "));
+        await_role(cluster, " voter ");
     });
     cluster.await_all_ready();
 }
