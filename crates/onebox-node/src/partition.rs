@@ -448,7 +448,7 @@ impl Host for EffectHost {
             Job::ReadEntries(_) => self.log_reads.send(Work::Run(job)),
             Job::Flush(_)
             | Job::PreallocateSegment { .. }
-            | Job::Archive(_)
+            | Job::CopyToHistory(_)
             | Job::RemoveSegments(_)
             | Job::Scrub { .. }
             | Job::ScrubLog(_)

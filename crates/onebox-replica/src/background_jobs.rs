@@ -9,7 +9,7 @@ use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind};
 use onebox_store::LogIndex;
-use onebox_store::log::{ArchiveJob, Archived, LogReader, LogScrub, SegmentNumber};
+use onebox_store::log::{Copied, HistoryCopy, LogReader, LogScrub, SegmentNumber};
 use onebox_store::state::{Flushed, Retired, ScrubJob, ScrubProgress, State, View};
 
 use crate::admission::Queue;
@@ -19,9 +19,9 @@ use crate::executor::Executor;
 use crate::limits::Limits;
 use crate::prefetch::{PREFETCH_READS_MIN, PREFETCH_REQUESTS_MAX, PrefetchJob};
 
-/// Ticks after which a flush or an archive job is repeated if the disk was full: one second.
+/// Ticks after which a flush or a copy to the history is repeated if the disk was full: one second.
 const FLUSH_RETRY_TICKS: u64 = 20;
-/// Ticks after which a corrupt log is read again to archive its entries: one minute.
+/// Ticks after which a corrupt log is read again to copy its entries: one minute.
 const CORRUPT_LOG_RETRY_TICKS: u64 = 1_200;
 /// Rows of the checkpoint that are scrubbed per tick.
 const SCRUB_ROWS_PER_TICK: usize = 8_000;
@@ -45,7 +45,7 @@ pub(crate) struct BackgroundJobs {
     /// Lookups that read the checkpoint file, up to the last turn.
     checkpoint_reads: u64,
     preallocation: Preallocation,
-    archive: Archive,
+    shortening: LogShortening,
     scrub: CheckpointScrub,
     log_scrub: LogScrubs,
 }
@@ -65,14 +65,14 @@ struct Flushes {
 
 /// The move of entries from the log to the history.
 #[derive(Default)]
-struct Archive {
+struct LogShortening {
     /// A job copies entries to the history.
     copying: bool,
     /// A job removes log segments.
     removing: bool,
     /// The checkpoint position and the tick of the last search for removable segments.
     searched_at: Option<(LogIndex, u64)>,
-    /// The last archive job found no disk space, or a corrupt log. The next one may begin at this
+    /// The last copy found no disk space, or a corrupt log. The next one may begin at this
     /// tick.
     retry_at: u64,
     /// A peer needs the entries up to this one from the history.
@@ -230,12 +230,12 @@ impl BackgroundJobs {
         is_ready
     }
 
-    /// Requests that the entries up to this one are archived, although the log keeps them.
-    pub(crate) fn request_archive(&mut self, to: LogIndex) {
-        self.archive.requested = self.archive.requested.max(to);
+    /// Requests that the entries up to this one are copied, although the log keeps them.
+    pub(crate) fn request_history(&mut self, to: LogIndex) {
+        self.shortening.requested = self.shortening.requested.max(to);
     }
 
-    /// Begins to remove segments that neither a restart nor a peer needs. Archives their entries
+    /// Begins to remove segments that neither a restart nor a peer needs. Copies their entries
     /// first.
     pub(crate) fn shorten_log(
         &mut self,
@@ -246,55 +246,51 @@ impl BackgroundJobs {
         ticks: u64,
     ) -> Option<Job> {
         let flushed = state.checkpoint_applied().index;
-        let archive = &mut self.archive;
+        let shortening = &mut self.shortening;
         let now = Some((flushed, ticks));
-        if archive.copying || archive.searched_at == now || ticks < archive.retry_at {
+        if shortening.copying || shortening.searched_at == now || ticks < shortening.retry_at {
             return None;
         }
-        archive.searched_at = now;
-        let (archived, _) = consensus.reader().history().end();
+        shortening.searched_at = now;
+        let (copied, _) = consensus.reader().history().end();
         let segments = removable_segments(flushed, receivers_need_after, consensus, limits);
         if buggify("segments stay a while", 4) {
             return None;
         }
-        let are_archived = consensus.reader().sealed_below(archived).len() >= segments.len();
-        if flushed > archived && (!are_archived || archive.requested > archived) {
-            archive.copying = true;
+        let are_copied = consensus.reader().sealed_below(copied).len() >= segments.len();
+        if flushed > copied && (!are_copied || shortening.requested > copied) {
+            shortening.copying = true;
             let (hash, has_peers) = (state.checkpoint_log_hash(), !consensus.is_sole_voter());
-            let job = ArchiveJob::new(consensus.reader(), flushed, hash, has_peers);
-            return Some(Job::Archive(Box::new(job)));
+            let job = HistoryCopy::new(consensus.reader(), flushed, hash, has_peers);
+            return Some(Job::CopyToHistory(Box::new(job)));
         }
         let is_only_copy = consensus.reader().overlaps_gap();
-        if archive.removing || segments.is_empty() || !are_archived || is_only_copy {
+        if shortening.removing || segments.is_empty() || !are_copied || is_only_copy {
             return None;
         }
-        archive.removing = true;
+        shortening.removing = true;
         consensus.reader().retire(&segments);
         Some(Job::RemoveSegments(segments))
     }
 
-    /// Records that entries were archived, and the corruption that was found in the log.
-    pub(crate) fn archived(
-        &mut self,
-        archived: Archived,
-        reader: &mut LogReader,
-    ) -> Option<Notice> {
-        (self.archive.copying, self.archive.searched_at) = (false, None);
-        reader.history_mut().add(archived.range);
-        archived.found.map(|fault| self.log_scrub_failed(fault))
+    /// Records that entries were copied, and the corruption that was found in the log.
+    pub(crate) fn copied(&mut self, copied: Copied, reader: &mut LogReader) -> Option<Notice> {
+        (self.shortening.copying, self.shortening.searched_at) = (false, None);
+        reader.history_mut().add(copied.range);
+        copied.found.map(|fault| self.log_scrub_failed(fault))
     }
 
-    /// Records that no entries could be archived. The log keeps them.
-    pub(crate) fn archive_failed(&mut self, fault: Fault, ticks: u64) -> Option<Notice> {
-        self.archive.copying = false;
+    /// Records that no entries could be copied. The log keeps them.
+    pub(crate) fn copy_failed(&mut self, fault: Fault, ticks: u64) -> Option<Notice> {
+        self.shortening.copying = false;
         let is_corrupt = fault.kind == FaultKind::Corruption;
-        self.archive.retry_at =
+        self.shortening.retry_at =
             ticks + if is_corrupt { CORRUPT_LOG_RETRY_TICKS } else { FLUSH_RETRY_TICKS };
         is_corrupt.then(|| self.log_scrub_failed(fault))
     }
 
     pub(crate) fn segments_removed(&mut self) {
-        self.archive.removing = false;
+        self.shortening.removing = false;
     }
 
     /// Returns the job that prefetches the rows of queued requests, if this turn read many rows

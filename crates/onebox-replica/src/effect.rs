@@ -4,7 +4,7 @@ use std::fmt;
 
 use onebox_service::attempt::{Reply, RequestStatus};
 use onebox_service::{Fault, MethodId, Refusal, TenantId};
-use onebox_store::log::{self, ArchiveJob, Archived, LogScrub, SegmentNumber};
+use onebox_store::log::{self, Copied, HistoryCopy, LogScrub, SegmentNumber};
 use onebox_store::state::{
     FlushJob, Flushed, MergeJob, Merged, Retired, ScrubJob, ScrubProgress, SnapshotImport, View,
 };
@@ -130,7 +130,7 @@ pub enum Job {
         segment_bytes: u64,
     },
     /// Copies committed entries to the history.
-    Archive(Box<ArchiveJob>),
+    CopyToHistory(Box<HistoryCopy>),
     /// Removes log segments whose entries are in the history.
     RemoveSegments(Vec<SegmentNumber>),
     /// Reads the rows of queued requests into memory. This job must finish before the requests are
@@ -171,8 +171,8 @@ pub enum JobDone {
     Merge(Merged),
     /// Of [`Job::PreallocateSegment`].
     PreallocateSegment(Result<(), Fault>),
-    /// Of [`Job::Archive`].
-    Archive(Result<Archived, Fault>),
+    /// Of [`Job::CopyToHistory`].
+    CopyToHistory(Result<Copied, Fault>),
     /// Of [`Job::RemoveSegments`].
     RemoveSegments(Result<(), Fault>),
     /// Of [`Job::Prefetch`].
@@ -204,7 +204,7 @@ impl Job {
             Job::PreallocateSegment { segment_bytes } => {
                 JobDone::PreallocateSegment(log::preallocate_segment(disk, segment_bytes))
             }
-            Job::Archive(job) => JobDone::Archive(job.run(disk)),
+            Job::CopyToHistory(job) => JobDone::CopyToHistory(job.run(disk)),
             Job::RemoveSegments(segments) => {
                 JobDone::RemoveSegments(log::remove_segments(disk, &segments))
             }

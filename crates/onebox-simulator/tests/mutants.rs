@@ -68,7 +68,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("disputes ignored", 30),
     ("disputed response repeated", 30),
     ("slow requests are repeated", 30),
-    ("archived entries deleted", 30),
+    ("history file deleted", 30),
     ("history deleted by a snapshot", 60),
     ("fetched history not verified", 60),
     ("recovery from the longest log", 60),
@@ -104,7 +104,7 @@ const SAMPLE: &[&str] = &[
     "timer fires twice",
     "half-open connection kept",
     "apply is not deterministic",
-    "archived entries deleted",
+    "history file deleted",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.

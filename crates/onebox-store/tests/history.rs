@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use log_model::{Model, archive, frames, open_all, options, read_all, shorten};
+use log_model::{Model, copy_to_history, frames, open_all, options, read_all, shorten};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::history::{History, HistoryWriter};
 use onebox_store::log::{self, LogEntry, Opened, Reset, open, open_offline};
@@ -104,7 +104,7 @@ fn fetch(opened: &mut Opened, disk: &MemoryDisk, peer: &MemoryDisk) -> Result<u3
 }
 
 fn peer_with_all(model: &Model, opened: &mut Opened, disk: &MemoryDisk) -> MemoryDisk {
-    archive(disk, &mut opened.reader, model, model.hard_state.commit).expect("archives");
+    copy_to_history(disk, &mut opened.reader, model, model.hard_state.commit).expect("copies");
     disk.clone()
 }
 
@@ -240,20 +240,20 @@ fn corrupt_entries_become_a_gap() {
         disk.flip_bit(second, frame + 70);
     }
     let job = |opened: &Opened, has_peers| {
-        log::ArchiveJob::new(&opened.reader, commit, hash, has_peers).run(&disk)
+        log::HistoryCopy::new(&opened.reader, commit, hash, has_peers).run(&disk)
     };
-    // The intact entries before the corrupt one are archived first.
-    let archived = job(&opened, false).expect("the first segment is intact");
-    assert!(archived.found.is_none());
-    opened.reader.history_mut().add(archived.range);
+    // The intact entries before the corrupt one are copied first.
+    let copied = job(&opened, false).expect("the first segment is intact");
+    assert!(copied.found.is_none());
+    opened.reader.history_mut().add(copied.range);
     let (intact, _) = opened.reader.history().end();
     assert!(intact > LogIndex(0) && intact < commit, "{intact}");
 
     let alone = job(&opened, false).expect_err("the log is corrupt");
     assert_eq!(alone.kind, FaultKind::Corruption);
-    let archived = job(&opened, true).expect("peers have the entries");
-    assert!(archived.found.is_some());
-    opened.reader.history_mut().add(archived.range);
+    let copied = job(&opened, true).expect("peers have the entries");
+    assert!(copied.found.is_some());
+    opened.reader.history_mut().add(copied.range);
     assert_eq!(opened.reader.history().missing(), commit.0 - intact.0);
     assert!(opened.reader.overlaps_gap(), "the intact entries after the corrupt one must stay");
 }
@@ -287,7 +287,7 @@ fn a_reader_on_another_thread_finds_entries_whose_segments_were_removed() {
 }
 
 #[test]
-fn the_term_of_an_archived_entry_is_compared_with_the_checkpoint() {
+fn the_term_of_a_copied_entry_is_compared_with_the_checkpoint() {
     let (disk, mut opened, model) = log_with(200, 11);
     let commit = model.hard_state.commit;
     assert!(shorten(&disk, &mut opened.reader, &model, commit).expect("shortens") > 0);

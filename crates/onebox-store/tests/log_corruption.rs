@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crc_fast::{CrcAlgorithm, Digest};
 use fastrand::Rng;
-use log_model::{Model, NODE, archive, frames, open_all, options, read_content, shorten};
+use log_model::{Model, NODE, copy_to_history, frames, open_all, options, read_content, shorten};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::log::{Batch, TornWrite, open, preallocate_segment};
 use onebox_store::memory::MemoryDisk;
@@ -246,7 +246,7 @@ fn missing_segments_are_reported() {
 fn a_missing_log_is_reported_if_there_is_a_history() {
     let (disk, model) = small_log();
     let mut opened = open_all(&disk, SEGMENT_BYTES).expect("opens");
-    archive(&disk, &mut opened.reader, &model, model.hard_state.commit).expect("archives");
+    copy_to_history(&disk, &mut opened.reader, &model, model.hard_state.commit).expect("copies");
     for file in segments(&disk) {
         onebox_store::Disk::remove(&disk, &file).expect("removes");
     }

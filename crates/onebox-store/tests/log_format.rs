@@ -5,7 +5,7 @@ mod log_model;
 use std::path::PathBuf;
 
 use fastrand::Rng;
-use log_model::{Model, archive, open_all, options, read_content, shorten};
+use log_model::{Model, copy_to_history, open_all, options, read_content, shorten};
 use onebox_service::FaultKind;
 use onebox_store::log::{Batch, HardState, LogEntry, preallocate_segment, remove_segments};
 use onebox_store::memory::MemoryDisk;
@@ -210,7 +210,7 @@ fn first_kept_is_correct_after_entries_were_replaced() {
     }
     let applied = LogIndex(2);
     let model = Model { entries: vec![entry(1, 1), entry(2, 2), entry(3, 2)], ..Model::default() };
-    archive(&disk, &mut opened.reader, &model, applied).expect("archives");
+    copy_to_history(&disk, &mut opened.reader, &model, applied).expect("copies");
     let sealed = opened.reader.sealed_below(applied);
     assert_eq!(sealed.len(), 5, "each entry has a segment of its own");
     for retired in [&sealed[..4], &sealed[4..]] {
@@ -243,9 +243,9 @@ fn entries_in_the_checkpoint_are_read_only_on_request() {
     assert_eq!(log_model::read_all(&mut opened.reader, &mut rng), Ok(model.entries.clone()));
 
     // Opening does not read the history, so it does not detect this corruption.
-    let archived = disk.files().into_iter().find(|file| file.starts_with("history/"));
-    let archived = &archived.expect("there is a history");
-    disk.flip_bit(archived, 5_000);
+    let copied = disk.files().into_iter().find(|file| file.starts_with("history/"));
+    let copied = &copied.expect("there is a history");
+    disk.flip_bit(copied, 5_000);
     let open = || {
         let disk = std::sync::Arc::new(disk.clone());
         onebox_store::log::open(disk, options(SEGMENT_BYTES), applied, model.term(applied), None)
@@ -255,8 +255,8 @@ fn entries_in_the_checkpoint_are_read_only_on_request() {
     let above = opened.reader.read(applied.next(), model.last().next(), u64::MAX);
     assert_eq!(above, Ok(model.entries[applied.0 as usize..].to_vec()));
     let fault = log_model::read_all(&mut opened.reader, &mut rng).expect_err("an entry is corrupt");
-    assert_eq!((fault.kind, &fault.file), (FaultKind::Corruption, archived));
-    disk.flip_bit(archived, 5_000);
+    assert_eq!((fault.kind, &fault.file), (FaultKind::Corruption, copied));
+    disk.flip_bit(copied, 5_000);
     assert_eq!(read_content(&mut open(), &mut rng), Ok(model));
 }
 

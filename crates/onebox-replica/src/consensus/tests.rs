@@ -293,7 +293,7 @@ fn the_term_before_the_first_kept_entry_is_known() {
         let batch = Batch { hard_state, membership: None, entries };
         opened.reader.extend(opened.writer.append(&batch).unwrap());
     }
-    log::ArchiveJob::new(&opened.reader, last, hash, false).run(&*disk).unwrap();
+    log::HistoryCopy::new(&opened.reader, last, hash, false).run(&*disk).unwrap();
     log::remove_segments(&*disk, &opened.reader.sealed_below(last)).unwrap();
     for (applied, term) in [(0, 0), (3, 1)] {
         let log::Opened { reader, hard_state, .. } = open(applied, term).unwrap();

@@ -495,12 +495,12 @@ impl Replica {
 
     /// Sends a block of the history to a peer.
     ///
-    /// Recent entries are only in the log. They are archived first, and the peer repeats its
+    /// Recent entries are only in the log. They are copied first, and the peer repeats its
     /// request.
     fn serve_history(&mut self, to: PeerId, request: HistoryRequest) {
         let (last, applied) = (LogIndex(request.last), self.executor.state.applied().index);
         if last > self.consensus.reader().history().end().0 && last <= applied {
-            self.jobs.request_archive(last);
+            self.jobs.request_history(last);
             if last > self.executor.state.checkpoint_applied().index {
                 self.executor.state.request_flush();
             }

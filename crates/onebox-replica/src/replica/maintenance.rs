@@ -103,14 +103,14 @@ impl Replica {
             JobDone::PreallocateSegment(Err(fault)) if fault.kind == FaultKind::DiskFull => {
                 self.jobs.preallocated(false);
             }
-            JobDone::Archive(Ok(archived)) => {
-                notices.extend(self.jobs.archived(archived, self.consensus.reader()));
+            JobDone::CopyToHistory(Ok(copied)) => {
+                notices.extend(self.jobs.copied(copied, self.consensus.reader()));
                 self.read_history_block();
             }
-            JobDone::Archive(Err(fault))
+            JobDone::CopyToHistory(Err(fault))
                 if matches!(fault.kind, FaultKind::DiskFull | FaultKind::Corruption) =>
             {
-                notices.extend(self.jobs.archive_failed(fault, ticks));
+                notices.extend(self.jobs.copy_failed(fault, ticks));
             }
             JobDone::RemoveSegments(Ok(())) => self.jobs.segments_removed(),
             JobDone::Prefetch => self.jobs.prefetched(),
@@ -141,7 +141,7 @@ impl Replica {
             JobDone::WriteHistory(written) => self.history_block_written(written),
             JobDone::Flush(Err(fault))
             | JobDone::PreallocateSegment(Err(fault))
-            | JobDone::Archive(Err(fault))
+            | JobDone::CopyToHistory(Err(fault))
             | JobDone::RemoveSegments(Err(fault))
             | JobDone::Scrub(Err(fault), _)
             | JobDone::ReadRows(Err(fault)) => self.stop(StopReason::Fault(fault)),

@@ -215,7 +215,7 @@ fn a_corrupt_segment_is_reported_and_not_removed() {
     let first = "log/0000000000000001.seg";
     // The first frames contain no entries.
     harness.disk.flip_bit(first, 8 * SECTOR_BYTES + 70);
-    // The entries before the corrupt one are archived first, by a job of their own.
+    // The entries before the corrupt one are copied first, by a job of their own.
     set_until(&mut harness, "log/0000000000000008.seg");
     assert!(is_there(&harness, first));
     let found: Vec<_> = harness

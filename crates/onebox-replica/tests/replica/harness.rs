@@ -92,7 +92,7 @@ impl Host for RecordingHost {
             Job::Flush(_) => "flush",
             Job::Merge(_) => "merge",
             Job::PreallocateSegment { .. } => "spare",
-            Job::Archive(_) => "archive",
+            Job::CopyToHistory(_) => "copy",
             Job::RemoveSegments(_) => "remove segments",
             Job::Prefetch(_) => "prefetch",
             Job::SetUncleanFile { .. } => "set unclean file",

@@ -1,7 +1,7 @@
 //! The history: committed entries that the log no longer has, in immutable compressed files.
 //!
 //! ```text
-//! log/ ──ArchiveJob──► history/ ──BlockRead──► a peer's HistoryImport ──► its history/
+//! log/ ──HistoryCopy──► history/ ──BlockRead──► a peer's HistoryImport ──► its history/
 //! ```
 //!
 //! A node copies its committed entries to the history before it removes their log segments. A node
@@ -110,7 +110,7 @@ impl History {
         }
     }
 
-    /// Begins a new range after an entry, so that the following entries can be archived. `hash` is
+    /// Begins a new range after an entry, so that the following entries can be copied. `hash` is
     /// the log hash as of that entry.
     ///
     /// # Errors
@@ -121,7 +121,7 @@ impl History {
         Ok(())
     }
 
-    /// Returns the last archived entry, and the log hash as of that entry.
+    /// Returns the last copied entry, and the log hash as of that entry.
     pub fn end(&self) -> (LogIndex, LogHash) {
         self.ranges.last().map_or_else(Default::default, |range| (range.last, range.hash_after))
     }
@@ -150,7 +150,7 @@ impl History {
         (after < last).then_some(HistoryGap { after, hash_after, last, hash: newest.hash_before })
     }
 
-    /// Returns the number of entries that are missing before the last archived entry.
+    /// Returns the number of entries that are missing before the last copied entry.
     pub fn missing(&self) -> u64 {
         let present: u64 = self.ranges.iter().map(|range| range.last.0 + 1 - range.first.0).sum();
         self.end().0.0 - present

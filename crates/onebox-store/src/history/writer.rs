@@ -99,7 +99,7 @@ impl HistoryWriter {
             hash_after: self.block.hash_after(),
         };
         publish(disk, &*self.file, &range)?;
-        if mutant("archived entries deleted") {
+        if mutant("history file deleted") {
             disk.remove(&path(range.first, range.last))?;
         }
         Ok(range)

@@ -9,8 +9,8 @@
 //! that are not durable. The log does not interpret the data of entries. FORMAT.md documents its
 //! bytes.
 
-mod archive;
 mod format;
+mod history_copy;
 mod index;
 mod open;
 mod reader;
@@ -24,9 +24,9 @@ mod writer;
 use crate::disk::SECTOR_BYTES;
 use crate::names::{LogIndex, NodeId, Term};
 
-pub(crate) use archive::archive_committed;
-pub use archive::{ArchiveJob, Archived};
 pub use format::{FORMAT_VERSION, MEMBERSHIP_BYTES_MAX, SegmentNumber};
+pub(crate) use history_copy::copy_committed;
+pub use history_copy::{Copied, HistoryCopy};
 pub use open::{OfflineLog, Opened, Progress, TornWrite, open, open_offline, preceding_entry};
 pub use reader::LogReader;
 pub use reset::{Reset, reset};

@@ -136,15 +136,15 @@ pub fn open_offline(
     let found = Found::in_log(&**disk, &options)?;
     let Some((&newest, _)) = found.headers.last_key_value() else { return Ok(None) };
     let next_segment = found.incomplete.unwrap_or(newest).next();
-    let (archived, _) = history.end();
-    let from = found.segment_after(&history, archived).unwrap_or(found.oldest());
+    let (copied, _) = history.end();
+    let from = found.segment_after(&history, copied).unwrap_or(found.oldest());
     let (from, read) = match read_segments(&**disk, &options, &found, from, None) {
         Err(fault) if fault.kind == FaultKind::Corruption && from != newest => {
             (newest, read_segments(&**disk, &options, &found, newest, None)?)
         }
         read => (from, read?),
     };
-    let reader = reader_of(disk, options, history, &found, (from, archived), &read);
+    let reader = reader_of(disk, options, history, &found, (from, copied), &read);
     Ok(Some(OfflineLog { reader, hard_state: read.replay.hard_state, next_segment }))
 }
 

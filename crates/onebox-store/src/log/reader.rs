@@ -390,8 +390,8 @@ impl LogReader {
             let removed = self.segments.firsts.remove(number);
             assert!(removed.is_some(), "segment {number} does not belong to this log");
         }
-        let (first, (archived, _)) = (self.segments.first(), self.history.end());
-        assert!(first <= archived.next(), "entries {archived} to {first} are not archived");
+        let (first, (copied, _)) = (self.segments.first(), self.history.end());
+        assert!(first <= copied.next(), "entries {copied} to {first} are not copied");
         self.first_kept = self.segments.first_kept();
         let oldest = *self.segments.firsts.keys().next().expect("there is an open segment");
         self.index.drop_below(LogPosition { segment: oldest, offset: 0 });
@@ -459,12 +459,12 @@ impl LogReader {
             return Ok(false);
         }
         self.history = History::open(Arc::clone(&self.disk))?;
-        let archived = self.history.end().0.next();
+        let copied = self.history.end().0.next();
         firsts.retain(|number, _| found.contains(number));
         if firsts.is_empty() {
-            firsts.insert(self.end.segment, archived);
+            firsts.insert(self.end.segment, copied);
         }
-        let is_archived = index < self.segments.first().min(archived);
-        Ok(is_archived && self.first() <= index)
+        let is_copied = index < self.segments.first().min(copied);
+        Ok(is_copied && self.first() <= index)
     }
 }

@@ -30,7 +30,7 @@ pub struct Reset {
 }
 
 /// Removes all segments and creates the first segment of the new log. The call can be repeated. The
-/// history stays. The caller has archived the committed entries.
+/// history stays. The caller has copied the committed entries.
 ///
 /// # Errors
 /// Returns the disk's fault. The caller must repeat the reset before it opens the log.

@@ -43,7 +43,7 @@ pub(super) fn find_all(disk: &dyn Disk) -> Result<BTreeSet<SegmentNumber>, Fault
 /// Removes segments, durably and from the oldest to the newest, so that no gap remains after a
 /// power loss. Segments that were removed before are skipped.
 ///
-/// The caller must have archived their committed entries, and must have called
+/// The caller must have copied their committed entries, and must have called
 /// [`LogReader::retire`](super::LogReader::retire).
 ///
 /// # Errors

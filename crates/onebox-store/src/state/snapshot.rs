@@ -250,7 +250,7 @@ impl SnapshotImport {
 ///
 /// ```text
 /// log contains the last entry:  snapshot.redb --> checkpoint.redb
-/// log ends before it:           archive committed entries --> write 'reset' --> restart the log
+/// log ends before it:           copy committed entries --> write 'reset' --> restart the log
 ///                               --> snapshot.redb --> checkpoint.redb --> remove 'reset'
 /// ```
 ///
@@ -308,7 +308,7 @@ pub fn install_snapshot(
 type ResetRecord = (SegmentNumber, HardState);
 
 /// Returns how to restart the log, or `None` if it contains the snapshot's last entry and stays as
-/// it is. Archives the committed entries of a log that must restart.
+/// it is. Copies the committed entries of a log that must restart.
 fn required_reset(
     disk: &Arc<dyn Disk>,
     options: LogOptions,
@@ -326,7 +326,7 @@ fn required_reset(
     let flushed = CheckpointReader::open_snapshot(&**disk, CHECKPOINT_FILE)
         .map_or(LogIndex(0), |checkpoint| checkpoint.metadata().applied.index);
     let committed = log.hard_state.commit.max(flushed);
-    log::archive_committed(disk, &mut log, committed)?;
+    log::copy_committed(disk, &mut log, committed)?;
     Ok(Some((log.next_segment, log.hard_state)))
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 use onebox_service::Fault;
 use onebox_store::log::{
-    ArchiveJob, Batch, HardState, LogEntry, LogOptions, LogReader, Opened, open, remove_segments,
+    Batch, HardState, HistoryCopy, LogEntry, LogOptions, LogReader, Opened, open, remove_segments,
 };
 use onebox_store::memory::MemoryDisk;
 use onebox_store::{LogHash, LogIndex, NodeId, Term};
@@ -106,21 +106,21 @@ impl Model {
     }
 }
 
-/// Archives the entries up to `applied`.
-pub fn archive(
+/// Copies the entries up to `applied`.
+pub fn copy_to_history(
     disk: &MemoryDisk,
     reader: &mut LogReader,
     model: &Model,
     applied: LogIndex,
 ) -> Result<(), Fault> {
     while reader.history().end().0 < applied {
-        let job = ArchiveJob::new(reader, applied, model.log_hash(applied), false);
+        let job = HistoryCopy::new(reader, applied, model.log_hash(applied), false);
         reader.history_mut().add(job.run(disk)?.range);
     }
     Ok(())
 }
 
-/// Archives the entries up to `applied`, and removes their segments. Returns the number of
+/// Copies the entries up to `applied`, and removes their segments. Returns the number of
 /// segments.
 pub fn shorten(
     disk: &MemoryDisk,
@@ -128,7 +128,7 @@ pub fn shorten(
     model: &Model,
     applied: LogIndex,
 ) -> Result<usize, Fault> {
-    archive(disk, reader, model, applied)?;
+    copy_to_history(disk, reader, model, applied)?;
     let sealed = reader.sealed_below(applied);
     reader.retire(&sealed);
     remove_segments(disk, &sealed)?;

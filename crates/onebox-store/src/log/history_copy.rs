@@ -12,9 +12,9 @@ use crate::names::LogIndex;
 /// Writes one file of the history, with entries of about one log segment. Runs on a background
 /// thread.
 #[derive(Debug)]
-pub struct ArchiveJob {
+pub struct HistoryCopy {
     reader: LogReader,
-    /// The last entry to archive, which must be committed.
+    /// The last entry to copy_to_history, which must be committed.
     to: LogIndex,
     /// The log hash as of that entry, if it is known.
     hash: Option<LogHash>,
@@ -22,32 +22,32 @@ pub struct ArchiveJob {
     has_peers: bool,
 }
 
-/// The result of an [`ArchiveJob`].
+/// The result of an [`HistoryCopy`].
 #[derive(Debug)]
-pub struct Archived {
+pub struct Copied {
     /// The range to add to the history. It is empty if the log is corrupt.
     pub range: HistoryRange,
     /// The corruption that was found in the log. The entries will be fetched from peers.
     pub found: Option<Fault>,
 }
 
-impl ArchiveJob {
-    /// Creates a job that archives entries up to the checkpoint's last one. `hash` is the log hash
+impl HistoryCopy {
+    /// Creates a job that copies entries up to the checkpoint's last one. `hash` is the log hash
     /// in the checkpoint.
-    pub fn new(reader: &LogReader, to: LogIndex, hash: LogHash, has_peers: bool) -> ArchiveJob {
-        ArchiveJob { reader: reader.fork(), to, hash: Some(hash), has_peers }
+    pub fn new(reader: &LogReader, to: LogIndex, hash: LogHash, has_peers: bool) -> HistoryCopy {
+        HistoryCopy { reader: reader.fork(), to, hash: Some(hash), has_peers }
     }
 
     /// Writes the file.
     ///
     /// # Errors
     /// Returns the disk's fault, or corruption of the log if no peer has the entries.
-    pub fn run(mut self, disk: &dyn Disk) -> Result<Archived, Fault> {
+    pub fn run(mut self, disk: &dyn Disk) -> Result<Copied, Fault> {
         match (self.write(disk), self.hash) {
-            (Ok(range), _) => Ok(Archived { range, found: None }),
+            (Ok(range), _) => Ok(Copied { range, found: None }),
             (Err(fault), Some(hash)) if fault.kind == FaultKind::Corruption && self.has_peers => {
                 let range = history::write_empty(disk, self.to, hash)?;
-                Ok(Archived { range, found: Some(fault) })
+                Ok(Copied { range, found: Some(fault) })
             }
             (Err(fault), _) => {
                 HistoryWriter::discard(disk);
@@ -79,7 +79,7 @@ impl ArchiveJob {
                  (see docs/operations.md)",
                 self.to
             );
-            return Err(Fault::new(FaultKind::Corruption, "archive", "log/", detail));
+            return Err(Fault::new(FaultKind::Corruption, "copy", "log/", detail));
         }
         writer.finish(disk)
     }
@@ -96,28 +96,28 @@ impl ArchiveJob {
     }
 }
 
-/// Archives the entries up to `committed` of a log that is about to be restarted. Entries that are
+/// Copies the entries up to `committed` of a log that is about to be restarted. Entries that are
 /// corrupt or missing will be fetched from peers.
 ///
 /// # Errors
 /// Returns the disk's fault.
-pub(crate) fn archive_committed(
+pub(crate) fn copy_committed(
     disk: &Arc<dyn Disk>,
     log: &mut OfflineLog,
     committed: LogIndex,
 ) -> Result<(), Fault> {
     let committed = committed.min(log.reader.last());
     loop {
-        let (archived, _) = log.reader.history().end();
+        let (copied, _) = log.reader.history().end();
         // If entries before the log are missing, the log hash is not known. All entries will be
         // fetched from peers.
-        if archived >= committed || log.reader.first() > archived.next() {
+        if copied >= committed || log.reader.first() > copied.next() {
             return Ok(());
         }
         let job =
-            ArchiveJob { reader: log.reader.fork(), to: committed, hash: None, has_peers: true };
+            HistoryCopy { reader: log.reader.fork(), to: committed, hash: None, has_peers: true };
         match job.run(&**disk) {
-            Ok(archived) => log.reader.history_mut().add(archived.range),
+            Ok(copied) => log.reader.history_mut().add(copied.range),
             Err(fault) if fault.kind == FaultKind::Corruption => return Ok(()),
             Err(fault) => return Err(fault),
         }
