@@ -87,6 +87,10 @@ pub struct ClusterStatus {
     pub last_term: u64,
     /// Whether the node cannot vote yet after an unclean stop.
     pub is_rejoining: bool,
+    /// The last entry that is known to be archived, if the node has an archive.
+    pub archived: Option<u64>,
+    /// Failed attempts to use the archive since the last success.
+    pub archive_failures: u32,
 }
 
 impl ClusterStatus {
@@ -668,6 +672,8 @@ fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
         is_paused: status.is_paused,
         last_term: status.last_term,
         is_rejoining: status.is_rejoining,
+        archived: status.archived,
+        archive_failures: status.archive_failures,
     }
 }
 

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_replica::PeerId;
 use onebox_replica::formation::JoinStep;
+use onebox_replica::{Membership, PeerId};
 use onebox_service::attempt::Reply;
 use onebox_store::names::NodeId;
 
@@ -204,7 +204,9 @@ pub(crate) async fn become_member(
     loop {
         tokio::time::sleep(MEMBERSHIP_INTERVAL).await;
         let Some(status) = handle.status() else { continue };
-        let kind = match JoinStep::next(local_node, &status.members, vote) {
+        let members =
+            if status.replica.is_joining { Membership::default() } else { status.members };
+        let kind = match JoinStep::next(local_node, &members, vote) {
             JoinStep::AddLearner => AdminCommandKind::AddLearner,
             JoinStep::Promote => AdminCommandKind::Promote,
             JoinStep::Wait => continue,

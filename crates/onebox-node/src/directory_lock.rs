@@ -41,38 +41,45 @@ impl DirectoryLock {
         Ok(lock)
     }
 
-    /// Locks an empty data directory, or one with an interrupted restore, whose files are removed.
+    /// Locks an empty data directory, or one with an interrupted restore, whose files are removed
+    /// unless it had the same purpose.
     /// Until [`Restoring::finish`], all other processes reject the directory, also after a crash.
     ///
     /// # Errors
     /// The directory is not empty or is in use, or a file cannot be written or removed.
-    pub(crate) fn begin_restore(data: &Path) -> Result<Restoring, String> {
+    pub(crate) fn begin_restore(data: &Path, purpose: Option<&str>) -> Result<Restoring, String> {
         let shown = data.display();
         let lock = DirectoryLock::lock(data, "restoring")?;
-        let is_content = |name: &OsStr| name != LOCK && name != RESTORING && name != LOST_AND_FOUND;
+        let is_content = |name: &OsStr| {
+            name != LOCK
+                && Path::new(name).file_stem() != Some(RESTORING.as_ref())
+                && name != LOST_AND_FOUND
+        };
         let list = || -> io::Result<Vec<PathBuf>> {
             let entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
             let entries = entries.iter().filter(|entry| is_content(&entry.file_name()));
             Ok(entries.map(fs::DirEntry::path).collect())
         };
         let files = list().map_err(|error| format!("cannot read {shown}: {error}"))?;
-        if !data.join(RESTORING).exists() {
-            if !files.is_empty() {
+        let restoring = Restoring { data: data.to_owned(), _lock: lock };
+        match fs::read_to_string(data.join(RESTORING)) {
+            Ok(text) if purpose.is_some() && text == restoring_text(purpose) => {
+                return Ok(restoring);
+            }
+            Err(_) if !files.is_empty() => {
                 return Err(format!(
                     "the data directory {shown} is not empty; use an empty --data, or move its \
                      content away"
                 ));
             }
-            let text = "A restore writes this directory. Nodes do not start with it.\n";
-            write_durably(data, RESTORING, text)
-                .map_err(|error| format!("cannot write to {shown}: {error}"))?;
+            Ok(_) | Err(_) => restoring.set_purpose(None)?,
         }
         for file in files {
             let removed =
                 if file.is_dir() { fs::remove_dir_all(&file) } else { fs::remove_file(&file) };
             removed.map_err(|error| format!("cannot remove {}: {error}", file.display()))?;
         }
-        Ok(Restoring { data: data.to_owned(), _lock: lock })
+        restoring.set_purpose(purpose).map(|()| restoring)
     }
 
     fn lock(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
@@ -121,7 +128,18 @@ pub(crate) struct Restoring {
     _lock: DirectoryLock,
 }
 
+fn restoring_text(purpose: Option<&str>) -> String {
+    let purpose = purpose.unwrap_or_default();
+    format!("A restore writes this directory. Nodes do not start with it.\n{purpose}\n")
+}
+
 impl Restoring {
+    /// Records which restore may continue with the files.
+    pub(crate) fn set_purpose(&self, purpose: Option<&str>) -> Result<(), String> {
+        write_durably(&self.data, RESTORING, &restoring_text(purpose))
+            .map_err(|error| format!("cannot write to {}: {error}", self.data.display()))
+    }
+
     /// Makes the directory usable. Its files must be durable.
     ///
     /// # Errors

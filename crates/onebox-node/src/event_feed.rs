@@ -24,8 +24,8 @@ use crate::client_ids::{ClientIds, EventPosition};
 use crate::handle::PartitionHandle;
 use crate::peers::lock;
 
-/// The sender of the feed's requests to the replica. No node and no admin client has this id.
-const READER_ID: u64 = u64::MAX;
+/// The senders of the requests of each [`Lane`]. No node and no admin client has these ids.
+const READER_IDS: [u64; 2] = [u64::MAX, u64::MAX - 1];
 /// The shortest time between two reads. Under load, one read then contains many entries.
 const READ_INTERVAL: Duration = Duration::from_millis(5);
 /// The time after which a request without a response is repeated. The replica ignores requests
@@ -68,10 +68,18 @@ pub(crate) struct EventFeed {
     /// Wakes the subscribers when this node has published an entry, or stops.
     changed: watch::Sender<()>,
     parts: Mutex<Parts>,
+    /// One lane for the entries on the disk, and one for older entries. A slow archive therefore
+    /// does not delay the subscribers of new events.
+    lanes: [Lane; 2],
+    tenants: Mutex<Tenants>,
+}
+
+/// Runs one read at a time.
+#[derive(Default)]
+struct Lane {
     /// Held during a read. Contains the time of the last one.
     reading: tokio::sync::Mutex<Option<Instant>>,
     response: Mutex<Option<oneshot::Sender<EntriesChunk>>>,
-    tenants: Mutex<Tenants>,
 }
 
 /// Parts of the log, by their first entries.
@@ -117,11 +125,11 @@ impl EventFeed {
 
     /// Handles a message of the replica. Returns it if it is for another node.
     pub(crate) fn receive(&self, message: Box<PeerMessage>) -> Option<Box<PeerMessage>> {
-        if message.to != READER_ID {
+        let Some(lane) = READER_IDS.iter().position(|id| *id == message.to) else {
             return Some(message);
-        }
+        };
         if let Some(PeerBody::EntriesChunk(chunk)) = message.body
-            && let Some(sender) = lock(&self.response).take()
+            && let Some(sender) = lock(&self.lanes[lane].response).take()
         {
             // The receiver is gone if the request has timed out.
             let _ = sender.send(chunk);
@@ -272,7 +280,9 @@ impl EventFeed {
         if let Some(part) = lock(&self.parts).find(entry) {
             return Ok(part);
         }
-        let mut last_read = self.reading.lock().await;
+        let is_old = handle.status().is_some_and(|status| entry < status.replica.local_from);
+        let lane = usize::from(is_old);
+        let mut last_read = self.lanes[lane].reading.lock().await;
         // Another subscriber may have read the part while this one waited.
         if let Some(part) = lock(&self.parts).find(entry) {
             return Ok(part);
@@ -281,13 +291,15 @@ impl EventFeed {
             tokio::time::sleep_until(at + READ_INTERVAL).await;
         }
         // The read includes the entries that were committed during the wait.
-        let chunk = self.read_entries(handle, entry, committed.max(handle.published())).await?;
+        let chunk =
+            self.read_entries(handle, lane, entry, committed.max(handle.published())).await?;
         *last_read = Some(Instant::now());
         let begins = chunk.entries.first().is_some_and(|first| first.index == entry.0);
         let last = chunk.entries.last().filter(|_| begins && chunk.missing.is_none());
         let Some(last) = last.map(|last| LogIndex(last.index)) else {
             let message = format!(
-                "this node does not have log entry {entry} yet, and fetches it; use another node"
+                "this node does not have log entry {entry}: it is still fetching old entries, or \
+                 its archive lacks them; use another node"
             );
             return Err(Refusal::platform(Code::Unavailable, message));
         };
@@ -302,16 +314,17 @@ impl EventFeed {
     async fn read_entries(
         &self,
         handle: &PartitionHandle,
+        lane: usize,
         entry: LogIndex,
         committed: LogIndex,
     ) -> Result<EntriesChunk, Refusal> {
         let until = Instant::now() + READ_TIME_MAX;
         while Instant::now() < until {
             let (sender, receiver) = oneshot::channel();
-            *lock(&self.response) = Some(sender);
+            *lock(&self.lanes[lane].response) = Some(sender);
             let request = EntriesRequest { from: entry.0, last: committed.0 };
             let body = PeerBody::EntriesRequest(request);
-            handle.ask_replica(READER_ID, body).map_err(|_| stopping())?;
+            handle.ask_replica(READER_IDS[lane], body).map_err(|_| stopping())?;
             match tokio::time::timeout(REPEAT_INTERVAL, receiver).await {
                 Ok(Ok(chunk)) if chunk.from == entry.0 => return Ok(chunk),
                 Ok(_) | Err(_) if handle.is_stopping() => return Err(stopping()),
@@ -344,9 +357,10 @@ impl Parts {
         let replaced = self.parts.insert(first, part);
         self.bytes -= replaced.map_or(0, |part| part.bytes);
         while self.bytes > CACHED_BYTES_MAX
-            && let Some((_, oldest)) = self.parts.pop_first()
+            // A subscriber of old events reads the new part page by page.
+            && let Some(oldest) = self.parts.keys().copied().find(|other| *other != first)
         {
-            self.bytes -= oldest.bytes;
+            self.bytes -= self.parts.remove(&oldest).map_or(0, |part| part.bytes);
         }
     }
 }

@@ -12,6 +12,7 @@
 
 pub mod admin;
 mod admin_socket;
+pub mod archive;
 mod authentication;
 mod awaiting_cluster;
 mod backend;

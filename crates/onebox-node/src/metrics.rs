@@ -39,6 +39,20 @@ const STATUS_GAUGES: [StatusGauge; 7] = [
     }),
 ];
 
+/// These are reported only with an archive.
+const ARCHIVE_GAUGES: [StatusGauge; 3] = [
+    ("archive_lag_entries", "Committed log entries that this leader has not archived", |status| {
+        let archive = status.archive.filter(|_| status.is_leader);
+        archive.map_or(0, |archive| status.committed.0.saturating_sub(archive.end.index.0))
+    }),
+    ("archive_checkpoint_entry", "Last log entry in the newest archived checkpoint", |status| {
+        status.archive.unwrap_or_default().checkpoint.0
+    }),
+    ("archive_failures", "Failed attempts to use the archive since the last success", |status| {
+        u64::from(status.archive.unwrap_or_default().failures)
+    }),
+];
+
 /// The folders and files of a partition whose sizes are reported.
 const DISK_PARTS: [&str; 3] = ["log", "history", "checkpoint.redb"];
 
@@ -65,7 +79,9 @@ impl Collector for NodeMetrics {
             .iter()
             .filter_map(|handle| Some((label(handle), handle.status()?.replica)))
             .collect();
-        for (name, about, value) in STATUS_GAUGES {
+        let has_archive = statuses.iter().any(|(_, status)| status.archive.is_some());
+        let archive_gauges = ARCHIVE_GAUGES.into_iter().filter(|_| has_archive);
+        for (name, about, value) in STATUS_GAUGES.into_iter().chain(archive_gauges) {
             let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
             for (labels, status) in &statuses {
                 metric.encode_family(labels)?.encode_gauge(&value(status))?;

@@ -120,6 +120,8 @@ pub fn serve(
 ) -> Result<Exit, StartError> {
     settings.check()?;
     let http = OutgoingHttp::new(settings)?;
+    let url = Some(&settings.archive).filter(|url| !url.is_empty());
+    let store = url.map(|url| crate::archive::open_store(url)).transpose()?;
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
     let runtime = network_runtime(settings)?;
@@ -157,7 +159,8 @@ pub fn serve(
     });
     // The node was asked to stop while it waited for a cluster.
     let Some(endpoint) = endpoint.transpose()? else { return Ok(Exit::Stopped) };
-    let opener = PartitionOpener { settings, service: &service, node, endpoint: endpoint.as_ref() };
+    let opener =
+        PartitionOpener { settings, service: &service, node, endpoint: endpoint.as_ref(), store };
     let clocks = Clocks::start();
     let client_ids = match &endpoint {
         Some(endpoint) => ClientIds::new(endpoint.cluster.creator, endpoint.key),

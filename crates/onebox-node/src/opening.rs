@@ -6,13 +6,15 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use onebox_replica::archive::{ArchiveConfig, Descriptor, Progress, fetch_missing_state};
 use onebox_replica::replica::Opened;
 use onebox_replica::{Bootstrap, Input, PeerId, Replica, ReplicaConfig, Status, StopReason};
 use onebox_service::{Fault, FaultKind, Service};
 use onebox_store::Disk;
 use onebox_store::names::NodeId;
+use onebox_store::objects::ObjectStore;
 use tokio::sync::mpsc;
 
 use crate::client_ids::ClientIds;
@@ -32,12 +34,17 @@ use crate::turn_scheduler::TurnScheduler;
 /// between this value and twice this value.
 pub(crate) const ELECTION_TICKS: usize = 5;
 
+/// The interval between two log messages about the progress of a start.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Opens the partitions of a node.
 pub(crate) struct PartitionOpener<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) service: &'a Arc<dyn Service>,
     pub(crate) node: NodeId,
     pub(crate) endpoint: Option<&'a ClusterEndpoint>,
+    /// The store of the archive.
+    pub(crate) store: Option<Arc<dyn ObjectStore>>,
 }
 
 /// An opened partition whose threads have not started.
@@ -112,11 +119,15 @@ impl PartitionOpener<'_> {
         let seed = u64::from_le_bytes(identity::entropy()?);
         let bootstrap = if joined { Bootstrap::Join } else { Bootstrap::Single };
         let config = replica_config(self.settings, self.node, bootstrap, seed, partitions)?;
-        let mut opened = if self.endpoint.is_some() {
-            open_or_rebuild(&data, &disk, self.service, config)?
-        } else {
-            open(&disk, self.service, config)?
-        };
+        let service = self.service.schema().service;
+        let descriptor = Descriptor::new(service, client_ids.timeline, partition, partitions);
+        let archive = self
+            .store
+            .as_ref()
+            .map(|store| crate::archive::config(self.settings, store, descriptor));
+        let open = || open(&disk, self.service, config.clone(), archive.as_ref());
+        let mut opened =
+            if self.endpoint.is_some() { open_or_rebuild(&data, &disk, open)? } else { open()? };
         let scheduler = Arc::new(TurnScheduler::default());
         if matches!(self.settings.durability, DurabilitySetting::Memory) {
             tracing::info!("durability is memory: four or more voters acknowledge before the sync");
@@ -210,8 +221,15 @@ fn open(
     disk: &Arc<dyn Disk>,
     service: &Arc<dyn Service>,
     config: ReplicaConfig,
+    archive: Option<&ArchiveConfig>,
 ) -> Result<Opened, Fault> {
-    let opened = Replica::open(disk, Arc::clone(service), config)?;
+    if let Some(archive) = archive {
+        fetch_state(archive, disk, service, &config);
+    }
+    let mut opened = Replica::open(disk, Arc::clone(service), config)?;
+    if let Some(archive) = archive {
+        opened.replica.set_archive(archive.clone());
+    }
     if let Some(torn) = &opened.torn_write {
         tracing::info!(
             file = torn.file,
@@ -227,6 +245,30 @@ fn open(
         "opened the partition; applying the log entries after the checkpoint"
     );
     Ok(opened)
+}
+
+/// Fetches a missing state from the archive, and logs the progress.
+fn fetch_state(
+    archive: &ArchiveConfig,
+    disk: &Arc<dyn Disk>,
+    service: &Arc<dyn Service>,
+    config: &ReplicaConfig,
+) {
+    let mut logged_at = Instant::now();
+    let fetched = fetch_missing_state(archive, disk, service, config, &mut |progress| {
+        if logged_at.elapsed() >= PROGRESS_INTERVAL {
+            logged_at = Instant::now();
+            match progress {
+                Progress::Rows(rows, total) => tracing::info!(rows, total, "reading archived rows"),
+                Progress::Entries(at) => tracing::info!(entry = at.index.0, "applying the archive"),
+            }
+        }
+    });
+    match fetched {
+        Ok(Some(at)) => tracing::info!(entry = at.index.0, "fetched the state from the archive"),
+        Ok(None) => {}
+        Err(fault) => tracing::warn!(%fault, "starting without a state from the archive"),
+    }
 }
 
 /// Moves the checkpoint aside and requests a restart if the node stopped because the checkpoint is
@@ -282,13 +324,12 @@ const REBUILD_INTERVAL_SECONDS: i64 = 30;
 fn open_or_rebuild(
     data: &Path,
     disk: &Arc<dyn Disk>,
-    service: &Arc<dyn Service>,
-    config: ReplicaConfig,
+    open: impl Fn() -> Result<Opened, Fault>,
 ) -> Result<Opened, StartError> {
-    match open(disk, service, config.clone()) {
+    match open() {
         Err(fault) if is_damaged_checkpoint(&fault) && can_rebuild_checkpoint(data) => {
             move_checkpoint_aside(&**disk, &fault)?;
-            Ok(open(disk, service, config)?)
+            Ok(open()?)
         }
         opened => Ok(opened?),
     }

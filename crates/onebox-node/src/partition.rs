@@ -106,16 +106,14 @@ pub(crate) fn start(parts: PartitionParts) {
         move || watchdog.run()
     });
     let (background, received_work) = sync_channel(64);
-    let (prefetch, received_prefetches) = sync_channel(1);
-    spawn("prefetcher", &events, {
+    let start_thread = |name| {
+        let (sender, work) = sync_channel(1);
         let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
-        move || do_work(&*disk, &received_prefetches, &scheduler)
-    });
-    let (log_reads, received_log_reads) = sync_channel(1);
-    spawn("log reader", &events, {
-        let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
-        move || do_work(&*disk, &received_log_reads, &scheduler)
-    });
+        spawn(name, &events, move || do_work(&*disk, &work, &scheduler));
+        sender
+    };
+    let [prefetch, log_reads, uploads, archive_reads] =
+        ["prefetcher", "log reader", "archiver", "archive reader"].map(start_thread);
     // Reads slow down while runs wait for a merge, so merges do not wait for a flush.
     let (merges, received_merges) = sync_channel(1);
     spawn("merger", &events, {
@@ -141,6 +139,8 @@ pub(crate) fn start(parts: PartitionParts) {
         prefetch,
         merges,
         log_reads,
+        uploads,
+        archive_reads,
         scheduler: Arc::clone(&scheduler),
         handle,
         readers,
@@ -352,9 +352,8 @@ impl ReplicaHost {
             });
         }
         // A new member may have an active leader before it has applied the entry that adds it.
-        let is_removed = !status.has_active_leader
-            && !members.is_empty()
-            && !members.contains(self.replica.id());
+        let is_removed =
+            !status.has_active_leader && !status.is_joining && !members.contains(self.replica.id());
         if is_removed {
             let reason = "removed from its cluster: stop this node, or add it with cluster add";
             return not_ready(reason.to_owned());
@@ -376,7 +375,7 @@ impl ReplicaHost {
         not_ready(match status.snapshot_progress {
             Some((_, 0)) => "waiting for a snapshot".to_owned(),
             Some((rows, of)) => format!("fetching a snapshot: {rows} of {of} rows"),
-            None if members.is_empty() => "waiting to be added to the cluster".to_owned(),
+            None if status.is_joining => "waiting to be added to the cluster".to_owned(),
             None if followed.is_none() && members.voters.len() > 1 => {
                 format!("no leader{}", self.effects.handle.unreachable_voters(&members.voters))
             }
@@ -396,6 +395,8 @@ struct EffectHost {
     prefetch: SyncSender<Work>,
     merges: SyncSender<Work>,
     log_reads: SyncSender<Work>,
+    uploads: SyncSender<Work>,
+    archive_reads: SyncSender<Work>,
     scheduler: Arc<TurnScheduler>,
     handle: Arc<PartitionHandle>,
     readers: Readers,
@@ -446,7 +447,10 @@ impl Host for EffectHost {
             Job::Prefetch(_) => self.prefetch.send(Work::Run(job)),
             Job::Merge(_) => self.merges.send(Work::Run(job)),
             Job::ReadEntries(_) => self.log_reads.send(Work::Run(job)),
+            Job::Archive(_) => self.uploads.send(Work::Run(job)),
+            Job::ReadArchive(_) => self.archive_reads.send(Work::Run(job)),
             Job::Flush(_)
+            | Job::TrimHistory(_)
             | Job::PreallocateSegment { .. }
             | Job::CopyToHistory(_)
             | Job::RemoveSegments(_)
@@ -602,6 +606,19 @@ impl Host for EffectHost {
                 %fault,
                 "a peer sent wrong old entries; fetching them from another node"
             ),
+            Notice::ArchiveFailed { fault, failures } => tracing::error!(
+                %fault,
+                failures,
+                "the archive fails: retrying; entries stay on this disk, and writes continue while \
+                 it has room (see docs/archive.md#when-the-store-fails)"
+            ),
+            Notice::ArchiveRecovered => tracing::info!("the archive works again"),
+            Notice::ArchiveUnreadable(fault) => {
+                tracing::warn!(%fault, "cannot read old events from the archive")
+            }
+            Notice::CheckpointArchived { at } => {
+                tracing::info!(entry = at.0, "the archive has a checkpoint")
+            }
             Notice::Rejoined => tracing::info!("this node has rejoined after an unclean stop"),
             Notice::HistoryComplete => {
                 tracing::info!("this node has all events: the missing ones were fetched from peers")

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
-use onebox_replica::peer::{EntriesRequest, PeerBody, RaftEntry};
+use onebox_replica::peer::RaftEntry;
 use onebox_service::{EventId, Schema, TenantId, Time};
 
 use crate::admin::{AdminClient, block_on};
@@ -68,13 +68,7 @@ pub fn read(
         };
         loop {
             while next <= committed {
-                let request =
-                    PeerBody::EntriesRequest(EntriesRequest { from: next, last: committed });
-                let accept = |body| match body {
-                    PeerBody::EntriesChunk(chunk) if chunk.from == next => Ok(Some(chunk)),
-                    _ => Ok(None),
-                };
-                let chunk = connection.request(partition, request, accept).await?;
+                let chunk = connection.entries(partition, next, committed).await?;
                 let missing = chunk.missing.map_or(0, |missing| missing.last);
                 let last = chunk.entries.last().map_or(missing, |entry| entry.index);
                 if last < next {

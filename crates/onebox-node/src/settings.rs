@@ -125,6 +125,14 @@ pub struct Settings {
     pub log_replay_bytes_max: u64,
     /// Free bytes of the disk below which writes are refused.
     pub disk_free_min: u64,
+    /// The URL of the archive. Empty for none.
+    pub archive: String,
+    /// Milliseconds between two uploads to the archive.
+    pub archive_interval_ms: u64,
+    /// Bytes of entries between two archived checkpoints.
+    pub archive_checkpoint_bytes: u64,
+    /// Bytes of archived history files that a partition keeps on the disk.
+    pub history_bytes: u64,
     /// Requests that wait for execution.
     pub queue_requests_max: usize,
     /// Bytes of the requests that wait for execution.
@@ -178,6 +186,10 @@ impl Default for Settings {
             dirty_bytes_max: limits.dirty_bytes_max,
             log_replay_bytes_max: limits.log_replay_bytes_max,
             disk_free_min: limits.disk_free_min,
+            archive: String::new(),
+            archive_interval_ms: 10_000,
+            archive_checkpoint_bytes: 1 << 30,
+            history_bytes: 1 << 30,
             queue_requests_max: limits.queue_requests_max,
             queue_bytes_max: limits.queue_bytes_max,
             tenants_max: limits.tenants_max,
@@ -285,6 +297,20 @@ pub const SETTINGS: &[SettingDoc] = &[
         "bytes of log after the checkpoint that start a flush; limits the duration of a restart",
     ),
     doc("disk_free_min", "free bytes of the disk below which writes are refused"),
+    doc(
+        "archive",
+        "object store for the log and for checkpoints: s3://BUCKET/PREFIX, gs://, az:// or \
+         file:///PATH; the same on all nodes; empty to keep all events on the nodes",
+    ),
+    doc(
+        "archive_interval_ms",
+        "milliseconds between two uploads; the loss of all nodes loses the writes since the last one",
+    ),
+    doc(
+        "archive_checkpoint_bytes",
+        "bytes of log between two archived checkpoints, unless the last checkpoint is larger",
+    ),
+    doc("history_bytes", "bytes of archived entries that stay on the disk, for each partition"),
     doc(
         "gateway.tls_certificate",
         "PEM file with the certificate for clients, and those of its authorities; read again when it \

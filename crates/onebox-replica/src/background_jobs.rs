@@ -240,7 +240,7 @@ impl BackgroundJobs {
     pub(crate) fn shorten_log(
         &mut self,
         state: &State,
-        receivers_need_after: Option<LogIndex>,
+        needed_after: (Option<LogIndex>, Option<LogIndex>),
         consensus: &mut Consensus,
         limits: &Limits,
         ticks: u64,
@@ -253,7 +253,7 @@ impl BackgroundJobs {
         }
         shortening.searched_at = now;
         let (copied, _) = consensus.reader().history().end();
-        let segments = removable_segments(flushed, receivers_need_after, consensus, limits);
+        let segments = removable_segments(flushed, needed_after, consensus, limits);
         if buggify("segments stay a while", 4) {
             return None;
         }
@@ -409,16 +409,17 @@ impl BackgroundJobs {
 /// returns the oldest segments that peers need, if there are more of them than the limits allow.
 fn removable_segments(
     flushed: LogIndex,
-    receivers_need_after: Option<LogIndex>,
+    (receivers_need_after, archive_end): (Option<LogIndex>, Option<LogIndex>),
     consensus: &mut Consensus,
     limits: &Limits,
 ) -> Vec<SegmentNumber> {
     let mut segments = consensus.reader().sealed_below(flushed);
-    if segments.is_empty() || consensus.is_sole_voter() {
+    if segments.is_empty() || (consensus.is_sole_voter() && archive_end.is_none()) {
         return segments;
     }
     let followers_need_after = consensus.match_index_min();
-    let needed_after = [followers_need_after, receivers_need_after].into_iter().flatten().min();
+    let needed_after =
+        [followers_need_after, receivers_need_after, archive_end].into_iter().flatten().min();
     let not_needed =
         consensus.reader().sealed_below(needed_after.unwrap_or(flushed).min(flushed)).len();
     let kept_max = match (receivers_need_after, needed_after) {

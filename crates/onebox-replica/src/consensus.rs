@@ -262,11 +262,16 @@ impl Consensus {
         self.node.mut_store().reader.get_mut()
     }
 
-    /// Returns the first entry from which on the log and the history have all entries, and the
-    /// number of older entries that are missing.
-    pub(crate) fn events(&self) -> (LogIndex, u64) {
+    /// Returns true if the log has no entries after the snapshot with which it began.
+    pub(crate) fn is_log_empty(&self) -> bool {
+        self.last_index() == self.membership_since
+    }
+
+    /// Returns the first readable entry, the first one on the disk, and the number of missing ones.
+    pub(crate) fn events(&self) -> (LogIndex, LogIndex, u64) {
         let reader = self.node.store().reader.borrow();
-        (reader.first(), reader.history().missing())
+        let (first, history) = (reader.first(), reader.history());
+        (history.start_with_archive(first), first, history.missing())
     }
 
     /// Returns the last entry that all reachable peers have, or `None` if this replica does not

@@ -4,12 +4,15 @@ use std::fmt;
 
 use onebox_service::attempt::{Reply, RequestStatus};
 use onebox_service::{Fault, MethodId, Refusal, TenantId};
+use onebox_store::history::HistoryTrim;
 use onebox_store::log::{self, Copied, HistoryCopy, LogScrub, SegmentNumber};
 use onebox_store::state::{
     FlushJob, Flushed, MergeJob, Merged, Retired, ScrubJob, ScrubProgress, SnapshotImport, View,
 };
 use onebox_store::{Disk, LogIndex, Term};
 
+use crate::archive::archiver::{ArchiveJob, ArchiveStep};
+use crate::archive::reader::{ArchiveRead, ReadJob};
 use crate::consensus::PersistBatch;
 use crate::durability::UncleanFile;
 use crate::entries_transfer::{EntriesJob, EntriesRead};
@@ -155,6 +158,12 @@ pub enum Job {
     WriteHistory(Box<HistoryWriteJob>),
     /// Reads old entries for a backup.
     ReadEntries(Box<EntriesJob>),
+    /// Takes a step of the archiver. It waits for the network, and needs a thread of its own.
+    Archive(Box<ArchiveJob>),
+    /// Reads entries from the archive. It waits for the network, and needs a thread of its own.
+    ReadArchive(Box<ReadJob>),
+    /// Removes history files whose entries are in the archive.
+    TrimHistory(HistoryTrim),
     /// Creates or removes the file `unclean`.
     SetUncleanFile {
         /// True to create the file.
@@ -191,6 +200,12 @@ pub enum JobDone {
     WriteHistory(HistoryWritten),
     /// Of [`Job::ReadEntries`].
     ReadEntries(Result<Box<EntriesRead>, Fault>),
+    /// Of [`Job::Archive`].
+    Archive(Box<ArchiveStep>),
+    /// Of [`Job::ReadArchive`].
+    ReadArchive(Box<ArchiveRead>),
+    /// Of [`Job::TrimHistory`].
+    TrimHistory(Result<(), Fault>),
     /// Of [`Job::SetUncleanFile`].
     SetUncleanFile(Result<(), Fault>),
 }
@@ -221,6 +236,9 @@ impl Job {
             Job::ReadHistory(job) => JobDone::ReadHistory(job.run(disk)),
             Job::WriteHistory(job) => JobDone::WriteHistory(job.run(disk)),
             Job::ReadEntries(job) => JobDone::ReadEntries(job.run()),
+            Job::Archive(job) => JobDone::Archive(job.run()),
+            Job::ReadArchive(job) => JobDone::ReadArchive(job.run()),
+            Job::TrimHistory(trim) => JobDone::TrimHistory(trim.run(disk)),
             Job::SetUncleanFile { should_exist } => {
                 JobDone::SetUncleanFile(UncleanFile::set(disk, should_exist))
             }
@@ -377,6 +395,22 @@ pub enum Notice {
         from: PeerId,
         /// The difference.
         fault: Fault,
+    },
+    /// A step of the archiver failed. The archiver repeats it, and the entries stay on the disk.
+    ArchiveFailed {
+        /// The reason.
+        fault: Fault,
+        /// The number of consecutive failures.
+        failures: u32,
+    },
+    /// The archiver works again.
+    ArchiveRecovered,
+    /// Archived entries could not be read for a subscriber or a backup.
+    ArchiveUnreadable(Fault),
+    /// The archive has a new checkpoint.
+    CheckpointArchived {
+        /// The last entry in the checkpoint.
+        at: LogIndex,
     },
     /// The history has all entries from the first one on.
     HistoryComplete,

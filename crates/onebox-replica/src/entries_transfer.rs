@@ -6,7 +6,7 @@
 use onebox_service::Fault;
 use onebox_service::mutant::mutant;
 use onebox_store::LogIndex;
-use onebox_store::log::{LogEntry, LogReader};
+use onebox_store::log::LogReader;
 
 use crate::effect::Job;
 use crate::membership::PeerId;
@@ -125,18 +125,10 @@ impl EntriesJob {
         let first = LogIndex(from).max(reader.first());
         let end = LogIndex(last).min(committed).min(reader.last()).next();
         let entries = if first < end { reader.read(first, end, bytes as u64)? } else { Vec::new() };
-        let entries = entries.into_iter().map(encode).collect();
+        let entries = entries.into_iter().map(RaftEntry::from).collect();
         let missing = reader.missing().filter(|(last, _)| from <= last.0);
-        let missing = missing.map(|(last, hash)| MissingEntries {
-            last: last.0,
-            log_hash: hash.0.to_le_bytes().to_vec().into(),
-        });
+        let missing = missing.map(MissingEntries::from);
         let chunk = EntriesChunk { from, entries, missing };
         Ok(Box::new(EntriesRead { to, chunk, reader, committed }))
     }
-}
-
-fn encode(entry: LogEntry) -> RaftEntry {
-    let LogEntry { index, term, kind, data } = entry;
-    RaftEntry { term: term.0, index: index.0, kind: u32::from(kind), data: data.into() }
 }

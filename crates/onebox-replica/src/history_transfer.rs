@@ -66,6 +66,8 @@ impl HistoryReceiver {
             Receiving::Idle | Receiving::PausedUntil(_) => {}
         }
         self.state = Receiving::Idle;
+        // Peers may have removed the entries that the archive has received since.
+        self.import.take_if(|import| import.after() < reader.history().archived_until());
         if self.import.is_none() {
             self.import = reader.history_import().map(Box::new);
         }

@@ -10,6 +10,7 @@
 mod ack_policy;
 mod admission;
 pub mod api_keys;
+pub mod archive;
 mod background_jobs;
 mod clock;
 mod clock_skew;

@@ -183,6 +183,13 @@ pub const UNCONFIRMED_HASHES_MAX: usize = 65_536;
 /// Snapshot chunks that a sender sends ahead of a receiver's acknowledgements, and that the
 /// receiver keeps in memory.
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
+
+/// Ticks for which a stopping leader without a successor waits for its last upload to the archive.
+pub const ARCHIVE_DRAIN_TICKS_MAX: u64 = 60;
+
+/// Consecutive failures after which the upload of a checkpoint starts over. Its read transaction
+/// keeps the checkpoint from reusing pages.
+pub const CHECKPOINT_UPLOAD_FAILURES_MAX: u32 = 10;
 /// Members of a partition, including learners.
 pub const MEMBERS_MAX: usize = 16;
 /// Voters below which a replica syncs entries before it acknowledges them, with any durability.

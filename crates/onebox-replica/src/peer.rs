@@ -5,8 +5,10 @@
 //! validates a [`RaftMessage`] and converts it.
 
 use bytes::Bytes;
-use onebox_store::LogIndex;
+use onebox_service::{Fault, FaultKind};
+use onebox_store::log::LogEntry;
 use onebox_store::state::StateDigest;
+use onebox_store::{LogHash, LogIndex, Term};
 
 use crate::membership::PeerId;
 
@@ -239,6 +241,43 @@ pub struct SnapshotRequest {
     /// requests. Otherwise the response is one chunk.
     #[prost(bool, tag = "5")]
     pub is_acknowledgement: bool,
+}
+
+impl From<LogEntry> for RaftEntry {
+    fn from(LogEntry { index, term, kind, data }: LogEntry) -> RaftEntry {
+        RaftEntry { term: term.0, index: index.0, kind: u32::from(kind), data: data.into() }
+    }
+}
+
+impl TryFrom<RaftEntry> for LogEntry {
+    type Error = Fault;
+
+    fn try_from(RaftEntry { term, index, kind, data }: RaftEntry) -> Result<LogEntry, Fault> {
+        let kind = u8::try_from(kind).map_err(|_| invalid_entry(index, "the kind is unknown"))?;
+        Ok(LogEntry { index: LogIndex(index), term: Term(term), kind, data: data.into() })
+    }
+}
+
+impl From<(LogIndex, LogHash)> for MissingEntries {
+    fn from((last, hash): (LogIndex, LogHash)) -> MissingEntries {
+        MissingEntries { last: last.0, log_hash: Bytes::copy_from_slice(&hash.0.to_le_bytes()) }
+    }
+}
+
+impl MissingEntries {
+    /// Returns the last missing entry, and the log hash as of that entry.
+    ///
+    /// # Errors
+    /// The hash does not have 16 bytes.
+    pub fn position(&self) -> Result<(LogIndex, LogHash), Fault> {
+        let hash = self.log_hash[..].try_into().map(u128::from_le_bytes);
+        let hash = hash.map_err(|_| invalid_entry(self.last, "the log hash is invalid"))?;
+        Ok((LogIndex(self.last), LogHash(hash)))
+    }
+}
+
+fn invalid_entry(index: u64, what: &str) -> Fault {
+    Fault::new(FaultKind::Corruption, "decode", format!("entry {index}"), what)
 }
 
 /// Consecutive rows of a snapshot, in key order, with the description of the whole snapshot.

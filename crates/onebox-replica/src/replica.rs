@@ -27,6 +27,9 @@ use onebox_store::{LogIndex, NodeId, Term};
 pub use self::open::{Bootstrap, Opened, ReplicaConfig};
 pub use self::write::LEADER_MEMORY_FAILS;
 use crate::ack_policy::AckPolicy;
+use crate::archive::archiver::Archiver;
+use crate::archive::reader::ArchiveReader;
+use crate::archive::{ArchiveConfig, ArchiveStatus};
 use crate::background_jobs::BackgroundJobs;
 use crate::clock::LogClock;
 use crate::confirmation::Confirmations;
@@ -82,6 +85,8 @@ pub struct Replica {
     history_receiver: HistoryReceiver,
     history_sender: HistorySender,
     entries_sender: EntriesSender,
+    archiver: Option<Archiver>,
+    archive_reader: ArchiveReader,
     jobs: BackgroundJobs,
     disk_space: DiskSpace,
     sync_stall: SyncStall,
@@ -151,17 +156,28 @@ pub struct Status {
     pub committed: LogIndex,
     /// While a snapshot is being fetched: the rows received and the total; 0 if not known yet.
     pub snapshot_progress: Option<(u64, u64)>,
-    /// The first entry from which on this node has all entries: 1 unless it installed a snapshot
-    /// and is still fetching older entries.
+    /// The first entry from which on this node can read all entries: 1 unless it installed a
+    /// snapshot and is still fetching older entries.
     pub events_from: LogIndex,
+    /// The first entry from which on all entries are on the disk of this node.
+    pub local_from: LogIndex,
+    /// The condition of the archive, if there is one.
+    pub archive: Option<ArchiveStatus>,
     /// The number of older entries that are missing.
     pub events_missing: u64,
     /// Whether the replica may have lost acknowledged entries in an unclean stop. It neither votes
     /// nor counts towards a commit until it has caught up.
     pub is_rejoining: bool,
+    /// Whether the replica waits to be added to its partition.
+    pub is_joining: bool,
 }
 
 impl Replica {
+    /// Connects the replica to an archive. Call it before the first turn.
+    pub fn set_archive(&mut self, config: ArchiveConfig) {
+        self.archiver = Some(Archiver::new(config));
+    }
+
     /// Processes one input.
     pub(crate) fn step(&mut self, clock: Clock, input: Input) {
         if matches!(self.role, Role::Stopped) {
@@ -351,9 +367,16 @@ impl Replica {
         self.disk_space.is_low() || self.jobs.is_flush_postponed()
     }
 
+    /// A state from the archive names the members before this replica was added. Unlike a removed
+    /// member, such a replica has never received an entry.
+    fn is_joining(&self) -> bool {
+        let is_from_archive = self.archiver.is_some() && self.consensus.is_log_empty();
+        self.membership().is_empty() || (is_from_archive && !self.membership().contains(self.id()))
+    }
+
     /// Returns this replica's condition.
     pub fn status(&self) -> Status {
-        let (events_from, events_missing) = self.consensus.events();
+        let (events_from, local_from, events_missing) = self.consensus.events();
         Status {
             accepts_writes: self.accepts_writes(),
             applied: self.consensus.applied_index(),
@@ -372,8 +395,11 @@ impl Replica {
             committed: self.consensus.commit_index(),
             snapshot_progress: self.snapshot_receiver.progress(),
             events_from,
+            local_from,
+            archive: self.archiver.as_ref().map(Archiver::status),
             events_missing,
             is_rejoining: self.consensus.is_rejoining(),
+            is_joining: self.is_joining(),
         }
     }
 

@@ -27,7 +27,7 @@ use onebox_store::{Disk, LogIndex, Term};
 
 use crate::entry::KIND_DATA;
 use crate::membership::{Membership, PeerId};
-use crate::peer::{EntriesChunk, MissingEntries, RaftEntry, SnapshotChunk};
+use crate::peer::{EntriesChunk, SnapshotChunk};
 use crate::snapshot_transfer::{ImportJob, metadata_of};
 
 /// Bytes that a log frame needs for an entry in addition to its data, and for its own header if the
@@ -119,10 +119,11 @@ impl RestoredPartition {
     /// The entries do not follow, or the disk's fault.
     pub fn add_chunk(&mut self, chunk: EntriesChunk) -> Result<(), Fault> {
         if let Some(missing) = &chunk.missing {
-            let (last, hash) = decode_missing(missing)?;
+            let (last, hash) = missing.position()?;
             self.skip_lost_entries(last, hash)?;
         }
-        let entries = chunk.entries.into_iter().map(decode).collect::<Result<_, _>>()?;
+        let entries =
+            chunk.entries.into_iter().map(LogEntry::try_from).collect::<Result<_, _>>()?;
         self.add_entries(entries)
     }
 
@@ -278,17 +279,6 @@ fn position_of(chunk: &SnapshotChunk) -> Position {
     Position { index: LogIndex(chunk.snapshot_index), term: Term(chunk.term) }
 }
 
-fn decode(entry: RaftEntry) -> Result<LogEntry, Fault> {
-    let RaftEntry { term, index, kind, data } = entry;
-    let kind = u8::try_from(kind).map_err(|_| invalid("the kind of an entry is unknown"))?;
-    Ok(LogEntry { index: LogIndex(index), term: Term(term), kind, data: data.to_vec() })
-}
-
-fn decode_missing(missing: &MissingEntries) -> Result<(LogIndex, LogHash), Fault> {
-    let hash = missing.log_hash[..].try_into().map_err(|_| invalid("a log hash is invalid"))?;
-    Ok((LogIndex(missing.last), LogHash(u128::from_le_bytes(hash))))
-}
-
 /// Replaces a membership change by an entry without data.
 fn without_membership(entry: LogEntry) -> LogEntry {
     if entry.kind == KIND_DATA || mutant("old members in a restored log") {
@@ -389,14 +379,14 @@ impl EntriesCheck {
         match &chunk.missing {
             // The log hash of the rows verifies this one.
             Some(missing) if is_next && chunk.from == 1 => {
-                (self.last, self.hash) = decode_missing(missing)?;
+                (self.last, self.hash) = missing.position()?;
                 self.missing = self.last;
             }
             None if is_next && !chunk.entries.is_empty() => {}
             Some(_) | None => return Err(invalid("entries are missing between two chunks")),
         }
         for entry in &chunk.entries {
-            let entry = decode(entry.clone())?;
+            let entry = LogEntry::try_from(entry.clone())?;
             if entry.index != self.next() || entry.index > self.rows.index {
                 return Err(invalid("an entry is missing"));
             }

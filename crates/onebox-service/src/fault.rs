@@ -16,6 +16,8 @@ pub enum FaultKind {
     Version,
     /// The file is intact, but belongs to another node.
     WrongNode,
+    /// The object store failed, or the archive does not fit the operation.
+    Archive,
 }
 
 /// A failure of the environment. It ends the current operation.
@@ -52,6 +54,7 @@ impl fmt::Display for Fault {
             FaultKind::Corruption => "corrupt data",
             FaultKind::Version => "unsupported format version",
             FaultKind::WrongNode => "another node's data",
+            FaultKind::Archive => "archive error",
         };
         write!(f, "{kind}: cannot {} {}: {}", self.operation, self.file, self.detail)
     }

@@ -8,6 +8,7 @@ pub mod history;
 pub mod log;
 pub mod memory;
 pub mod names;
+pub mod objects;
 pub mod state;
 
 pub use disk::{Disk, DiskFile, OpenMode};

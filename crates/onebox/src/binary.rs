@@ -98,6 +98,10 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
             name,
             with_settings(&|settings| commands::backup::restore(&service, settings, arguments)),
         ),
+        Some(("archive", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::archive::run(&service, settings, arguments)),
+        ),
         Some(("resume", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::backup::resume(&service, settings, arguments)),
@@ -235,6 +239,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::backup::backup_command())
         .subcommand(commands::backup::restore_command())
         .subcommand(commands::backup::resume_command())
+        .subcommand(commands::archive::command())
         .subcommand(commands::call::command())
         .subcommand(commands::events::command())
         .subcommand(commands::subscription::command())

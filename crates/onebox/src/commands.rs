@@ -3,6 +3,7 @@
 //! A subcommand prints its result to standard output. `binary.rs` prints the error that it returns.
 
 mod admin_api;
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod call;
 mod call_stream;

@@ -1,22 +1,27 @@
 //! Fetches the rows and the log entries of all partitions from a node, and writes them to a backup
-//! file. Or fetches only the rows, and writes them to a data directory.
+//! file or an archive. Or fetches only the rows, and writes them to a data directory.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use onebox_replica::peer::{EntriesRequest, PeerBody, SnapshotChunk, SnapshotRequest};
+use onebox_replica::archive::{CheckpointUpload, Descriptor, EntriesUpload};
+use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
 use onebox_replica::restore::{EntriesCheck, RestoredPartition, RowsCheck};
-use onebox_service::{Schema, Service};
+use onebox_service::{Fault, Schema, Service};
+use onebox_store::log::LogEntry;
+use prost::Message;
 use tokio::time::Instant;
 
 use super::file::{BackupWriter, Header, RecordBody};
 use super::restore::{BackupSummary, NewData, PartitionSummary};
 use crate::admin::{self, ClusterStatus};
+use crate::client_ids::timeline_of;
 use crate::clocks::micros;
 use crate::peers::ObserverConnection;
 use crate::settings::Settings;
+use crate::{archive, cluster};
 
 /// The time after which a backup no longer waits for missing old events, if the node fetches none.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,6 +102,84 @@ pub fn backup(
             Err(error)
         }
     }
+}
+
+/// Adds a checkpoint and the missing entries of all partitions to an archive. They contain
+/// everything that was committed before the call. The node needs no setting `archive`.
+///
+/// # Errors
+/// The node cannot be reached or has no state, or the store failed. Uploaded entries stay.
+pub fn backup_to_archive(
+    schema: &Schema,
+    settings: &Settings,
+    at: &str,
+    url: &str,
+    missing_events: MissingEvents,
+    progress: &mut dyn FnMut(BackupProgress),
+) -> Result<BackupSummary, String> {
+    let store = archive::open_store(url)?;
+    let before = await_events(schema, settings, at, missing_events, progress)?;
+    let committed = committed_at_leaders(schema, settings, &before)?;
+    let ClusterStatus { cluster, partitions, .. } = before[0].clone();
+    let timeline = cluster::parse_name(&cluster).map(timeline_of);
+    let timeline = timeline.ok_or("the node sent an invalid name of its cluster")?;
+    let created_at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
+    let mut summary = BackupSummary { cluster, created_at, partitions: Vec::new(), bytes: 0 };
+    let progress = &mut |partition| progress(BackupProgress::Partition(partition));
+    admin::block_on(async {
+        let connection = &mut ObserverConnection::open(schema, settings, at).await?;
+        for (partition, committed) in (0..).zip(committed) {
+            let missing = connection.entries(partition, 1, 1).await?.missing;
+            let missing = missing.map(|missing| missing.position()).transpose().map_err(text)?;
+            let (missing, hash) = missing.unwrap_or_default();
+            let descriptor = Descriptor::new(schema.service, timeline, partition, partitions);
+            let upload =
+                EntriesUpload::begin(&store, descriptor.starting_after(missing, hash), missing);
+            let to = (partition, upload.map_err(text)?);
+            let last = upload_partition(connection, to, committed, progress).await?;
+            let PartitionProgress { entry_last: entry, rows, bytes, .. } = last;
+            summary.partitions.push(PartitionSummary { entry, rows, events_from: missing.0 + 1 });
+            summary.bytes += bytes;
+        }
+        Ok(summary)
+    })
+}
+
+/// Uploads rows that contain entry `committed`, then the entries up to these rows.
+async fn upload_partition(
+    connection: &mut ObserverConnection,
+    (partition, mut upload): (u32, EntriesUpload),
+    committed: u64,
+    progress: &mut dyn FnMut(PartitionProgress),
+) -> Result<PartitionProgress, String> {
+    let (mut checkpoint, mut bytes) = (CheckpointUpload::default(), 0);
+    let write = &mut |record| {
+        if let RecordBody::Rows(chunk) = record {
+            checkpoint.add(&upload, &chunk).map_err(text)?;
+            bytes += chunk.encoded_len() as u64;
+        }
+        Ok(bytes)
+    };
+    let mut fetch = PartitionFetch { connection, partition, write, bytes: 0, progress };
+    let (rows, entry_last, _) = fetch.rows(committed).await?;
+    let mut done =
+        PartitionProgress { partition, rows, rows_total: rows, entry: 0, entry_last, bytes };
+    while upload.end().index.0 < entry_last {
+        let chunk = connection.entries(partition, upload.next().0, entry_last).await?;
+        if chunk.entries.is_empty() {
+            return Err(format!("the node does not have entry {}; use another node", chunk.from));
+        }
+        done.bytes += chunk.encoded_len() as u64;
+        let entries: Result<_, _> = chunk.entries.into_iter().map(LogEntry::try_from).collect();
+        entries.and_then(|entries| upload.append(entries)).map_err(text)?;
+        done.entry = upload.end().index.0;
+        progress(done);
+    }
+    checkpoint.finish(&mut upload).map(|()| done).map_err(text)
+}
+
+fn text(fault: Fault) -> String {
+    fault.to_string()
 }
 
 /// Waits until the node has all old events. Returns its status.
@@ -254,13 +337,7 @@ impl PartitionFetch<'_> {
     async fn run(&mut self, committed: u64) -> Result<PartitionSummary, String> {
         let (rows, entry, mut entries) = self.rows(committed).await?;
         while !entries.is_complete() {
-            let from = entries.next().0;
-            let request = PeerBody::EntriesRequest(EntriesRequest { from, last: entry });
-            let take = |body| match body {
-                PeerBody::EntriesChunk(chunk) if chunk.from == from => Ok(Some(chunk)),
-                _ => Ok(None),
-            };
-            let chunk = self.connection.request(self.partition, request, take).await?;
+            let chunk = self.connection.entries(self.partition, entries.next().0, entry).await?;
             entries.add(&chunk).map_err(|fault| format!("the node sent invalid data: {fault}"))?;
             self.bytes = (self.write)(RecordBody::Entries(chunk))?;
             self.report(rows, rows, (entries.next().0.saturating_sub(1), entry));

@@ -13,6 +13,9 @@ mod file;
 mod recover;
 mod restore;
 
-pub use fetch::{BackupProgress, MissingEvents, PartitionProgress, backup, copy_rows};
+pub use fetch::{
+    BackupProgress, MissingEvents, PartitionProgress, backup, backup_to_archive, copy_rows,
+};
 pub use recover::{PartitionPlan, RecoveryPlan, RecoveryReason};
+pub(crate) use restore::NewData;
 pub use restore::{BackupSummary, PartitionSummary, restore, verify};

@@ -186,11 +186,26 @@ impl NewData<'_> {
         settings: &'a Settings,
         partitions: u32,
     ) -> Result<NewData<'a>, String> {
+        NewData::resume(data, settings, partitions, None)
+    }
+
+    /// Like `create`, but keeps the files of an interrupted restore with the same purpose.
+    pub(crate) fn resume<'a>(
+        data: &Path,
+        settings: &'a Settings,
+        partitions: u32,
+        purpose: Option<&str>,
+    ) -> Result<NewData<'a>, String> {
         Folder::open(data).map_err(|fault| fault.to_string())?;
-        let restoring = DirectoryLock::begin_restore(data)?;
+        let restoring = DirectoryLock::begin_restore(data, purpose)?;
         let node = identity::node_id(data)?;
         partitions::read_or_set_count(data, partitions, None)?;
         Ok(NewData { data: data.to_owned(), settings, restoring, node, partitions })
+    }
+
+    /// Makes the next restore start over, because the following steps cannot be repeated.
+    pub(crate) fn forbid_resuming(&self) -> Result<(), String> {
+        self.restoring.set_purpose(None)
     }
 
     pub(crate) fn disk(&self, partition: u32) -> Result<Arc<dyn Disk>, String> {

@@ -157,6 +157,8 @@ impl PartitionHandle {
             is_paused,
             last_term: replica.last_term.0,
             is_rejoining: replica.is_rejoining,
+            archived: replica.archive.map(|archive| archive.end.index.0),
+            archive_failures: replica.archive.unwrap_or_default().failures,
         }
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use http::uri::PathAndQuery;
 use onebox_replica::PeerMessage;
 use onebox_replica::dialer::{Action, Dialer, Input};
-use onebox_replica::peer::PeerBody;
+use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody};
 use onebox_service::Schema;
 use prost::Message;
 use tokio::sync::{Notify, mpsc};
@@ -401,6 +401,20 @@ impl ObserverConnection {
              use another node",
             OBSERVER_TIMEOUT.as_secs()
         ))
+    }
+
+    /// Reads committed entries from `from` on, at most up to `last`.
+    pub(crate) async fn entries(
+        &mut self,
+        partition: u32,
+        from: u64,
+        last: u64,
+    ) -> Result<EntriesChunk, String> {
+        let take = |body| match body {
+            PeerBody::EntriesChunk(chunk) if chunk.from == from => Ok(Some(chunk)),
+            _ => Ok(None),
+        };
+        self.request(partition, PeerBody::EntriesRequest(EntriesRequest { from, last }), take).await
     }
 
     /// Sends a message to a replica of the node.

@@ -405,6 +405,12 @@ pub(crate) struct StatusMessage {
     /// The node cannot vote yet after an unclean stop.
     #[prost(bool, tag = "17")]
     pub(crate) is_rejoining: bool,
+    /// The last entry that is known to be archived, if the node has an archive.
+    #[prost(uint64, optional, tag = "18")]
+    pub(crate) archived: Option<u64>,
+    /// Failed attempts to use the archive since the last success.
+    #[prost(uint32, tag = "19")]
+    pub(crate) archive_failures: u32,
 }
 
 /// A node in the peer registry of another node.

@@ -101,7 +101,7 @@ impl Replica {
             || matches!(self.role, Role::Leader(_) | Role::AwaitingSnapshot(_))
     }
 
-    fn send(&mut self, to: PeerId, body: PeerBody) {
+    pub(super) fn send(&mut self, to: PeerId, body: PeerBody) {
         self.effects.messages.push(PeerMessage::new(self.consensus.id(), to, body));
     }
 
@@ -531,6 +531,12 @@ impl Replica {
             return self.entries_sender.defer(to, request);
         }
         let (log, bytes) = (self.consensus.reader(), self.limits.snapshot_chunk_bytes);
+        if let Some(archiver) = &self.archiver
+            && let Some(missing) = log.missing().filter(|(last, _)| request.from <= last.0)
+        {
+            let job = self.archive_reader.request(&archiver.config, (to, request), missing, bytes);
+            return self.effects.jobs.extend(job);
+        }
         self.effects.jobs.extend(self.entries_sender.request(to, request, (log, readable), bytes));
     }
 

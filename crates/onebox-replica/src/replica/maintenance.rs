@@ -2,11 +2,13 @@
 
 use onebox_service::FaultKind;
 use onebox_service::buggify::buggify;
+use onebox_service::mutant::mutant;
 
 use super::{Replica, Role};
 use crate::durability::{Durability, UncleanFile};
 use crate::effect::{JobDone, Notice, StopReason};
 use crate::limits::MEMORY_QUORUM_VOTERS_MIN;
+use crate::peer::PeerBody;
 
 impl Replica {
     /// Starts the jobs that are due.
@@ -28,11 +30,23 @@ impl Replica {
         due.extend(jobs.flush(state, synced, limits, ticks));
         due.extend(jobs.merge(state));
         let needed_after = self.snapshot_sender.log_needed_after().filter(|_| !is_disk_low);
+        // A new node receives the entries after the end of the archive from the leader's log.
+        let archiver = self.archiver.as_ref().filter(|_| queue.is_some() && !is_disk_low);
+        let needed_after = (needed_after, archiver.map(|archiver| archiver.status().end.index));
         due.extend(jobs.shorten_log(state, needed_after, &mut self.consensus, limits, ticks));
         due.extend(jobs.prefetch(queue, &self.executor, &self.view, limits));
         let is_replaying = matches!(self.role, Role::Replaying { .. });
         let state = &self.executor.state;
         jobs.begin_scrubs(state, self.consensus.reader(), is_replaying, ticks);
+        let committed = match mutant("uncommitted entries archived") {
+            true => self.consensus.reader().last(),
+            false => self.consensus.applied_index().min(synced),
+        };
+        let upload_until = self.is_leader().then_some(committed);
+        if let Some(archiver) = &mut self.archiver {
+            let (state, reader) = (&mut self.executor.state, self.consensus.reader());
+            self.effects.jobs.extend(archiver.next_job(state, reader, upload_until, ticks));
+        }
     }
 
     /// Decides whether this turn acknowledges unsynced entries, and updates the file `unclean`.
@@ -137,11 +151,22 @@ impl Replica {
                     self.stop(StopReason::Fault(fault));
                 }
             }
+            JobDone::Archive(step) => {
+                let archiver = self.archiver.as_mut().expect("the archiver has started the job");
+                let trim = archiver.finish_job(*step, self.consensus.reader(), notices, ticks);
+                self.effects.jobs.extend(trim);
+            }
+            JobDone::ReadArchive(read) => match self.archive_reader.finish_job(*read) {
+                Ok((to, chunk)) => self.send(to, PeerBody::EntriesChunk(chunk)),
+                Err(fault) => notices.push(Notice::ArchiveUnreadable(fault)),
+            },
+            JobDone::TrimHistory(Ok(())) => {}
             JobDone::ReadHistory(read) => self.history_block_read(read),
             JobDone::WriteHistory(written) => self.history_block_written(written),
             JobDone::Flush(Err(fault))
             | JobDone::PreallocateSegment(Err(fault))
             | JobDone::CopyToHistory(Err(fault))
+            | JobDone::TrimHistory(Err(fault))
             | JobDone::RemoveSegments(Err(fault))
             | JobDone::Scrub(Err(fault), _)
             | JobDone::ReadRows(Err(fault)) => self.stop(StopReason::Fault(fault)),
@@ -164,6 +189,11 @@ impl Replica {
         if matches!(self.role, Role::AwaitingSnapshot(_))
             || state.checkpoint_applied() == state.applied()
         {
+            let (last, is_leader) = (state.applied().index, self.is_leader());
+            let archiver = self.archiver.as_mut().filter(|_| is_leader);
+            if archiver.is_some_and(|archiver| !archiver.drain(last, self.ticks)) {
+                return;
+            }
             self.reject_position_reads("this node is stopping");
             self.effects.drained = true;
         } else {

@@ -14,6 +14,7 @@ use onebox_store::{Disk, LogIndex, NodeId, Term};
 
 use super::{Replica, Role};
 use crate::ack_policy::AckPolicy;
+use crate::archive::reader::ArchiveReader;
 use crate::background_jobs::BackgroundJobs;
 use crate::clock::LogClock;
 use crate::confirmation::Confirmations;
@@ -191,6 +192,8 @@ impl Replica {
             history_receiver: HistoryReceiver::default(),
             history_sender: HistorySender::default(),
             entries_sender: EntriesSender::default(),
+            archiver: None,
+            archive_reader: ArchiveReader::default(),
             jobs: BackgroundJobs::new(segment_bytes),
             disk_space: DiskSpace::default(),
             sync_stall: SyncStall::default(),
@@ -234,7 +237,8 @@ fn awaits_snapshot(
         Some((before, _)) if membership.voters == [id.0] => {
             let detail = format!(
                 "checkpoint.redb is missing, entries up to {before} are missing in history/, and \
-                 there is no other voter with the state; restore a backup"
+                 there is no other voter with the state; start this node again when its archive is \
+                 reachable, or restore a backup"
             );
             Err(Fault::new(FaultKind::Corruption, "open", "log", detail))
         }

@@ -39,6 +39,11 @@ impl HistoryImport {
         self.gap.last
     }
 
+    /// Returns the last entry before the gap.
+    pub fn after(&self) -> LogIndex {
+        self.gap.after
+    }
+
     /// Returns true if the gap is filled.
     pub fn is_complete(&self) -> bool {
         self.gap.last == self.gap.after

@@ -9,13 +9,14 @@
 //! oldest. The [`LogHash`] proves that each fetched block is correct.
 //!
 //! Invariants: a file of the history is complete and durable before its name exists. Entries are
-//! never removed. Use [`LogReader`](crate::log::LogReader) to read entries of history and log in
-//! order.
+//! removed only if the archive has them. Use [`LogReader`](crate::log::LogReader) to read entries of
+//! history and log in order.
 
 mod file;
 mod format;
 mod hash;
 mod import;
+mod trim;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -28,9 +29,10 @@ use self::file::HistoryFile;
 pub use self::format::HistoryRange;
 pub use self::hash::LogHash;
 pub use self::import::HistoryImport;
+pub use self::trim::HistoryTrim;
 pub use self::writer::HistoryWriter;
 pub(crate) use self::writer::write_empty;
-use crate::disk::Disk;
+use crate::disk::{Disk, OpenMode};
 use crate::log::LogEntry;
 use crate::names::LogIndex;
 
@@ -47,9 +49,24 @@ pub struct History {
     files: BTreeMap<LogIndex, LogIndex>,
     /// The ranges, ascending. There is a gap between two ranges.
     ranges: Vec<HistoryRange>,
+    /// These entries do not count as missing.
+    archived: ArchivedRange,
+    /// The files up to this entry are removed, or are about to be removed.
+    trimmed: LogIndex,
     file: Option<HistoryFile>,
     /// The block that was read last.
     block: Vec<LogEntry>,
+}
+
+/// The entries that an archive has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ArchivedRange {
+    /// The first entry.
+    pub first: LogIndex,
+    /// The last entry; 0 if there are none.
+    pub last: LogIndex,
+    /// The log hash as of that entry.
+    pub hash: LogHash,
 }
 
 /// Entries that are missing between two ranges of the history.
@@ -85,11 +102,16 @@ impl History {
         let ranges = named.chunk_by(|(_, last), (first, _)| last.next() == *first);
         let ranges = ranges.map(|files| read_range(&*disk, files)).collect::<Result<_, _>>()?;
         let files = named.into_iter().filter(|(first, last)| first <= last).collect();
-        Ok(History { disk, files, ranges, file: None, block: Vec::new() })
+        let (archived, trimmed) = Default::default();
+        Ok(History { disk, files, ranges, archived, trimmed, file: None, block: Vec::new() })
     }
 
     /// Adds a file that was written.
     pub fn add(&mut self, range: HistoryRange) {
+        if range.first <= self.trimmed {
+            // The import of this file began before the trim.
+            return;
+        }
         if !range.is_empty() {
             self.files.insert(range.first, range.last);
         }
@@ -146,14 +168,73 @@ impl History {
         let (newest, older) = self.ranges.split_last()?;
         let (after, hash_after) =
             older.last().map_or_else(Default::default, |older| (older.last, older.hash_after));
+        let (after, hash_after) = match self.archived {
+            archived if archived.last > after => (archived.last, archived.hash),
+            _ => (after, hash_after),
+        };
         let last = LogIndex(newest.first.0 - 1);
         (after < last).then_some(HistoryGap { after, hash_after, last, hash: newest.hash_before })
     }
 
     /// Returns the number of entries that are missing before the last copied entry.
     pub fn missing(&self) -> u64 {
-        let present: u64 = self.ranges.iter().map(|range| range.last.0 + 1 - range.first.0).sum();
-        self.end().0.0 - present
+        let archived = self.archived.last.0;
+        let length =
+            |range: &HistoryRange| range.last.0.saturating_sub(archived.max(range.first.0 - 1));
+        self.end().0.0.saturating_sub(archived) - self.ranges.iter().map(length).sum::<u64>()
+    }
+
+    /// Records the entries that the archive has.
+    pub fn set_archived(&mut self, range: ArchivedRange) {
+        if range.last >= self.archived.last {
+            self.archived = range;
+        }
+    }
+
+    /// Returns the last entry that the archive is known to have, or 0.
+    pub fn archived_until(&self) -> LogIndex {
+        self.archived.last
+    }
+
+    /// Returns the first entry of the archive if the archive reaches `next`, otherwise `next`.
+    pub fn start_with_archive(&self, next: LogIndex) -> LogIndex {
+        let ArchivedRange { first, last, .. } = self.archived;
+        if last.0 > 0 && next <= last.next() { first.min(next) } else { next }
+    }
+
+    /// Returns the oldest files that end before entry `keep_from`. Excludes the newest file, and
+    /// further files up to a total of `keep_bytes`.
+    ///
+    /// # Errors
+    /// Returns the disk's fault, or corruption of a header.
+    pub fn oldest_files(
+        &self,
+        keep_from: LogIndex,
+        keep_bytes: u64,
+    ) -> Result<Option<HistoryTrim>, Fault> {
+        let oldest = self.files.first_key_value().filter(|(_, last)| **last < keep_from);
+        let Some((&oldest, _)) = oldest else { return Ok(None) };
+        let mut bytes = 0;
+        for (newer, (&first, &last)) in self.files.iter().rev().enumerate() {
+            bytes += self.disk.open(&path(first, last), OpenMode::Read)?.len()?;
+            if newer > 0 && bytes > keep_bytes && last < keep_from {
+                let hash = HistoryFile::read_range(&*self.disk, &path(first, last))?.hash_after;
+                return Ok(Some(HistoryTrim { first: oldest, last, hash }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Forgets the oldest files. The caller then removes them with [`HistoryTrim::run`].
+    pub fn forget(&mut self, trim: HistoryTrim) {
+        self.trimmed = self.trimmed.max(trim.last);
+        self.files.retain(|_, last| *last > trim.last);
+        self.ranges.retain(|range| range.last > trim.last);
+        let oldest = self.ranges.first_mut().expect("the newest file stays");
+        if oldest.first <= trim.last {
+            (oldest.first, oldest.hash_before) = (trim.last.next(), trim.hash);
+        }
+        self.file = None;
     }
 
     /// Returns entries from `from` on, which must be present: at least one, then as many below `to`
@@ -205,6 +286,8 @@ impl History {
             disk: Arc::clone(&self.disk),
             files: self.files.clone(),
             ranges: self.ranges.clone(),
+            archived: self.archived,
+            trimmed: self.trimmed,
             file: None,
             block: Vec::new(),
         }

@@ -10,7 +10,7 @@ use crate::{LogHash, LogIndex, Term};
 use onebox_service::Time;
 
 /// The checkpoint's file name.
-pub(crate) const CHECKPOINT_FILE: &str = "checkpoint.redb";
+pub const CHECKPOINT_FILE: &str = "checkpoint.redb";
 
 /// The version of the checkpoint format that this build writes and reads.
 pub(crate) const FORMAT_VERSION: u32 = 1;

@@ -55,10 +55,13 @@ use std::sync::Arc;
 use onebox_service::{Fault, Time};
 
 pub use self::digest::{Chain, StateDigest};
+pub use self::encoding::CHECKPOINT_FILE;
 pub use self::flush::{FlushJob, Flushed, Retired};
 pub use self::runs::{MergeJob, Merged};
 pub use self::scrub::{ScrubJob, ScrubProgress};
-pub use self::snapshot::{SnapshotCheck, SnapshotImport, SnapshotSource, install_snapshot};
+pub use self::snapshot::{
+    SNAPSHOT_FILE, SnapshotCheck, SnapshotImport, SnapshotSource, install_snapshot,
+};
 pub use self::undo_log::Savepoint;
 pub use self::view::View;
 pub use crate::names::NodeId;

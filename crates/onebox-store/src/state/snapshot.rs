@@ -12,6 +12,7 @@
 
 use std::sync::Arc;
 
+use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
 use onebox_service::{Bytes, Fault, FaultKind};
 
@@ -27,7 +28,7 @@ use crate::names::{LogIndex, Term};
 /// An incomplete snapshot.
 const NEW_FILE: &str = "snapshot.new";
 /// A complete snapshot.
-const COMPLETE_FILE: &str = "snapshot.redb";
+pub const SNAPSHOT_FILE: &str = "snapshot.redb";
 /// The reset record. This file exists while the log is being restarted after a snapshot.
 const RESET_FILE: &str = "reset";
 const RESET_NEW_FILE: &str = "reset.new";
@@ -195,6 +196,25 @@ impl SnapshotImport {
         })
     }
 
+    /// Continues an interrupted import of the same snapshot, or starts a new import.
+    ///
+    /// # Errors
+    /// Returns the disk's fault.
+    pub fn resume(disk: &dyn Disk, metadata: CheckpointMetadata) -> Result<SnapshotImport, Fault> {
+        let earlier = || {
+            let checkpoint = CheckpointReader::open_snapshot(disk, NEW_FILE).ok();
+            let checkpoint = checkpoint.filter(|checkpoint| *checkpoint.metadata() == metadata)?;
+            let mut check = SnapshotCheck::new(metadata.clone());
+            let mut scan = checkpoint.scan(&[], None);
+            while let Some(row) = scan.next().ok()? {
+                check.add(row.key(), row.value()).ok()?;
+            }
+            drop(scan);
+            Some(SnapshotImport { checkpoint, unwritten: RowBuffer::default(), check })
+        };
+        earlier().map_or_else(|| SnapshotImport::begin(disk, metadata.clone()), Ok)
+    }
+
     /// Returns the description of the complete snapshot.
     pub fn metadata(&self) -> &CheckpointMetadata {
         self.check.metadata()
@@ -217,7 +237,9 @@ impl SnapshotImport {
     pub fn add(&mut self, rows: &[SnapshotRowBytes]) -> Result<(), Fault> {
         rows.iter().try_for_each(|(key, value)| self.check.add(key, value))?;
         rows.iter().for_each(|(key, value)| self.unwritten.push((key, Some(value))));
-        if self.unwritten.memory() >= IMPORT_BUFFER_BYTES_MAX {
+        if self.unwritten.memory() >= IMPORT_BUFFER_BYTES_MAX
+            || buggify("an import writes early", 4)
+        {
             self.write(self.checkpoint.node())?;
         }
         Ok(())
@@ -239,7 +261,7 @@ impl SnapshotImport {
         self.check.finish()?;
         self.write(node)?;
         drop(self.checkpoint);
-        disk.rename(NEW_FILE, COMPLETE_FILE)?;
+        disk.rename(NEW_FILE, SNAPSHOT_FILE)?;
         disk.sync_folder(FOLDER)
     }
 }
@@ -262,14 +284,14 @@ pub fn install_snapshot(
 ) -> Result<Option<StatePosition>, Fault> {
     let files = disk.list(FOLDER)?;
     let exists = |name: &str| files.iter().any(|file| file == name);
-    if !exists(COMPLETE_FILE) {
+    if !exists(SNAPSHOT_FILE) {
         if exists(RESET_FILE) {
             disk.remove(RESET_FILE)?;
             disk.sync_folder(FOLDER)?;
         }
         return Ok(None);
     }
-    let metadata = CheckpointReader::open_snapshot(&**disk, COMPLETE_FILE)?.metadata().clone();
+    let metadata = CheckpointReader::open_snapshot(&**disk, SNAPSHOT_FILE)?.metadata().clone();
     let StatePosition { index, term, .. } = metadata.applied;
     let reset_record = if exists(RESET_FILE) {
         read_reset_record(&**disk)?
@@ -295,7 +317,7 @@ pub fn install_snapshot(
             }
         }
     }
-    disk.rename(COMPLETE_FILE, CHECKPOINT_FILE)?;
+    disk.rename(SNAPSHOT_FILE, CHECKPOINT_FILE)?;
     disk.sync_folder(FOLDER)?;
     if reset_record.is_some() {
         disk.remove(RESET_FILE)?;

@@ -1,7 +1,7 @@
-//! `backup`, `restore` and `resume`: writes the state of a running cluster to a file, and creates a
-//! new cluster from it.
+//! `backup`, `restore` and `resume`: writes the state of a running cluster to a file or an
+//! archive, and creates a new cluster from it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -9,11 +9,13 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_node::admin;
+use onebox_node::archive::{RestoreOptions, Target, is_url};
 use onebox_node::backup::{
     self, BackupProgress, BackupSummary, MissingEvents, PartitionProgress, PartitionSummary,
 };
 use onebox_service::Service;
 
+use super::archive;
 use crate::commands::terminal::{grouped, print};
 
 /// The interval between two reports of the progress.
@@ -21,14 +23,13 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn backup_command() -> Command {
     Command::new("backup")
-        .about("Writes a backup of a running node or cluster to a file, while it serves")
+        .about("Writes a backup of a running node or cluster, while it serves")
         .arg(
             Arg::new("to")
                 .long("to")
-                .value_name("FILE")
+                .value_name("FILE|URL")
                 .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The new file; only its owner can read it"),
+                .help("A new file, which only its owner can read, or an archive"),
         )
         .arg(
             Arg::new("allow-missing-events")
@@ -47,11 +48,15 @@ pub(crate) fn restore_command() -> Command {
         .arg(
             Arg::new("from")
                 .long("from")
-                .value_name("FILE")
+                .value_name("FILE|URL")
                 .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The backup"),
+                .help("A backup file, or an archive"),
         )
+        .args([archive::target("at"), archive::timeline()])
+        .arg(Arg::new("events-only").long("events-only").action(ArgAction::SetTrue).help(
+            "Applies all archived events instead of using a checkpoint, and accepts rows that \
+             differ from the recorded ones",
+        ))
         .arg(
             Arg::new("data")
                 .long("data")
@@ -93,22 +98,26 @@ pub(crate) fn back_up(
     settings: &Settings,
     arguments: &ArgMatches,
 ) -> Result<ExitCode, String> {
-    let to = arguments.get_one::<PathBuf>("to").expect("clap requires it");
+    let to = arguments.get_one::<String>("to").expect("clap requires it");
     let at = address(settings, arguments)?;
     let missing = match arguments.get_flag("allow-missing-events") {
         true => MissingEvents::Allowed,
         false => MissingEvents::Refused,
     };
     let mut report = Report::begin();
-    let summary = backup::backup(service.schema(), settings, &at, to, missing, &mut |progress| {
+    let progress = &mut |progress| {
         report.print(|| match progress {
             BackupProgress::Waiting { missing } => {
                 format!("waiting: the node fetches {} older events\n", grouped(missing))
             }
             BackupProgress::Partition(progress) => describe_progress(progress),
         });
-    })?;
-    print(&format!("wrote {}\n{}", to.display(), describe(&summary)))?;
+    };
+    let summary = match is_url(to) {
+        true => backup::backup_to_archive(service.schema(), settings, &at, to, missing, progress),
+        false => backup::backup(service.schema(), settings, &at, Path::new(to), missing, progress),
+    }?;
+    print(&format!("wrote {to}\n{}", describe(&summary)))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -117,7 +126,23 @@ pub(crate) fn restore(
     settings: &Settings,
     arguments: &ArgMatches,
 ) -> Result<ExitCode, String> {
-    let from = arguments.get_one::<PathBuf>("from").expect("clap requires it");
+    let from = arguments.get_one::<String>("from").expect("clap requires it");
+    let target = arguments.get_one("target").copied().unwrap_or(Target::End);
+    let events_only = arguments.get_flag("events-only");
+    if is_url(from) {
+        let data = arguments.get_one::<PathBuf>("data");
+        let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
+        let options = RestoreOptions { target, events_only, is_for_reading: false };
+        archive::restore(service, settings, arguments, data, options)?;
+        let source = format!("{from}\nThe node needs this archive to read older events\n");
+        return print_next_steps(service, data, &source);
+    }
+    if target != Target::End || events_only || arguments.contains_id("timeline") {
+        return Err(format!(
+            "--at, --timeline and --events-only need the URL of an archive, not {from}"
+        ));
+    }
+    let from = Path::new(from);
     let mut report = Report::begin();
     let mut progress = |bytes: u64, total: u64| {
         report.print(|| format!("{} of {} bytes\n", grouped(bytes), grouped(total)));
@@ -128,12 +153,19 @@ pub(crate) fn restore(
         return Ok(ExitCode::SUCCESS);
     };
     let summary = backup::restore(service, settings, from, data, &mut progress)?;
+    print_next_steps(service, data, &format!("the backup of {}", describe(&summary)))
+}
+
+fn print_next_steps(
+    service: &Arc<dyn Service>,
+    data: &Path,
+    source: &str,
+) -> Result<ExitCode, String> {
     let name = service.schema().name;
     let data = data.display();
     print(&format!(
-        "restored {data} from the backup of {}Start the node with its usual command line and --data \
-         {data}\nOutgoing work is paused until: {name} resume --at {data}\n",
-        describe(&summary)
+        "restored {data} from {source}Start the node with its usual command line and --data \
+         {data}\nOutgoing work is paused until: {name} resume --at {data}\n"
     ))?;
     Ok(ExitCode::SUCCESS)
 }

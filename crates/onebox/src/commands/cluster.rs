@@ -347,6 +347,8 @@ fn partition_text(
     let statuses = members.iter().filter_map(|(_, _, status)| status.as_ref());
     let latest = statuses.filter(|status| status.leader.is_some()).max_by_key(|status| status.term);
     let leader = latest.and_then(|status| status.leader);
+    let statuses = members.iter().filter_map(|(_, _, status)| status.as_ref());
+    let archive = archive_text(&statuses.collect::<Vec<_>>());
     for (node, address, status) in members {
         let progress = match status {
             Some(status) => {
@@ -370,6 +372,22 @@ fn partition_text(
             "{node:<16x}  {role:<11} {:<22} {progress}\n",
             address.unwrap_or_else(|| "unknown".to_owned())
         ));
+    }
+    text + &archive
+}
+
+/// Describes the archive, if a node has one.
+fn archive_text(nodes: &[&ClusterStatus]) -> String {
+    let Some(end) = nodes.iter().filter_map(|node| node.archived).max() else {
+        return String::new();
+    };
+    let mut text = format!("archive: up to entry {end}\n");
+    for ClusterStatus { node, archived, archive_failures, .. } in nodes {
+        if archived.is_none() {
+            text += &format!("archive: node {node:x} lacks the setting archive; set it\n");
+        } else if *archive_failures > 0 {
+            text += &format!("archive: FAILING on node {node:x}; its log has the reason\n");
+        }
     }
     text
 }

@@ -1,22 +1,26 @@
-//! `export`: writes the rows of a running node or cluster to a SQLite database.
+//! `export`: writes the rows of a running cluster, or of an archived moment, to a SQLite database.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Arg, ArgMatches, Command, value_parser};
+use onebox_node::archive::{RestoreOptions, Target};
 use onebox_node::{Settings, backup};
 use onebox_service::Service;
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
 
 use super::backup::{Report, address, at, describe_progress};
-use super::sqlite;
+use super::{archive, sqlite};
 use crate::commands::terminal::{grouped, print};
+
+/// With one of these flags, the rows come from the archive.
+const ARCHIVE_FLAGS: [&str; 3] = ["target", "from", "timeline"];
 
 pub(crate) fn command() -> Command {
     Command::new("export")
-        .about("Writes the current rows of a tenant to a SQLite database, while the service runs")
+        .about("Writes the current or former rows of a tenant to a SQLite database")
         .arg(
             Arg::new("out")
                 .long("out")
@@ -32,7 +36,8 @@ pub(crate) fn command() -> Command {
                 .default_value("default")
                 .help("Tenant whose rows are written"),
         )
-        .arg(at())
+        .arg(at().conflicts_with_all(ARCHIVE_FLAGS))
+        .args([archive::target("until"), archive::from(), archive::timeline()])
 }
 
 pub(crate) fn run(
@@ -42,7 +47,6 @@ pub(crate) fn run(
 ) -> Result<ExitCode, String> {
     let out = arguments.get_one::<PathBuf>("out").expect("clap requires it");
     let tenant = arguments.get_one::<String>("tenant").expect("it has a default");
-    let at = address(settings, arguments)?;
     let data = &PathBuf::from(format!("{}.data", out.display()));
     if data.exists() {
         return Err(format!(
@@ -51,10 +55,16 @@ pub(crate) fn run(
             data.display()
         ));
     }
-    let mut report = Report::begin();
-    let copied = backup::copy_rows(service, settings, &at, data, &mut |progress| {
-        report.print(|| describe_progress(progress));
-    });
+    let copied = if ARCHIVE_FLAGS.iter().any(|flag| arguments.contains_id(flag)) {
+        let target = arguments.get_one("target").copied().unwrap_or(Target::End);
+        let options = RestoreOptions { target, events_only: false, is_for_reading: true };
+        archive::restore(service, settings, arguments, data, options)
+    } else {
+        let (at, mut report) = (address(settings, arguments)?, Report::begin());
+        backup::copy_rows(service, settings, &at, data, &mut |progress| {
+            report.print(|| describe_progress(progress));
+        })
+    };
     let written = copied.and_then(|()| write(service, settings, tenant, (data, out)));
     let removed = if data.exists() { std::fs::remove_dir_all(data) } else { Ok(()) };
     print(&format!("wrote {}: {}\n", out.display(), written?))?;

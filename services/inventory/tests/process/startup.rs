@@ -141,7 +141,7 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 32] = [
+const SETTINGS: [&str; 36] = [
     "services",
     "service_tokens",
     "webhook_timeout_ms",
@@ -160,6 +160,10 @@ const SETTINGS: [&str; 32] = [
     "dirty_bytes_max",
     "log_replay_bytes_max",
     "disk_free_min",
+    "archive",
+    "archive_interval_ms",
+    "archive_checkpoint_bytes",
+    "history_bytes",
     "queue_requests_max",
     "queue_bytes_max",
     "tenants_max",

@@ -1,0 +1,134 @@
+//! Creates the data directory of a new cluster from an archive, and verifies archives.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use onebox_replica::archive::{self, ArchivedState, Moment, Progress, RebuildOptions, Verified};
+use onebox_replica::{Bootstrap, EndedTimeline, Membership, PeerId};
+use onebox_service::{Fault, Service};
+use onebox_store::state::StatePosition;
+use onebox_store::{Disk, NodeId};
+
+use super::{ClusterArchive, Target};
+use crate::backup::NewData;
+use crate::folder::Folder;
+use crate::identity;
+use crate::opening::replica_config;
+use crate::settings::Settings;
+
+/// The choices of a restore.
+#[derive(Debug, Clone, Copy)]
+pub struct RestoreOptions {
+    /// The moment whose state is restored.
+    pub target: Target,
+    /// See [`RebuildOptions::events_only`].
+    pub events_only: bool,
+    /// Begins no timeline. Only [`read_offline`](crate::read_offline) may use the directory.
+    pub is_for_reading: bool,
+}
+
+/// Creates the data directory of a new cluster with one node, or continues an interrupted restore
+/// with the same options. Returns the last restored entry of each partition.
+///
+/// # Errors
+/// The archive is damaged or lacks the target, the directory is not empty, or a store failed.
+pub fn restore(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    from: ClusterArchive,
+    data: &Path,
+    options: RestoreOptions,
+    progress: &mut dyn FnMut(u32, Progress),
+) -> Result<Vec<StatePosition>, String> {
+    let count = from.partitions.len() as u32;
+    let (first, mut until) = first_moment(&from, options.target)?;
+    let purpose = format!("{} {options:?}", from.timeline);
+    let new = NewData::resume(data, settings, count, Some(&purpose))?;
+    let node = new.log_options().node;
+    let rebuild = RebuildOptions {
+        members: Some(Membership::of_voters([PeerId::of(node)])),
+        events_only: options.events_only,
+        ..rebuild_options(settings, node, count)?
+    };
+    let mut states = Vec::new();
+    for partition in (first..count).chain(0..first) {
+        let (archive, disk) = (from.partitions[partition as usize].clone(), new.disk(partition)?);
+        let progress = &mut |step| progress(partition, step);
+        let failed = |fault: Fault| format!("{fault}; the same command continues the restore");
+        let state = ArchivedState::open(archive, &disk, service, rebuild.clone(), until, progress);
+        let mut state = state.map_err(failed)?;
+        state.advance(until, progress).and_then(|()| state.flush()).map_err(failed)?;
+        if state.position().index.0 == 0 {
+            return Err(format!("partition {partition} has no archived entry up to this moment"));
+        }
+        if let Moment::Entry(_) = until {
+            until = Moment::Time(state.position().time);
+        }
+        states.push(state);
+    }
+    states.rotate_right(first as usize);
+    new.forbid_resuming()?;
+    let mut positions = Vec::new();
+    for (partition, state) in (0..).zip(states) {
+        let id = state.archive.timeline_of(state.position().index);
+        let position = state.into_snapshot().map_err(|fault| fault.to_string())?;
+        if !options.is_for_reading {
+            let ended = EndedTimeline { id, last: position.index };
+            new.begin_timeline(service, partition, ended)?.finish()?;
+        }
+        positions.push(position);
+    }
+    new.finish().map(|()| positions)
+}
+
+/// Returns the partition to restore first, and its moment. If the target is an entry, the other
+/// partitions are restored to the time of that entry.
+fn first_moment(from: &ClusterArchive, target: Target) -> Result<(u32, Moment), String> {
+    let (timeline, partition, index) = match target {
+        Target::End => return Ok((0, Moment::End)),
+        Target::Time(time) => return Ok((0, Moment::Time(time))),
+        Target::Entry(timeline, partition, index) => (timeline, partition, index),
+    };
+    let archive = from.partitions.get(partition as usize).filter(|_| timeline == from.timeline);
+    let archive =
+        archive.ok_or_else(|| format!("the position is not from timeline {}", from.timeline))?;
+    let is_archived = archive.clone().hash_at(index).map_err(|fault| fault.to_string())?.is_some();
+    if !is_archived {
+        return Err(format!(
+            "entry {index} of partition {partition} is not in the archive; if the cluster runs, \
+             wait for its next upload, or run `backup --to URL`"
+        ));
+    }
+    Ok((partition, Moment::Entry(index)))
+}
+
+/// Verifies all partitions. Their states are built in the empty directory `scratch`.
+///
+/// # Errors
+/// The archive is damaged, this build computes other rows, or a store failed.
+pub fn verify(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    from: ClusterArchive,
+    scratch: &Path,
+    progress: &mut dyn FnMut(u32, Progress),
+) -> Result<Vec<Verified>, String> {
+    let options = rebuild_options(settings, NodeId(1), 1)?;
+    let verify = |(partition, archive): (u32, _)| {
+        let disk: Arc<dyn Disk> = Arc::new(Folder::open(&scratch.join(partition.to_string()))?);
+        let progress = &mut |step| progress(partition, step);
+        archive::verify(archive, &disk, service, options.clone(), progress)
+    };
+    let verified: Result<_, Fault> = (0..).zip(from.partitions).map(verify).collect();
+    verified.map_err(|fault| fault.to_string())
+}
+
+/// Returns the options for one of several states that are open at the same time.
+pub(crate) fn rebuild_options(
+    settings: &Settings,
+    node: NodeId,
+    partitions: u32,
+) -> Result<RebuildOptions, String> {
+    let seed = u64::from_le_bytes(identity::entropy()?);
+    Ok((&replica_config(settings, node, Bootstrap::Single, seed, partitions)?).into())
+}

@@ -1,0 +1,257 @@
+//! The archive: the committed entries of a partition and some checkpoints, in an object store.
+//!
+//! ```text
+//! log, checkpoint ──Archiver──► Archive ──ArchivedState──► restore, verify, replay, new nodes
+//! ```
+//!
+//! Invariant: each entry is in exactly one chunk of its timeline. The name of a chunk depends only
+//! on its first entry, and the store creates each name once. If two uploaders compete, one of them
+//! creates the next chunk and the other one continues after that chunk. Uploaders therefore need
+//! neither a lease nor a stored position.
+//!
+//! A restored cluster has a new timeline. Its older entries stay with the timeline that it
+//! continues, its *parent*. FORMAT.md specifies the objects.
+
+pub(crate) mod archiver;
+mod objects;
+pub(crate) mod reader;
+mod staging;
+mod state;
+mod upload;
+mod verify;
+
+use std::sync::Arc;
+
+use onebox_service::{Fault, FaultKind, Time};
+use onebox_store::log::LogEntry;
+use onebox_store::objects::{ObjectStore, corruption};
+use onebox_store::{LogHash, LogIndex};
+
+pub use self::archiver::{ArchiveConfig, ArchiveStatus};
+pub use self::objects::{CheckpointName, Descriptor};
+use self::objects::{Chunk, Manifest, TIMELINES, newest_first};
+pub use self::state::{ArchivedState, Moment, Progress, RebuildOptions, fetch_missing_state};
+pub use self::upload::{CheckpointUpload, EntriesUpload};
+pub use self::verify::{Verified, verify};
+use crate::TimelineId;
+use crate::peer::SnapshotChunk;
+
+/// The archive of one partition on one timeline.
+#[derive(Debug, Clone)]
+pub struct Archive {
+    store: Arc<dyn ObjectStore>,
+    descriptor: Descriptor,
+    /// Has the entries before [`Descriptor::first`].
+    parent: Option<Box<Archive>>,
+    /// The chunk that was read last.
+    cached: Option<Arc<Chunk>>,
+}
+
+/// The last entry of an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ArchiveEnd {
+    /// The index of the entry.
+    pub index: LogIndex,
+    /// The log hash as of the entry.
+    pub hash: LogHash,
+    /// The log time as of the entry.
+    pub time: Time,
+    /// The uncompressed bytes of all entries of this timeline.
+    pub bytes: u64,
+}
+
+/// Returns the descriptors of all timelines of a partition.
+///
+/// # Errors
+/// Returns the store's fault, or corruption.
+pub fn timelines(store: &dyn ObjectStore, partition: u32) -> Result<Vec<Descriptor>, Fault> {
+    let names = store.list(TIMELINES, "", usize::MAX)?;
+    let names = names.iter().filter(|name| name.ends_with(&format!("-{partition}")));
+    names.map(|name| objects::require(store, &format!("{TIMELINES}/{name}"))).collect()
+}
+
+impl Archive {
+    /// Opens an archive. Returns `None` if the timeline has not uploaded anything.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn open(
+        store: &Arc<dyn ObjectStore>,
+        timeline: TimelineId,
+        partition: u32,
+    ) -> Result<Option<Archive>, Fault> {
+        let descriptor = objects::read(&**store, &Descriptor::name(timeline, partition))?;
+        descriptor.map(|descriptor| Archive::with_parent(store, descriptor)).transpose()
+    }
+
+    /// The parent is a timeline with the same log hash before the first entry of the descriptor.
+    fn with_parent(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Result<Archive, Fault> {
+        let alone = |descriptor| Archive {
+            store: Arc::clone(store),
+            descriptor,
+            parent: None,
+            cached: None,
+        };
+        let (before, hash) = descriptor.start();
+        let mut others =
+            if before.0 > 0 { timelines(&**store, descriptor.partition)? } else { Vec::new() };
+        others.retain(|other| other.first <= before.0 && other.service == descriptor.service);
+        others.sort_by_key(|other| other.first);
+        for other in others {
+            if alone(other.clone()).hash_at(before)? == Some(hash) {
+                let parent = Some(Box::new(Archive::with_parent(store, other)?));
+                return Ok(Archive { parent, ..alone(descriptor) });
+            }
+        }
+        Ok(alone(descriptor))
+    }
+
+    /// Returns the description of the timeline.
+    pub fn descriptor(&self) -> &Descriptor {
+        &self.descriptor
+    }
+
+    /// Returns the entry before the oldest archived one, and the log hash as of that entry. The
+    /// entry is 0 unless a parent is missing.
+    pub fn start(&self) -> (LogIndex, LogHash) {
+        self.owner(LogIndex(0)).descriptor.start()
+    }
+
+    /// Returns the timeline that has the entries before the first one of this timeline.
+    pub fn parent(&self) -> Option<TimelineId> {
+        self.parent.as_ref().map(|parent| TimelineId(parent.descriptor.timeline))
+    }
+
+    /// Returns the timeline that has uploaded an entry.
+    pub fn timeline_of(&self, index: LogIndex) -> TimelineId {
+        TimelineId(self.owner(index).descriptor.timeline)
+    }
+
+    fn owner(&self, index: LogIndex) -> &Archive {
+        match &self.parent {
+            Some(parent) if index.0 < self.descriptor.first => parent.owner(index),
+            Some(_) | None => self,
+        }
+    }
+
+    /// Returns the last archived entry.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn end(&mut self) -> Result<ArchiveEnd, Fault> {
+        let (index, hash) = self.descriptor.start();
+        let empty = ArchiveEnd { index, hash, ..ArchiveEnd::default() };
+        Ok(self.seek(LogIndex(u64::MAX))?.map_or(empty, |chunk| chunk.end))
+    }
+
+    /// Returns the entries from `from` on: at least one, then as many of the same chunk as fit
+    /// `bytes_max` bytes. Returns no entries if `from` is before the start or after the end.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption. A missing chunk is corruption.
+    pub fn entries(&mut self, from: LogIndex, bytes_max: usize) -> Result<Vec<LogEntry>, Fault> {
+        let Some((chunk, last)) = self.chunk(from)? else { return Ok(Vec::new()) };
+        let mut bytes = 0;
+        let fits = |entry: &&LogEntry| {
+            bytes += entry.data.len();
+            entry.index <= last && (entry.index == from || bytes <= bytes_max)
+        };
+        let entries = chunk.entries.iter().skip((from.0 - chunk.first().0) as usize);
+        Ok(entries.take_while(fits).cloned().collect())
+    }
+
+    /// Returns the log hash as of an entry, or `None` if the archive does not reach the entry.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn hash_at(&mut self, index: LogIndex) -> Result<Option<LogHash>, Fault> {
+        let (before, hash) = self.owner(index.next()).descriptor.start();
+        if index == before {
+            return Ok(Some(hash));
+        }
+        Ok(self.chunk(index)?.map(|(chunk, _)| chunk.hash_at(index)))
+    }
+
+    /// Returns the chunk with an entry, and the last entry of the chunk that this timeline shares.
+    fn chunk(&mut self, index: LogIndex) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
+        let (before, _) = self.descriptor.start();
+        if index <= before {
+            let Some(parent) = &mut self.parent else { return Ok(None) };
+            return Ok(parent.chunk(index)?.map(|(chunk, last)| (chunk, last.min(before))));
+        }
+        let contains = |chunk: &Arc<Chunk>| index <= chunk.end.index;
+        let mut found = self.seek(index)?.filter(contains);
+        if found.is_none() && self.newest_chunk(LogIndex(u64::MAX))? > Some(index) {
+            // An uploader may have created both chunks since the first search.
+            found = self.seek(index)?.filter(contains);
+            if found.is_none() {
+                let what = format!("the chunk with entry {index} is missing");
+                return Err(corruption(&self.descriptor.path("entries"), &what));
+            }
+        }
+        Ok(found.map(|chunk| (Arc::clone(&chunk), chunk.end.index)))
+    }
+
+    /// Returns the last chunk of this timeline that begins at or before an entry.
+    fn seek(&mut self, index: LogIndex) -> Result<Option<Arc<Chunk>>, Fault> {
+        let is_near =
+            |chunk: &Arc<Chunk>| (chunk.first()..=chunk.end.index.next()).contains(&index);
+        if !self.cached.as_ref().is_some_and(is_near) {
+            let first = self.newest_chunk(index)?.unwrap_or(LogIndex(self.descriptor.first));
+            self.cached = self.read_chunk(first)?;
+        }
+        // A listing may lack new objects, so the names of the following chunks decide.
+        while let Some(end) = self.cached.as_ref().map(|chunk| chunk.end)
+            && end.index < index
+            && let Some(next) = self.read_chunk(end.index.next())?
+        {
+            if next.hash_before != end.hash {
+                let name = self.descriptor.chunk_name(next.first());
+                return Err(corruption(&name, "the chunk does not continue the previous one"));
+            }
+            self.cached = Some(next);
+        }
+        Ok(self.cached.clone())
+    }
+
+    /// Returns the first entry of the last listed chunk that begins at or before an entry.
+    fn newest_chunk(&self, index: LogIndex) -> Result<Option<LogIndex>, Fault> {
+        let names = self.store.list(&self.descriptor.path("entries"), &newest_first(index), 1)?;
+        Ok(names.first().and_then(|name| name.split_once('-')?.1.parse().ok()).map(LogIndex))
+    }
+
+    fn read_chunk(&self, first: LogIndex) -> Result<Option<Arc<Chunk>>, Fault> {
+        Ok(Chunk::read(&*self.store, &self.descriptor.chunk_name(first), first)?.map(Arc::new))
+    }
+
+    /// Returns the complete checkpoints, including those of the parents, the newest first.
+    ///
+    /// # Errors
+    /// Returns the store's fault.
+    pub fn checkpoints(&self) -> Result<Vec<CheckpointName>, Fault> {
+        let mut checkpoints = self.own_checkpoints(usize::MAX)?;
+        if let Some(parent) = &self.parent {
+            let older = parent.checkpoints()?.into_iter();
+            checkpoints.extend(older.filter(|name| name.index.0 < self.descriptor.first));
+        }
+        Ok(checkpoints)
+    }
+
+    fn own_checkpoints(&self, count: usize) -> Result<Vec<CheckpointName>, Fault> {
+        let names = self.store.list(&self.descriptor.path("checkpoints"), "", count)?;
+        Ok(names.iter().filter_map(|name| CheckpointName::parse(name)).collect())
+    }
+
+    fn manifest(&self, name: CheckpointName) -> Result<Manifest, Fault> {
+        objects::require(&*self.store, &self.owner(name.index).descriptor.manifest_name(name))
+    }
+
+    fn rows(&self, manifest: &Manifest, part: usize) -> Result<SnapshotChunk, Fault> {
+        let owner = self.owner(manifest.name().index);
+        objects::require(&*self.store, &owner.descriptor.part_name(manifest, part))
+    }
+
+    fn fault(&self, operation: &'static str, detail: impl Into<String>) -> Fault {
+        Fault::new(FaultKind::Archive, operation, self.descriptor.path(""), detail)
+    }
+}

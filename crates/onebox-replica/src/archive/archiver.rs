@@ -1,0 +1,355 @@
+//! Uploads the entries and checkpoints of a leader, and finds the history files that a replica may
+//! remove. One background job at a time takes one step.
+//!
+//! Invariant: a replica removes a history file only if the archive has the same entries and a later
+//! checkpoint. A failing store never stops the replica, and no response waits for the store.
+
+use std::sync::Arc;
+
+use onebox_service::mutant::mutant;
+use onebox_service::{Fault, FaultKind};
+use onebox_store::LogIndex;
+use onebox_store::history::{ArchivedRange, HistoryTrim};
+use onebox_store::log::LogReader;
+use onebox_store::objects::ObjectStore;
+use onebox_store::state::{SnapshotSource, State};
+
+use super::objects::{self, Manifest};
+use super::upload::other_log;
+use super::{Archive, ArchiveEnd, CheckpointUpload, Descriptor, EntriesUpload};
+use crate::effect::{Job, Notice};
+use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
+use crate::snapshot_transfer::{metadata_of, read_chunk};
+use crate::{EndedTimelines, TimelineId};
+
+/// The archive of a replica.
+#[derive(Debug, Clone)]
+pub struct ArchiveConfig {
+    /// The object store.
+    pub store: Arc<dyn ObjectStore>,
+    /// Names the timeline and the partition.
+    pub descriptor: Descriptor,
+    /// Ticks between two uploads, unless a full chunk is waiting.
+    pub interval_ticks: u64,
+    /// The uncompressed size of an object.
+    pub chunk_bytes: usize,
+    /// Bytes of entries between two checkpoints, unless the last checkpoint is larger.
+    pub checkpoint_bytes: u64,
+    /// Bytes of the newest history files that stay on the disk although they are archived.
+    pub history_bytes: u64,
+}
+
+impl ArchiveConfig {
+    /// Opens the archive, if it exists.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn open(&self) -> Result<Option<Archive>, Fault> {
+        Archive::open(&self.store, TimelineId(self.descriptor.timeline), self.descriptor.partition)
+    }
+}
+
+/// The condition of the archive. Only the leader follows its end closely.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ArchiveStatus {
+    /// The last entry that is known to be archived.
+    pub end: ArchiveEnd,
+    /// The last entry in the newest complete checkpoint; 0 for none.
+    pub checkpoint: LogIndex,
+    /// The number of steps that have failed since the last successful one.
+    pub failures: u32,
+}
+
+/// Schedules the steps.
+pub(crate) struct Archiver {
+    pub(crate) config: ArchiveConfig,
+    status: ArchiveStatus,
+    /// `None` while a job has the worker.
+    worker: Option<Worker>,
+    next_at: u64,
+    was_leader: bool,
+    /// The tick at which a shutdown began to wait for the last upload.
+    draining_since: Option<u64>,
+}
+
+impl Archiver {
+    pub(crate) fn new(config: ArchiveConfig) -> Archiver {
+        let (status, worker) = (ArchiveStatus::default(), Some(Worker::default()));
+        Archiver { config, status, worker, next_at: 0, was_leader: false, draining_since: None }
+    }
+
+    pub(crate) fn status(&self) -> ArchiveStatus {
+        self.status
+    }
+
+    /// Returns the next step if it is due. A leader passes its last committed and synced entry.
+    pub(crate) fn next_job(
+        &mut self,
+        state: &mut State,
+        reader: &LogReader,
+        upload_until: Option<LogIndex>,
+        ticks: u64,
+    ) -> Option<Job> {
+        let is_leader = upload_until.is_some();
+        let mut worker =
+            self.worker.take_if(|_| ticks >= self.next_at || is_leader != self.was_leader)?;
+        self.was_leader = is_leader;
+        let flushed = state.checkpoint_applied().index;
+        match worker.checkpoint {
+            _ if !is_leader => (worker.entries, worker.checkpoint) = (None, Checkpoint::NotDue),
+            Checkpoint::Due(at_least) if flushed < at_least => state.request_flush(),
+            Checkpoint::Due(_) => {
+                worker.checkpoint = Checkpoint::Uploading(state.snapshot(), Box::default());
+            }
+            Checkpoint::NotDue | Checkpoint::Uploading(..) => {}
+        }
+        // A row that cannot be read stops the replica when the scrub reads it.
+        let ended = EndedTimelines::read(state).unwrap_or_default();
+        let inherited = ended.iter().map(|ended| ended.last).max().unwrap_or_default();
+        // A start reads the last entry of the checkpoint, and Raft the one before `first_kept`.
+        let keep_from = flushed.min(LogIndex(reader.first_kept().0.saturating_sub(1)));
+        let (config, reader) = (self.config.clone(), reader.fork());
+        let job = ArchiveJob { config, worker, reader, upload_until, inherited, keep_from };
+        Some(Job::Archive(Box::new(job)))
+    }
+
+    /// Records the result of a step. Returns the job that removes history files, if one is due.
+    pub(crate) fn finish_job(
+        &mut self,
+        ArchiveStep { mut worker, result }: ArchiveStep,
+        reader: &mut LogReader,
+        notices: &mut Vec<Notice>,
+        ticks: u64,
+    ) -> Option<Job> {
+        let failures = if result.is_ok() { 0 } else { self.status.failures.saturating_add(1) };
+        let checkpoint = worker.newest_checkpoint();
+        if checkpoint > self.status.checkpoint && self.was_leader {
+            notices.push(Notice::CheckpointArchived { at: checkpoint });
+        }
+        if failures == 0 && self.status.failures > 0 {
+            notices.push(Notice::ArchiveRecovered);
+        }
+        if failures >= CHECKPOINT_UPLOAD_FAILURES_MAX {
+            worker.checkpoint = Checkpoint::NotDue;
+        }
+        if let Some(range) = worker.archived_range() {
+            reader.history_mut().set_archived(range);
+        }
+        self.status = ArchiveStatus { end: worker.end, checkpoint, failures };
+        self.worker = Some(worker);
+        let interval = self.config.interval_ticks;
+        match result {
+            Ok(StepResult { has_more, trim }) => {
+                self.next_at = ticks + if has_more { 0 } else { interval };
+                trim.inspect(|trim| reader.history_mut().forget(*trim)).map(Job::TrimHistory)
+            }
+            Err(fault) => {
+                self.next_at = ticks + 2u64.saturating_pow(failures).min(interval);
+                notices.push(Notice::ArchiveFailed { fault, failures });
+                None
+            }
+        }
+    }
+
+    /// Returns true once a stopping leader has uploaded this entry, or has waited long enough.
+    pub(crate) fn drain(&mut self, last: LogIndex, ticks: u64) -> bool {
+        self.next_at = self.next_at.min(ticks + 1);
+        let since = *self.draining_since.get_or_insert(ticks);
+        self.status.end.index >= last || ticks - since >= ARCHIVE_DRAIN_TICKS_MAX
+    }
+}
+
+/// The state that one step passes to the next one.
+#[derive(Debug, Default)]
+struct Worker {
+    archive: Option<Archive>,
+    end: ArchiveEnd,
+    /// The newest complete checkpoint of this timeline.
+    manifest: Option<Manifest>,
+    entries: Option<EntriesUpload>,
+    checkpoint: Checkpoint,
+}
+
+/// The next checkpoint of a leader.
+#[derive(Debug, Default)]
+enum Checkpoint {
+    #[default]
+    NotDue,
+    /// Waits for the flush of this entry.
+    Due(LogIndex),
+    Uploading(SnapshotSource, Box<CheckpointUpload>),
+}
+
+impl Worker {
+    fn newest_checkpoint(&self) -> LogIndex {
+        self.manifest.as_ref().map_or(LogIndex(0), |manifest| manifest.name().index)
+    }
+
+    fn archived_range(&self) -> Option<ArchivedRange> {
+        let first = self.archive.as_ref()?.start().0.next();
+        Some(ArchivedRange { first, last: self.end.index, hash: self.end.hash })
+    }
+}
+
+/// One step: uploads at most one chunk of entries and one part of a checkpoint.
+#[derive(Debug)]
+pub struct ArchiveJob {
+    config: ArchiveConfig,
+    worker: Worker,
+    reader: LogReader,
+    upload_until: Option<LogIndex>,
+    /// The last entry of earlier timelines. A restored cluster may lack the entries up to it.
+    inherited: LogIndex,
+    /// The first entry that the replica needs on its disk.
+    keep_from: LogIndex,
+}
+
+/// The result of an [`ArchiveJob`].
+#[derive(Debug)]
+pub struct ArchiveStep {
+    worker: Worker,
+    result: Result<StepResult, Fault>,
+}
+
+#[derive(Debug)]
+struct StepResult {
+    /// The next step has work at once.
+    has_more: bool,
+    trim: Option<HistoryTrim>,
+}
+
+impl ArchiveJob {
+    /// Takes the step.
+    pub fn run(mut self) -> Box<ArchiveStep> {
+        let result = self.step();
+        Box::new(ArchiveStep { worker: self.worker, result })
+    }
+
+    fn step(&mut self) -> Result<StepResult, Fault> {
+        let has_more = match self.upload_until {
+            Some(last) => self.upload(last),
+            None => Ok(false),
+        };
+        // A leader that lacks entries needs the end of the archive to fetch them from its peers.
+        let refreshed = self.refresh();
+        let has_more = has_more?;
+        refreshed?;
+        let is_checkpoint_due = self.upload_until.is_some() && self.schedule_checkpoint();
+        Ok(StepResult { has_more: has_more || is_checkpoint_due, trim: self.find_trim()? })
+    }
+
+    /// Returns true if more is waiting. After a failure, the next step searches the end again.
+    fn upload(&mut self, last: LogIndex) -> Result<bool, Fault> {
+        let mut upload = match self.worker.entries.take() {
+            Some(upload) => upload,
+            None => {
+                let (before, hash) = self.reader.missing().unwrap_or_default();
+                let descriptor = self.config.descriptor.clone().starting_after(before, hash);
+                EntriesUpload::begin(&self.config.store, descriptor, self.inherited)?
+            }
+        };
+        self.upload_entries(&mut upload, last)?;
+        self.worker.end = upload.end();
+        let has_more = self.upload_rows(&mut upload)? || upload.end().index < last;
+        self.worker.entries = Some(upload);
+        Ok(has_more)
+    }
+
+    fn upload_entries(&mut self, upload: &mut EntriesUpload, last: LogIndex) -> Result<(), Fault> {
+        if upload.end().index > self.reader.last() {
+            let detail = "the archive is ahead of this node's log; if this failure lasts, the data \
+                          directory is an old copy: restore from the archive instead";
+            return Err(upload.archive.fault("continue", detail));
+        }
+        let mut next = upload.next().max(self.reader.first());
+        let (mut entries, mut room) = (Vec::new(), self.config.chunk_bytes);
+        while next <= last && room > 0 {
+            for entry in self.reader.read(next, last.next(), room as u64)? {
+                (next, room) = (entry.index.next(), room.saturating_sub(entry.data.len()));
+                entries.push(entry);
+            }
+        }
+        upload.append(entries)
+    }
+
+    /// Returns true if more rows are waiting.
+    fn upload_rows(&mut self, to: &mut EntriesUpload) -> Result<bool, Fault> {
+        let Checkpoint::Uploading(source, upload) = &mut self.worker.checkpoint else {
+            return Ok(false);
+        };
+        if let Some(after) = upload.next_key() {
+            let rows = read_chunk(source, after, self.config.chunk_bytes);
+            let added = rows.and_then(|rows| upload.add(to, &rows));
+            if added.as_ref().is_err_and(|fault| fault.kind != FaultKind::Archive) {
+                self.worker.checkpoint = Checkpoint::NotDue;
+            }
+            return added.map(|()| true);
+        }
+        if source.metadata().applied.index <= to.end().index {
+            upload.finish(to)?;
+            self.worker.checkpoint = Checkpoint::NotDue;
+        }
+        Ok(false)
+    }
+
+    /// Reads the newest checkpoint. Reads the end, too, if it may close a gap in the history.
+    fn refresh(&mut self) -> Result<(), Fault> {
+        let (known, worker) = (self.worker.newest_checkpoint(), &mut self.worker);
+        if worker.archive.is_none() {
+            worker.archive = self.config.open()?;
+        }
+        let Some(archive) = &mut worker.archive else { return Ok(()) };
+        if let Some(name) = archive.own_checkpoints(1)?.pop().filter(|name| name.index > known) {
+            let manifest = archive.manifest(name)?;
+            if name.index > worker.end.index {
+                let (hash, bytes) = (metadata_of(&manifest.head)?.log_hash, manifest.entries_bytes);
+                worker.end = ArchiveEnd { index: name.index, hash, time: name.time, bytes };
+            }
+            worker.manifest = Some(manifest);
+        }
+        if self.reader.history().newest_gap().is_some() {
+            worker.end = archive.end()?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if a checkpoint has become due.
+    fn schedule_checkpoint(&mut self) -> bool {
+        let Worker { end, manifest, checkpoint, .. } = &mut self.worker;
+        let due_at = manifest.as_ref().map_or(0, |manifest| {
+            let distance = self.config.checkpoint_bytes.max(manifest.rows_bytes);
+            manifest.entries_bytes.saturating_add(distance)
+        });
+        let is_due = matches!(checkpoint, Checkpoint::NotDue) && end.bytes > due_at;
+        if is_due {
+            *checkpoint = Checkpoint::Due(end.index);
+        }
+        is_due
+    }
+
+    fn find_trim(&mut self) -> Result<Option<HistoryTrim>, Fault> {
+        let (history, kept) = (self.reader.history(), self.config.history_bytes);
+        if mutant("history trimmed before its upload") {
+            return history.oldest_files(self.keep_from, kept);
+        }
+        let trim =
+            history.oldest_files(self.keep_from.min(self.worker.newest_checkpoint()), kept)?;
+        let (Some(trim), Some(known)) = (trim, &self.worker.archive) else { return Ok(None) };
+        // Cached objects would hide that someone has emptied the store.
+        let (store, own) = (&self.config.store, &known.descriptor);
+        let name = Descriptor::name(TimelineId(own.timeline), own.partition);
+        let mut archive = Archive::with_parent(store, objects::require(&**store, &name)?)?;
+        let (missing, _) = archive.start();
+        if trim.first <= missing {
+            let detail = format!(
+                "the archive lacks the entries up to {missing}, so they stay on this node; copy \
+                 the objects of the earlier timeline into the archive"
+            );
+            return Err(archive.fault("use", detail));
+        }
+        if archive.hash_at(trim.last)? != Some(trim.hash) {
+            return Err(other_log(&archive, trim.last));
+        }
+        Ok(Some(trim))
+    }
+}

@@ -1,0 +1,91 @@
+//! Sends entries that have left the disk to an observer, for a backup or for subscribers.
+//!
+//! These reads have a job of their own, so a slow store does not delay readers of recent entries.
+//! Requests that arrive during a job are dropped, and the observer repeats them.
+
+use onebox_service::Fault;
+use onebox_store::{LogHash, LogIndex};
+
+use super::{Archive, ArchiveConfig};
+use crate::PeerId;
+use crate::effect::Job;
+use crate::peer::{EntriesChunk, EntriesRequest, MissingEntries, RaftEntry};
+
+/// Schedules the reads.
+#[derive(Default)]
+pub(crate) struct ArchiveReader {
+    is_reading: bool,
+    /// Keeps the last chunk in memory.
+    archive: Option<Archive>,
+}
+
+impl ArchiveReader {
+    /// Returns the job that reads about `bytes`. `missing` is the last entry that the disk lacks.
+    pub(crate) fn request(
+        &mut self,
+        config: &ArchiveConfig,
+        (to, request): (PeerId, EntriesRequest),
+        missing: (LogIndex, LogHash),
+        bytes: usize,
+    ) -> Option<Job> {
+        if std::mem::replace(&mut self.is_reading, true) {
+            return None;
+        }
+        let (config, archive) = (config.clone(), self.archive.take());
+        Some(Job::ReadArchive(Box::new(ReadJob { config, archive, to, request, missing, bytes })))
+    }
+
+    /// Returns the result of a job, and its receiver.
+    pub(crate) fn finish_job(
+        &mut self,
+        read: ArchiveRead,
+    ) -> Result<(PeerId, EntriesChunk), Fault> {
+        (self.is_reading, self.archive) = (false, read.archive);
+        read.result
+    }
+}
+
+/// Reads archived entries.
+#[derive(Debug)]
+pub struct ReadJob {
+    config: ArchiveConfig,
+    archive: Option<Archive>,
+    to: PeerId,
+    request: EntriesRequest,
+    missing: (LogIndex, LogHash),
+    bytes: usize,
+}
+
+/// The result of a [`ReadJob`].
+#[derive(Debug)]
+pub struct ArchiveRead {
+    archive: Option<Archive>,
+    result: Result<(PeerId, EntriesChunk), Fault>,
+}
+
+impl ReadJob {
+    /// Reads the entries.
+    pub fn run(mut self) -> Box<ArchiveRead> {
+        let result = self.read().map(|chunk| (self.to, chunk));
+        Box::new(ArchiveRead { archive: self.archive, result })
+    }
+
+    fn read(&mut self) -> Result<EntriesChunk, Fault> {
+        let EntriesRequest { from, last } = self.request;
+        if self.archive.is_none() {
+            self.archive = self.config.open()?;
+        }
+        let (mut entries, mut missing) = (Vec::new(), self.missing);
+        if let Some(archive) = &mut self.archive {
+            entries = archive.entries(LogIndex(from), self.bytes)?;
+            missing = Some(archive.start()).filter(|start| from <= start.0.0).unwrap_or(missing);
+        }
+        let missing = entries.is_empty().then(|| MissingEntries::from(missing));
+        entries.retain(|entry| entry.index.0 <= last.min(self.missing.0.0));
+        Ok(EntriesChunk {
+            from,
+            entries: entries.into_iter().map(RaftEntry::from).collect(),
+            missing,
+        })
+    }
+}

@@ -1,0 +1,90 @@
+//! Reads all entries and checkpoints of an archive, applies the entries, and compares the resulting
+//! state with each checkpoint.
+
+use std::sync::Arc;
+
+use onebox_service::{Fault, Service};
+use onebox_store::state::{StateDigest, StatePosition};
+use onebox_store::{Disk, LogIndex};
+
+use super::{Archive, ArchivedState, CheckpointName, Moment, Progress, RebuildOptions};
+use crate::restore::RowsCheck;
+use crate::snapshot_transfer::metadata_of;
+
+/// The content of a correct archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Verified {
+    /// The first entry.
+    pub first: LogIndex,
+    /// The last entry.
+    pub last: StatePosition,
+    /// The number of checkpoints.
+    pub checkpoints: usize,
+    /// The digest of the rows after the last entry.
+    pub digest: StateDigest,
+}
+
+/// Verifies an archive up to its current end. The state is built on the empty disk `scratch`.
+///
+/// # Errors
+/// An object is damaged or missing, the results differ, or the store or the disk failed.
+pub fn verify(
+    mut archive: Archive,
+    scratch: &Arc<dyn Disk>,
+    service: &Arc<dyn Service>,
+    options: RebuildOptions,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<Verified, Fault> {
+    let (checkpoints, end) = (archive.checkpoints()?, archive.end()?.index);
+    let (missing, _) = archive.start();
+    let oldest = checkpoints.last().filter(|_| missing.0 > 0).map_or(missing, |name| name.index);
+    // The entries before the oldest state can only be read.
+    let mut read = missing;
+    while read < oldest
+        && let Some(last) = archive.entries(read.next(), usize::MAX)?.last()
+    {
+        read = last.index;
+    }
+    let start = Moment::Entry(oldest);
+    let mut state = ArchivedState::open(archive, scratch, service, options, start, progress)?;
+    for name in checkpoints.iter().rev() {
+        state.advance(Moment::Entry(name.index), progress)?;
+        compare(&state, *name, progress)?;
+    }
+    state.advance(Moment::Entry(end), progress)?;
+    let (last, digest) = (state.position(), state.executor.state.digest());
+    if last.index < end {
+        return Err(state
+            .archive
+            .fault("verify", format!("entry {} is missing", last.index.next())));
+    }
+    Ok(Verified { first: missing.next(), last, checkpoints: checkpoints.len(), digest })
+}
+
+fn compare(
+    state: &ArchivedState,
+    name: CheckpointName,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<(), Fault> {
+    let manifest = state.archive.manifest(name)?;
+    let mut check = RowsCheck::default();
+    for part in 0..manifest.parts.len() {
+        check.add(&state.archive.rows(&manifest, part)?)?;
+        progress(Progress::Rows(check.rows(), manifest.head.rows_total));
+    }
+    let stored = metadata_of(&manifest.head)?;
+    let difference = if !check.is_complete() {
+        "lacks rows"
+    } else if stored.log_hash != state.log_hash() {
+        "contains other entries than the archive"
+    } else if (stored.chain, stored.digest) != state.executor.state.committed_digests() {
+        "has other rows than its entries write"
+    } else {
+        return Ok(());
+    };
+    let detail = format!(
+        "the checkpoint of entry {} {difference} (see docs/archive.md#a-damaged-archive)",
+        name.index
+    );
+    Err(state.archive.fault("verify", detail))
+}

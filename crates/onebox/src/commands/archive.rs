@@ -1,0 +1,186 @@
+//! `archive list` and `archive verify`, and the parts of `restore` and `export` that read archives.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::{Arg, ArgMatches, Command, value_parser};
+use onebox_node::Settings;
+use onebox_node::archive::{self, ClusterArchive, Progress, RestoreOptions, Target, TimelineId};
+use onebox_service::{Fault, Schema, Service, Timestamp};
+use tempfile::TempDir;
+
+use super::backup::Report;
+use super::terminal::{grouped, print};
+
+pub(crate) fn command() -> Command {
+    let list = Command::new("list").about("Describes the timelines of an archive").arg(from());
+    let verify = Command::new("verify")
+        .about("Reads the whole archive, applies its events, and compares the digests")
+        .args([from(), timeline(), scratch()]);
+    Command::new("archive")
+        .about("Inspects the archive of the log")
+        .subcommand_required(true)
+        .subcommands([list, verify])
+}
+
+pub(super) fn from() -> Arg {
+    Arg::new("from")
+        .long("from")
+        .value_name("URL")
+        .help("The archive [default: the setting archive]")
+}
+
+pub(super) fn timeline() -> Arg {
+    Arg::new("timeline")
+        .long("timeline")
+        .value_name("ID")
+        .value_parser(|text: &str| u32::from_str_radix(text, 16).map(TimelineId))
+        .help("Selects a timeline, if the archive has several")
+}
+
+/// Returns the flag that names a moment.
+pub(super) fn target(flag: &'static str) -> Arg {
+    Arg::new("target").long(flag).value_name("TIME|ID").value_parser(Target::parse).help(
+        "The last write to include: a time like 2026-11-27T18:30:00Z, a position token or the id of \
+         an event [default: the end of the archive]",
+    )
+}
+
+pub(super) fn scratch() -> Arg {
+    Arg::new("scratch")
+        .long("scratch")
+        .value_name("DIR")
+        .value_parser(value_parser!(PathBuf))
+        .help("Directory with room for a temporary copy of the rows [default: TMPDIR]")
+}
+
+/// Creates a temporary directory below `--scratch`.
+pub(super) fn scratch_folder(arguments: &ArgMatches) -> Result<TempDir, String> {
+    let parent = arguments.get_one("scratch").cloned().unwrap_or_else(std::env::temp_dir);
+    TempDir::with_prefix_in("onebox-", &parent)
+        .map_err(|error| format!("cannot write to {}: {error}; set --scratch", parent.display()))
+}
+
+fn url<'a>(settings: &'a Settings, arguments: &'a ArgMatches) -> Result<&'a str, String> {
+    match arguments.get_one::<String>("from").unwrap_or(&settings.archive).as_str() {
+        "" => Err("no archive is named; use --from URL, or the setting archive".to_owned()),
+        url => Ok(url),
+    }
+}
+
+/// Opens the archive that `--from`, `--timeline` and the target name.
+pub(super) fn open(
+    schema: &Schema,
+    settings: &Settings,
+    arguments: &ArgMatches,
+    target: Target,
+) -> Result<ClusterArchive, String> {
+    let timeline = arguments.get_one("timeline").copied().or(target.timeline());
+    ClusterArchive::open(schema, url(settings, arguments)?, timeline)
+}
+
+pub(crate) fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    match arguments.subcommand().expect("clap requires a subcommand") {
+        ("verify", arguments) => verify(service, settings, arguments)?,
+        (_, arguments) => {
+            for timeline in ClusterArchive::open_all(service.schema(), url(settings, arguments)?)? {
+                let text = timeline.and_then(|found| describe(found).map_err(|f| f.to_string()));
+                print(&text.unwrap_or_else(|error| format!("{error}\n")))?;
+            }
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
+    let mut text = format!("timeline {}\n", cluster.timeline);
+    for (partition, mut archive) in cluster.partitions.into_iter().enumerate() {
+        let (end, checkpoints) = (archive.end()?, archive.checkpoints()?);
+        let (first, time) = (archive.descriptor().first, Timestamp::from(end.time));
+        text += &format!(
+            "  partition {partition}: entries {first} to {}, {} bytes, until {time}\n",
+            end.index,
+            grouped(end.bytes)
+        );
+        match archive.parent() {
+            Some(parent) => text += &format!("    continues timeline {parent}\n"),
+            None if first > 1 => text += "    the older entries are not in this archive\n",
+            None => {}
+        }
+        if let Some(newest) = checkpoints.first() {
+            let (count, index) = (checkpoints.len(), newest.index);
+            text += &format!("    checkpoints: {count}, the newest as of entry {index}\n");
+        }
+    }
+    Ok(text)
+}
+
+fn verify(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<(), String> {
+    let from = open(service.schema(), settings, arguments, Target::End)?;
+    let (timeline, scratch, mut report) =
+        (from.timeline, scratch_folder(arguments)?, progress(&from));
+    let partitions = archive::verify(service, settings, from, scratch.path(), &mut report)?;
+    print(&format!("timeline {timeline} is correct\n"))?;
+    for (partition, verified) in partitions.iter().enumerate() {
+        let archive::Verified { first, last, checkpoints, digest } = verified;
+        print(&format!(
+            "partition {partition}: entries {first} to {}, until {}; checkpoints: {checkpoints}; \
+             state digest {:016x}\n",
+            last.index,
+            Timestamp::from(last.time),
+            digest.0 as u64
+        ))?;
+    }
+    Ok(())
+}
+
+/// Restores a moment into a directory, and prints the last entry of each partition.
+pub(super) fn restore(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+    data: &Path,
+    options: RestoreOptions,
+) -> Result<(), String> {
+    let mut from = open(service.schema(), settings, arguments, options.target)?;
+    let mut report = progress(&from);
+    let restored = archive::restore(service, settings, from.clone(), data, options, &mut report)?;
+    for (partition, last) in restored.iter().enumerate() {
+        let is_end = from.partitions[partition].end().is_ok_and(|end| end.index == last.index);
+        print(&format!(
+            "partition {partition}: state as of entry {} at {}{}\n",
+            last.index,
+            Timestamp::from(last.time),
+            if is_end { "; the archive ends here" } else { "" }
+        ))?;
+    }
+    Ok(())
+}
+
+/// Returns a function that prints the progress of a partition from time to time.
+pub(super) fn progress(from: &ClusterArchive) -> impl FnMut(u32, Progress) + use<> {
+    let ends: Vec<_> = from.partitions.iter().map(|archive| archive.clone().end()).collect();
+    let mut report = Report::begin();
+    move |partition, progress| {
+        report.print(|| match progress {
+            Progress::Rows(rows, total) => {
+                format!("partition {partition}: {} of {} rows\n", grouped(rows), grouped(total))
+            }
+            Progress::Entries(at) => format!(
+                "partition {partition}: entry {} of {}, at {}\n",
+                at.index,
+                ends[partition as usize].as_ref().map_or(at.index, |end| end.index.max(at.index)),
+                Timestamp::from(at.time)
+            ),
+        })
+    }
+}
