@@ -36,7 +36,7 @@ fn operator_command(words: &[&str]) -> Command {
     command
 }
 
-fn shown(path: &Path) -> String {
+pub(crate) fn shown(path: &Path) -> String {
     path.display().to_string()
 }
 

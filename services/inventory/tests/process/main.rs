@@ -6,6 +6,8 @@
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests start real nodes")]
 
+mod archive;
+mod archive_s3;
 mod area;
 mod attacks;
 mod authentication;
