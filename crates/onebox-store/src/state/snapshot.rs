@@ -302,7 +302,11 @@ pub fn install_snapshot(
         write_reset_record(&**disk, segment, hard_state)?;
         let index = if mutant("a gap between snapshot and log") { index.next() } else { index };
         let vote = if mutant("vote forgotten after a snapshot") { 0 } else { hard_state.vote };
-        let hard_state = HardState { vote, ..hard_state };
+        // A snapshot from an archive can have a later term than this replica has seen.
+        let hard_state = match hard_state.term < term {
+            true => HardState { term, vote: 0, ..hard_state },
+            false => HardState { vote, ..hard_state },
+        };
         let reset = Reset {
             segment,
             snapshot_index: index,
