@@ -122,6 +122,10 @@ impl Archive {
         self.parent.as_ref().map(|parent| TimelineId(parent.descriptor.timeline))
     }
 
+    fn lacks_parent(&self) -> bool {
+        self.start().0.0 > 0
+    }
+
     /// Returns the timeline that has uploaded an entry.
     pub fn timeline_of(&self, index: LogIndex) -> TimelineId {
         TimelineId(self.owner(index).descriptor.timeline)
@@ -172,6 +176,20 @@ impl Archive {
         Ok(self.chunk(index)?.map(|(chunk, _)| chunk.hash_at(index)))
     }
 
+    /// Downloads and verifies the chunks with these entries.
+    fn check_chunks(&mut self, mut next: LogIndex, last: LogIndex) -> Result<(), Fault> {
+        while next <= last {
+            let chunk = self.chunk(next)?;
+            next = chunk.ok_or_else(|| self.missing_chunk(next))?.1.next();
+        }
+        Ok(())
+    }
+
+    fn missing_chunk(&self, index: LogIndex) -> Fault {
+        let what = format!("the chunk with entry {index} is missing");
+        corruption(&self.descriptor.path("entries"), &what)
+    }
+
     /// Returns the chunk with an entry, and the last entry of the chunk that this timeline shares.
     fn chunk(&mut self, index: LogIndex) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
         let (before, _) = self.descriptor.start();
@@ -185,8 +203,7 @@ impl Archive {
             // An uploader may have created both chunks since the first search.
             found = self.seek(index)?.filter(contains);
             if found.is_none() {
-                let what = format!("the chunk with entry {index} is missing");
-                return Err(corruption(&self.descriptor.path("entries"), &what));
+                return Err(self.missing_chunk(index));
             }
         }
         Ok(found.map(|chunk| (Arc::clone(&chunk), chunk.end.index)))

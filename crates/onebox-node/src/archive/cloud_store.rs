@@ -84,12 +84,17 @@ impl ObjectStore for CloudStore {
 
     fn list(&self, folder: &str, after: &str, count: usize) -> Result<Vec<String>, Fault> {
         let (path, offset) = (self.path(folder), self.path(&format!("{folder}/{after}")));
-        let objects = match after.is_empty() {
-            true => self.client.list(Some(&path)),
-            false => self.client.list_with_offset(Some(&path), &offset),
+        let list = || {
+            let objects = match after.is_empty() {
+                true => self.client.list(Some(&path)),
+                false => self.client.list_with_offset(Some(&path), &offset),
+            };
+            let names =
+                objects.map_ok(|object| object.location.filename().unwrap_or("").to_owned());
+            wait("list", folder, names.take(count).try_collect())
         };
-        let names = objects.map_ok(|object| object.location.filename().unwrap_or("").to_owned());
-        wait("list", folder, names.take(count).try_collect())
+        // The client does not repeat a listing whose response was cut off.
+        list().or_else(|_| list())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use onebox_service::Fault;
 use onebox_store::objects::ObjectStore;
@@ -17,11 +18,13 @@ const INCOMPLETE: &str = "incomplete";
 #[derive(Debug)]
 pub(super) struct FolderStore {
     root: PathBuf,
+    /// If the folder disappears afterwards, its file system is probably no longer mounted.
+    has_existed: AtomicBool,
 }
 
 impl FolderStore {
     pub(super) fn new(root: &Path) -> FolderStore {
-        FolderStore { root: root.to_owned() }
+        FolderStore { root: root.to_owned(), has_existed: AtomicBool::new(root.is_dir()) }
     }
 }
 
@@ -36,6 +39,14 @@ impl ObjectStore for FolderStore {
 
     fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, Fault> {
         let path = self.root.join(name);
+        let exists = self.root.is_dir();
+        if self.has_existed.fetch_or(exists, Ordering::Relaxed) && !exists {
+            return Err(fault(
+                "write to",
+                &self.root,
+                "the folder has disappeared; mount it again",
+            ));
+        }
         let random = identity::entropy().map_err(|error| fault("create", &path, error))?;
         let temporary = self.root.join(format!("{INCOMPLETE}/{:x}", u64::from_le_bytes(random)));
         let created = write_and_link(&temporary, &path, &bytes);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use onebox_replica::archive::{self, ArchivedState, Moment, Progress, RebuildOptions, Verified};
 use onebox_replica::{Bootstrap, EndedTimeline, Membership, PeerId};
-use onebox_service::{Fault, Service};
+use onebox_service::{Fault, Service, Time};
 use onebox_store::state::StatePosition;
 use onebox_store::{Disk, NodeId};
 
@@ -111,13 +111,14 @@ pub fn verify(
     settings: &Settings,
     from: ClusterArchive,
     scratch: &Path,
+    since: Option<Time>,
     progress: &mut dyn FnMut(u32, Progress),
 ) -> Result<Vec<Verified>, String> {
     let options = rebuild_options(settings, NodeId(1), 1)?;
     let verify = |(partition, archive): (u32, _)| {
         let disk: Arc<dyn Disk> = Arc::new(Folder::open(&scratch.join(partition.to_string()))?);
         let progress = &mut |step| progress(partition, step);
-        archive::verify(archive, &disk, service, options.clone(), progress)
+        archive::verify(archive, &disk, service, options.clone(), since, progress)
     };
     let verified: Result<_, Fault> = (0..).zip(from.partitions).map(verify).collect();
     verified.map_err(|fault| fault.to_string())

@@ -105,7 +105,8 @@ impl Archiver {
         }
         // A row that cannot be read stops the replica when the scrub reads it.
         let ended = EndedTimelines::read(state).unwrap_or_default();
-        let inherited = ended.iter().map(|ended| ended.last).max().unwrap_or_default();
+        let inherited =
+            ended.iter().map(|ended| ended.last).find(|last| last.next() == reader.first());
         // A start reads the last entry of the checkpoint, and Raft the one before `first_kept`.
         let keep_from = flushed.min(LogIndex(reader.first_kept().0.saturating_sub(1)));
         let (config, reader) = (self.config.clone(), reader.fork());
@@ -121,6 +122,10 @@ impl Archiver {
         notices: &mut Vec<Notice>,
         ticks: u64,
     ) -> Option<Job> {
+        let has_uploaded = result.is_ok();
+        // A failed trim raises the alarm, but must not slow down the uploads.
+        let (has_more, result) =
+            result.map_or_else(|fault| (false, Err(fault)), |step| (step.has_more, step.trim));
         let failures = if result.is_ok() { 0 } else { self.status.failures.saturating_add(1) };
         let checkpoint = worker.newest_checkpoint();
         if checkpoint > self.status.checkpoint && self.was_leader {
@@ -129,7 +134,7 @@ impl Archiver {
         if failures == 0 && self.status.failures > 0 {
             notices.push(Notice::ArchiveRecovered);
         }
-        if failures >= CHECKPOINT_UPLOAD_FAILURES_MAX {
+        if failures >= CHECKPOINT_UPLOAD_FAILURES_MAX && !has_uploaded {
             worker.checkpoint = Checkpoint::NotDue;
         }
         if let Some(range) = worker.archived_range() {
@@ -139,12 +144,13 @@ impl Archiver {
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;
         match result {
-            Ok(StepResult { has_more, trim }) => {
-                self.next_at = ticks + if has_more { 0 } else { interval };
+            Ok(trim) => {
+                self.next_at = ticks + if has_more || trim.is_some() { 0 } else { interval };
                 trim.inspect(|trim| reader.history_mut().forget(*trim)).map(Job::TrimHistory)
             }
             Err(fault) => {
-                self.next_at = ticks + 2u64.saturating_pow(failures).min(interval);
+                let backoff = 2u64.saturating_pow(failures).min(interval);
+                self.next_at = ticks + if has_more { 0 } else { backoff };
                 notices.push(Notice::ArchiveFailed { fault, failures });
                 None
             }
@@ -198,8 +204,8 @@ pub struct ArchiveJob {
     worker: Worker,
     reader: LogReader,
     upload_until: Option<LogIndex>,
-    /// The last entry of earlier timelines. A restored cluster may lack the entries up to it.
-    inherited: LogIndex,
+    /// The last entry of an earlier timeline, if the disk begins after it because of a restore.
+    inherited: Option<LogIndex>,
     /// The first entry that the replica needs on its disk.
     keep_from: LogIndex,
 }
@@ -215,7 +221,7 @@ pub struct ArchiveStep {
 struct StepResult {
     /// The next step has work at once.
     has_more: bool,
-    trim: Option<HistoryTrim>,
+    trim: Result<Option<HistoryTrim>, Fault>,
 }
 
 impl ArchiveJob {
@@ -235,7 +241,7 @@ impl ArchiveJob {
         let has_more = has_more?;
         refreshed?;
         let is_checkpoint_due = self.upload_until.is_some() && self.schedule_checkpoint();
-        Ok(StepResult { has_more: has_more || is_checkpoint_due, trim: self.find_trim()? })
+        Ok(StepResult { has_more: has_more || is_checkpoint_due, trim: self.find_trim() })
     }
 
     /// Returns true if more is waiting. After a failure, the next step searches the end again.
@@ -245,7 +251,11 @@ impl ArchiveJob {
             None => {
                 let (before, hash) = self.reader.missing().unwrap_or_default();
                 let descriptor = self.config.descriptor.clone().starting_after(before, hash);
-                EntriesUpload::begin(&self.config.store, descriptor, self.inherited)?
+                EntriesUpload::begin(
+                    &self.config.store,
+                    descriptor,
+                    self.inherited.unwrap_or_default(),
+                )?
             }
         };
         self.upload_entries(&mut upload, last)?;
@@ -295,7 +305,7 @@ impl ArchiveJob {
     /// Reads the newest checkpoint. Reads the end, too, if it may close a gap in the history.
     fn refresh(&mut self) -> Result<(), Fault> {
         let (known, worker) = (self.worker.newest_checkpoint(), &mut self.worker);
-        if worker.archive.is_none() {
+        if worker.archive.as_ref().is_none_or(Archive::lacks_parent) {
             worker.archive = self.config.open()?;
         }
         let Some(archive) = &mut worker.archive else { return Ok(()) };
@@ -330,10 +340,10 @@ impl ArchiveJob {
     fn find_trim(&mut self) -> Result<Option<HistoryTrim>, Fault> {
         let (history, kept) = (self.reader.history(), self.config.history_bytes);
         if mutant("history trimmed before its upload") {
-            return history.oldest_files(self.keep_from, kept);
+            return history.oldest_file(self.keep_from, kept);
         }
         let trim =
-            history.oldest_files(self.keep_from.min(self.worker.newest_checkpoint()), kept)?;
+            history.oldest_file(self.keep_from.min(self.worker.newest_checkpoint()), kept)?;
         let (Some(trim), Some(known)) = (trim, &self.worker.archive) else { return Ok(None) };
         // Cached objects would hide that someone has emptied the store.
         let (store, own) = (&self.config.store, &known.descriptor);
@@ -347,6 +357,7 @@ impl ArchiveJob {
             );
             return Err(archive.fault("use", detail));
         }
+        archive.check_chunks(trim.first, trim.last)?;
         if archive.hash_at(trim.last)? != Some(trim.hash) {
             return Err(other_log(&archive, trim.last));
         }

@@ -72,7 +72,8 @@ impl ReadJob {
 
     fn read(&mut self) -> Result<EntriesChunk, Fault> {
         let EntriesRequest { from, last } = self.request;
-        if self.archive.is_none() {
+        // An operator may have copied a missing parent into the store.
+        if self.archive.as_ref().is_none_or(|archive| from <= archive.start().0.0) {
             self.archive = self.config.open()?;
         }
         let (mut entries, mut missing) = (Vec::new(), self.missing);

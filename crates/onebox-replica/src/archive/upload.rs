@@ -45,10 +45,11 @@ impl EntriesUpload {
         if store.get(&name)?.is_none() {
             let new = Archive::with_parent(store, descriptor)?;
             let (missing, _) = new.start();
-            if missing > missing_max {
+            if missing > missing_max && new.parent.is_none() {
                 let detail = format!(
                     "the entries up to {missing} are neither on the node nor in the archive; if \
-                     the archive has moved, copy all its objects to the new place"
+                     the archive has moved, copy all its objects to the new place; if these \
+                     entries are lost, run `backup --to URL --allow-missing-events` once"
                 );
                 return Err(new.fault("create", detail));
             }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use onebox_service::{Fault, Service};
+use onebox_service::{Fault, Service, Time};
 use onebox_store::state::{StateDigest, StatePosition};
 use onebox_store::{Disk, LogIndex};
 
@@ -25,6 +25,7 @@ pub struct Verified {
 }
 
 /// Verifies an archive up to its current end. The state is built on the empty disk `scratch`.
+/// With `since`, begins with the last checkpoint up to that time.
 ///
 /// # Errors
 /// An object is damaged or missing, the results differ, or the store or the disk failed.
@@ -33,18 +34,18 @@ pub fn verify(
     scratch: &Arc<dyn Disk>,
     service: &Arc<dyn Service>,
     options: RebuildOptions,
+    since: Option<Time>,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Verified, Fault> {
-    let (checkpoints, end) = (archive.checkpoints()?, archive.end()?.index);
-    let (missing, _) = archive.start();
-    let oldest = checkpoints.last().filter(|_| missing.0 > 0).map_or(missing, |name| name.index);
-    // The entries before the oldest state can only be read.
-    let mut read = missing;
-    while read < oldest
-        && let Some(last) = archive.entries(read.next(), usize::MAX)?.last()
-    {
-        read = last.index;
+    let (mut checkpoints, end) = (archive.checkpoints()?, archive.end()?.index);
+    let (mut skipped, _) = archive.start();
+    if let Some(oldest) = checkpoints.iter().position(|name| Some(name.time) <= since) {
+        checkpoints.truncate(oldest + 1);
+        skipped = checkpoints[oldest].index;
     }
+    let oldest = checkpoints.last().filter(|_| skipped.0 > 0).map_or(skipped, |name| name.index);
+    // The entries before the oldest state can only be read.
+    archive.check_chunks(skipped.next(), oldest)?;
     let start = Moment::Entry(oldest);
     let mut state = ArchivedState::open(archive, scratch, service, options, start, progress)?;
     for name in checkpoints.iter().rev() {
@@ -54,11 +55,9 @@ pub fn verify(
     state.advance(Moment::Entry(end), progress)?;
     let (last, digest) = (state.position(), state.executor.state.digest());
     if last.index < end {
-        return Err(state
-            .archive
-            .fault("verify", format!("entry {} is missing", last.index.next())));
+        return Err(state.archive.missing_chunk(last.index.next()));
     }
-    Ok(Verified { first: missing.next(), last, checkpoints: checkpoints.len(), digest })
+    Ok(Verified { first: skipped.next(), last, checkpoints: checkpoints.len(), digest })
 }
 
 fn compare(

@@ -202,30 +202,32 @@ impl History {
         if last.0 > 0 && next <= last.next() { first.min(next) } else { next }
     }
 
-    /// Returns the oldest files that end before entry `keep_from`. Excludes the newest file, and
-    /// further files up to a total of `keep_bytes`.
+    /// Returns the oldest file if it ends before entry `keep_from`, is not the only file, and all
+    /// files together exceed `keep_bytes`.
     ///
     /// # Errors
     /// Returns the disk's fault, or corruption of a header.
-    pub fn oldest_files(
+    pub fn oldest_file(
         &self,
         keep_from: LogIndex,
         keep_bytes: u64,
     ) -> Result<Option<HistoryTrim>, Fault> {
         let oldest = self.files.first_key_value().filter(|(_, last)| **last < keep_from);
-        let Some((&oldest, _)) = oldest else { return Ok(None) };
+        let Some((&first, &last)) = oldest.filter(|_| self.files.len() > 1) else {
+            return Ok(None);
+        };
         let mut bytes = 0;
-        for (newer, (&first, &last)) in self.files.iter().rev().enumerate() {
-            bytes += self.disk.open(&path(first, last), OpenMode::Read)?.len()?;
-            if newer > 0 && bytes > keep_bytes && last < keep_from {
+        for (from, to) in &self.files {
+            bytes += self.disk.open(&path(*from, *to), OpenMode::Read)?.len()?;
+            if bytes > keep_bytes {
                 let hash = HistoryFile::read_range(&*self.disk, &path(first, last))?.hash_after;
-                return Ok(Some(HistoryTrim { first: oldest, last, hash }));
+                return Ok(Some(HistoryTrim { first, last, hash }));
             }
         }
         Ok(None)
     }
 
-    /// Forgets the oldest files. The caller then removes them with [`HistoryTrim::run`].
+    /// Forgets the oldest file. The caller then removes it with [`HistoryTrim::run`].
     pub fn forget(&mut self, trim: HistoryTrim) {
         self.trimmed = self.trimmed.max(trim.last);
         self.files.retain(|_, last| *last > trim.last);

@@ -6,19 +6,20 @@ use super::{FOLDER, LogHash, parse};
 use crate::disk::Disk;
 use crate::names::LogIndex;
 
-/// The oldest files of a history.
+/// The oldest file of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryTrim {
-    /// The first entry of these files.
+    /// The first entry of the file.
     pub first: LogIndex,
-    /// The last entry of these files.
+    /// The last entry of the file.
     pub last: LogIndex,
     /// The log hash as of that entry.
     pub hash: LogHash,
 }
 
 impl HistoryTrim {
-    /// Removes the files. The caller has called [`History::forget`](super::History::forget).
+    /// Removes the file and older empty files. The caller has called
+    /// [`History::forget`](super::History::forget).
     ///
     /// # Errors
     /// Returns the disk's fault.

@@ -17,7 +17,16 @@ pub(crate) fn command() -> Command {
     let list = Command::new("list").about("Describes the timelines of an archive").arg(from());
     let verify = Command::new("verify")
         .about("Reads the whole archive, applies its events, and compares the digests")
-        .args([from(), timeline(), scratch()]);
+        .args([from(), timeline(), scratch()])
+        .arg(
+            Arg::new("since")
+                .long("since")
+                .value_name("TIME")
+                .value_parser(|text: &str| {
+                    text.parse::<Timestamp>().map_err(|error| error.to_string())
+                })
+                .help("Begins with the last checkpoint before a time like 2026-11-27T18:30:00Z"),
+        );
     Command::new("archive")
         .about("Inspects the archive of the log")
         .subcommand_required(true)
@@ -128,7 +137,8 @@ fn verify(
     let from = open(service.schema(), settings, arguments, Target::End)?;
     let (timeline, scratch, mut report) =
         (from.timeline, scratch_folder(arguments)?, progress(&from));
-    let partitions = archive::verify(service, settings, from, scratch.path(), &mut report)?;
+    let since = arguments.get_one("since").copied().and_then(Timestamp::to_log_time);
+    let partitions = archive::verify(service, settings, from, scratch.path(), since, &mut report)?;
     print(&format!("timeline {timeline} is correct\n"))?;
     for (partition, verified) in partitions.iter().enumerate() {
         let archive::Verified { first, last, checkpoints, digest } = verified;

@@ -111,8 +111,8 @@ fn describe(partitions: &[PartitionPlan]) -> String {
     }
     if partitions.iter().any(|plan| plan.events_from > 1) {
         text.push_str(
-            "Some old events are lost with the other nodes. The state is complete without them. If \
-             another survivor has all events, recover from that one.\n",
+            "Some old events are lost with the other nodes, unless an archive has them. The state is \
+             complete without them. If another survivor has all events, recover from that one.\n",
         );
     }
     text.push_str(
