@@ -389,7 +389,7 @@ impl ObserverConnection {
             self.send(partition, request.clone())?;
             let until = Instant::now() + retry;
             retry = (2 * retry).min(REQUEST_RETRY.1);
-            while let Ok(message) = tokio::time::timeout_at(until, self.receive()).await {
+            while let Ok(message) = tokio::time::timeout_at(until, self.receive(partition)).await {
                 let taken = message?.body.map_or(Ok(None), &mut take)?;
                 if let Some(taken) = taken {
                     return Ok(taken);
@@ -426,12 +426,13 @@ impl ObserverConnection {
         sent.map_err(|_| "the connection to the node has ended".to_owned())
     }
 
-    /// Receives the next message of a replica.
-    async fn receive(&mut self) -> Result<PeerMessage, String> {
+    /// Receives the next message of a partition's replica. Drops late responses of other partitions.
+    async fn receive(&mut self, partition: u32) -> Result<PeerMessage, String> {
         loop {
             for packet in self.packets.by_ref() {
-                if let Some(Body::Replica(ReplicaMessage { message: Some(message), .. })) =
+                if let Some(Body::Replica(ReplicaMessage { message: Some(message), partition: of })) =
                     packet.body
+                    && of == partition
                 {
                     return Ok(message);
                 }
