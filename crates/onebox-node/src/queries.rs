@@ -128,8 +128,7 @@ fn execute_query(
     reader: &Reader,
     on_fault: &impl Fn(Fault),
 ) {
-    let Query { token, tenant, method, body, view, deadline } = query;
-    let position = view.position();
+    let (token, deadline, position) = (query.token, query.deadline, query.view.position());
     if handle.uptime() > deadline {
         // The deadline has passed, so the caller no longer waits. The query is skipped in favor of
         // queries whose callers still wait.
@@ -139,25 +138,37 @@ fn execute_query(
         );
         return handle.on_query_result(token, Err(refusal), position.index);
     }
+    let outcome = run_query(query, service, budget, &reader.running, on_fault);
+    handle.on_query_result(token, outcome, position.index);
+}
+
+/// Runs a query on this thread. Returns its encoded response.
+pub(crate) fn run_query(
+    Query { tenant, method, body, view, .. }: Query,
+    service: &dyn Service,
+    budget: Budget,
+    running: &RunningRequest,
+    on_fault: &impl Fn(Fault),
+) -> Result<Vec<u8>, Refusal> {
     let outcome = match onebox_replica::tenant(&view, &tenant) {
         Ok(Some(id)) => {
-            reader.running.begin(&tenant, service.schema().info(method).name, &body, None);
+            running.begin(&tenant, service.schema().info(method).name, &body, None);
             let context = Context {
                 tenant: id,
-                now: position.time,
+                now: view.position().time,
                 seed: 0,
                 budget,
                 caller: &onebox_service::ANONYMOUS,
             };
             let outcome = execute::query(service, method, &body, &view, &context);
-            reader.running.end();
+            running.end();
             outcome
         }
         Ok(None) => Err(onebox_replica::absent_tenant(&view, &tenant)
             .map_or_else(Failure::Fault, Failure::Refused)),
         Err(fault) => Err(Failure::Fault(fault)),
     };
-    let outcome = outcome.map_err(|failure| match failure {
+    outcome.map_err(|failure| match failure {
         Failure::Refused(refusal) => refusal,
         Failure::Bug(what) => {
             let method = service.schema().info(method).name;
@@ -169,6 +180,5 @@ fn execute_query(
             on_fault(fault);
             refusal
         }
-    });
-    handle.on_query_result(token, outcome, position.index);
+    })
 }

@@ -105,6 +105,17 @@ impl ArchivedState {
         {
             import(&archive, name, &staging, &options, progress)?;
         }
+        ArchivedState::resume(archive, disk, service, options)
+    }
+
+    /// Opens the state on this disk as it is, without a request to the store.
+    pub(super) fn resume(
+        archive: Archive,
+        disk: &Arc<dyn Disk>,
+        service: &Arc<dyn Service>,
+        options: RebuildOptions,
+    ) -> Result<ArchivedState, Fault> {
+        let staging = Arc::new(Staging(Arc::clone(disk)));
         let (mut state, metadata) = State::open(Arc::clone(&staging) as _, options.state)?;
         state.set_replaying(true);
         if let Some(members) = &options.members {
