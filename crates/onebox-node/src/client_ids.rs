@@ -87,7 +87,7 @@ impl ClientIds {
     }
 }
 
-fn write_position(Position { timeline, partition, index }: Position) -> String {
+pub(crate) fn write_position(Position { timeline, partition, index }: Position) -> String {
     format!("{timeline}-{partition:x}-{:x}", index.0)
 }
 

@@ -13,6 +13,8 @@ use crate::identity::write_durably;
 const LOCK: &str = "lock";
 /// The file that exists while a restore writes the directory.
 const RESTORING: &str = "restoring";
+/// The file that exists in the directory of a second site until its promotion is complete.
+pub(crate) const FOLLOWING: &str = "following";
 /// A folder that some file systems have in their root.
 const LOST_AND_FOUND: &str = "lost+found";
 
@@ -31,6 +33,13 @@ impl DirectoryLock {
     /// was interrupted.
     pub(crate) fn acquire(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
         let lock = DirectoryLock::lock(data, purpose)?;
+        if data.join(FOLLOWING).exists() {
+            return Err(format!(
+                "the data directory {} belongs to a second site; use `serve --follow`, or run \
+                 `promote` first",
+                data.display()
+            ));
+        }
         if data.join(RESTORING).exists() {
             return Err(format!(
                 "the data directory {} is incomplete, because a restore was interrupted; run the \
@@ -80,6 +89,28 @@ impl DirectoryLock {
             removed.map_err(|error| format!("cannot remove {}: {error}", file.display()))?;
         }
         restoring.set_purpose(purpose).map(|()| restoring)
+    }
+
+    /// Locks the data directory of a second site, or an empty one.
+    ///
+    /// # Errors
+    /// The directory has other content, or is in use.
+    pub(crate) fn acquire_second_site(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
+        let (lock, shown) = (DirectoryLock::lock(data, purpose)?, data.display());
+        let is_content = |file: fs::DirEntry| {
+            let path = file.path();
+            ![LOCK, LOST_AND_FOUND, FOLLOWING]
+                .iter()
+                .any(|name| path.file_stem() == Some(name.as_ref()))
+        };
+        let files = fs::read_dir(data).map_err(|error| format!("cannot read {shown}: {error}"))?;
+        if !data.join(FOLLOWING).exists() && files.flatten().any(is_content) {
+            return Err(format!(
+                "the data directory {shown} is not empty, and does not belong to a second site; if \
+                 it was promoted, run `serve` without --follow"
+            ));
+        }
+        Ok(lock)
     }
 
     fn lock(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {

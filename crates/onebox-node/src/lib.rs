@@ -41,6 +41,7 @@ mod partitions;
 mod peers;
 mod queries;
 pub mod request_log;
+pub mod second_site;
 mod settings;
 mod slow_request_file;
 mod thread_times;

@@ -35,7 +35,7 @@ use crate::turn_scheduler::TurnScheduler;
 pub(crate) const ELECTION_TICKS: usize = 5;
 
 /// The interval between two log messages about the progress of a start.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Opens the partitions of a node.
 pub(crate) struct PartitionOpener<'a> {

@@ -342,6 +342,9 @@ impl ReplicaHost {
             let seconds = micros / 1_000_000;
             return not_ready(format!("the disk hangs: a sync of the log began {seconds} s ago"));
         }
+        if let Ok(Some(_)) = timeline::fenced(self.replica.view()) {
+            return not_ready(timeline::FENCED.to_owned());
+        }
         if status.accepts_writes {
             return ready(if status.disk_low {
                 "ready for reads; writes are refused because the disk is nearly full".to_owned()

@@ -13,7 +13,9 @@
 //! continues, its *parent*. FORMAT.md specifies the objects.
 
 pub(crate) mod archiver;
+pub mod follower;
 mod objects;
+pub mod promotion;
 pub(crate) mod reader;
 mod staging;
 mod state;

@@ -69,6 +69,8 @@ pub enum RecordKind {
     Received = 14,
     /// Sets log time back, or adapts rows of a tenant to the earlier time.
     ResetTime = 15,
+    /// Ends all writes of a timeline, because a second site continues it.
+    Fence = 16,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which is never encrypted.
@@ -520,6 +522,7 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         13 => Ok(RecordKind::Delivery),
         14 => Ok(RecordKind::Received),
         15 => Ok(RecordKind::ResetTime),
+        16 => Ok(RecordKind::Fence),
         other => Err(format!("unknown record kind {other}")),
     }
 }

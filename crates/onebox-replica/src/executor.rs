@@ -41,7 +41,7 @@ use crate::requests::{
 };
 use crate::row_hashes::{self, GroupedWrites};
 use crate::slow_requests::SlowRequests;
-use crate::timeline::{self, EndedTimeline};
+use crate::timeline::{self, EndedTimeline, TimelineId};
 use crate::watchdog::RunningRequest;
 
 /// A service, its state, and the open entry.
@@ -62,6 +62,8 @@ pub struct Executor {
     timers_fired: DueTimer,
     /// No timer is due at this time. Only valid until the next entry.
     timers_checked: Time,
+    /// False if the state has no fence, which saves a read per request. Exact in an open entry.
+    may_be_fenced: bool,
 }
 
 /// The entry that collects executed requests until it is sealed.
@@ -133,6 +135,7 @@ impl Executor {
             difference: None,
             timers_fired: DueTimer::end_of(Time(0)),
             timers_checked: Time(0),
+            may_be_fenced: true,
         }
     }
 
@@ -189,6 +192,7 @@ impl Executor {
         self.open.secret = secret;
         self.open.seed = entry_seed(secret);
         self.open.service_version = version::active(&self.state)?;
+        self.is_fenced()?;
         self.open.start = Some(self.state.savepoint());
         self.timers_checked = Time(0);
         Ok(())
@@ -233,8 +237,24 @@ impl Executor {
         self.assert_entry_has_begun();
         timeline::begin(&mut self.state, ended)?;
         requests::skip_sessions(&mut self.state)?;
+        self.is_fenced()?;
         self.add_platform_record(RecordKind::BeginTimeline, &ended.encode());
         Ok(())
+    }
+
+    /// Fences the current timeline, in the open entry.
+    pub(crate) fn fence(&mut self, current: TimelineId) -> Result<(), Fault> {
+        self.assert_entry_has_begun();
+        self.may_be_fenced = true;
+        timeline::fence(&mut self.state, &current.0.to_be_bytes())?;
+        self.add_platform_record(RecordKind::Fence, &current.0.to_be_bytes());
+        Ok(())
+    }
+
+    /// Returns true if the state has a fence, which may not be committed yet.
+    pub(crate) fn is_fenced(&mut self) -> Result<bool, Fault> {
+        self.may_be_fenced = self.may_be_fenced && timeline::fenced(&self.state)?.is_some();
+        Ok(self.may_be_fenced)
     }
 
     /// Resumes outgoing work, in the open entry.
@@ -757,6 +777,11 @@ impl Executor {
                 has_session = false;
                 self.apply_time_reset(record.tenant, times).map_err(StopReason::Fault)?;
             }
+            RecordKind::Fence => {
+                has_session = false;
+                self.may_be_fenced = true;
+                timeline::fence(&mut self.state, private.request).map_err(StopReason::Fault)?;
+            }
             RecordKind::ResumeOutgoing => {
                 has_session = false;
                 timeline::resume(&mut self.state).map_err(StopReason::Fault)?;
@@ -846,6 +871,9 @@ impl Executor {
     /// Callers first check that neither the request id nor the idempotency key is known. A request
     /// that already took effect gets its response, even after its deadline or with a full disk.
     fn check_admission(&self, attempt: &Attempt, disk_is_low: bool) -> Option<ExecutionOutcome> {
+        if self.may_be_fenced {
+            return Some(refuse(Code::Unavailable, timeline::FENCED));
+        }
         if disk_is_low {
             let message = "the disk is nearly full: writes are refused until space is free again; \
                            reads are served";

@@ -8,9 +8,11 @@
 //! - `replica/read.rs` follows a read from its admission to its response.
 //! - `replica/cluster.rs` handles peers, membership, leadership transfer and snapshots.
 //! - `replica/maintenance.rs` runs background jobs and completes a shutdown.
+//! - `replica/fence.rs` stops the work of a cluster that a second site has replaced.
 //! - `replica/open.rs` opens a replica.
 
 mod cluster;
+mod fence;
 mod maintenance;
 mod open;
 mod read;
@@ -183,6 +185,9 @@ impl Replica {
         if matches!(self.role, Role::Stopped) {
             return self.reject_input(input);
         }
+        if self.reject_if_fenced(&input) {
+            return;
+        }
         match input {
             Input::Attempt(token, attempt) => self.admit(token, attempt),
             Input::Read(read) => self.admit_read(read),
@@ -208,6 +213,9 @@ impl Replica {
             Input::ResetTime(token, tenant) => self.reset_time(clock, token, tenant),
             Input::ResumeOutgoing(token) => {
                 self.execute_command(clock, token, Executor::resume_outgoing)
+            }
+            Input::Fence(token, current) => {
+                self.execute_command(clock, token, |executor| executor.fence(current))
             }
             Input::SetApiKey(token, key) => {
                 self.execute_command(clock, token, |executor| executor.set_api_key(&key))
@@ -235,6 +243,7 @@ impl Replica {
         self.commit()?;
         if let Role::Leader(leader) = &mut self.role {
             leader.set_uptime(clock.uptime);
+            self.fence_if_requested(clock).map_err(StopReason::Fault)?;
             self.fill_index(clock).map_err(StopReason::Fault)?;
             self.fire_timers(clock)?;
             self.execute_queue(clock)?;
@@ -291,6 +300,7 @@ impl Replica {
             | Input::BeginTimeline(token, _)
             | Input::ResetTime(token, _)
             | Input::ResumeOutgoing(token)
+            | Input::Fence(token, _)
             | Input::SetApiKey(token, _)
             | Input::TimerCommand(token, _) => self.reply(token, Reply::Retry(STOPPED)),
             Input::Persisted { .. }

@@ -32,7 +32,7 @@ use crate::snapshot_transfer::{ImportJob, metadata_of};
 
 /// Bytes that a log frame needs for an entry in addition to its data, and for its own header if the
 /// entry is the first one. Not less than the real number.
-const ENTRY_OVERHEAD_BYTES: u64 = 128;
+pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 128;
 
 /// A partition that is being created on an empty disk.
 pub struct RestoredPartition {

@@ -25,7 +25,7 @@ pub(crate) mod index {
     pub(crate) const COUNTER: u32 = 21;
     // 22 is the active version of the service's apply functions, which onebox-service reads.
     pub(crate) const PLACEMENT: u32 = 23;
-    // 24 and 25 belong to the module `timeline`.
+    // 24, 25 and 30 belong to the module `timeline`.
     pub(crate) const API_KEY: u32 = 26;
     pub(crate) const API_KEYS_VERSION: u32 = 27;
 }

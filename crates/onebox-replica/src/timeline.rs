@@ -33,6 +33,7 @@ const ENDED_TIMELINES_MAX: usize = 64;
 mod index {
     pub(super) const ENDED: u32 = 24;
     pub(super) const PAUSED: u32 = 25;
+    pub(super) const FENCED: u32 = 30;
 }
 
 /// Identifies a timeline: the first 8 hexadecimal digits of its cluster's name, which is random.
@@ -143,6 +144,9 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
     {
         space.delete(&platform_key(index::ENDED, &oldest.0))?;
     }
+    if fenced(space)?.is_some() {
+        space.delete(&platform_key(index::FENCED, &()))?;
+    }
     space.put(&platform_key(index::ENDED, &ended.id.0), &ended.last.0.to_be_bytes())?;
     space.put(&platform_key(index::PAUSED, &()), &[])
 }
@@ -163,6 +167,25 @@ pub fn reset_time(mut step: impl FnMut(TenantId) -> Result<Reply, String>) -> Re
         };
     }
     Ok(())
+}
+
+/// The reason for which a fenced cluster rejects a request.
+pub const FENCED: &str = "this cluster is fenced, because a second site was promoted; use that \
+                          site (see docs/second-site.md#the-old-primary)";
+
+/// Fences a timeline, and pauses outgoing work. Only a new timeline removes the fence.
+pub(crate) fn fence(space: &mut dyn KeyspaceMut, timeline: &[u8]) -> Result<(), Fault> {
+    space.put(&platform_key(index::FENCED, &()), timeline)?;
+    space.put(&platform_key(index::PAUSED, &()), &[])
+}
+
+/// Returns the timeline of a state if the timeline is fenced.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn fenced(space: &dyn Keyspace) -> Result<Option<TimelineId>, Fault> {
+    let row = space.get(&platform_key(index::FENCED, &()))?;
+    Ok(row.and_then(|row| row[..].try_into().ok()).map(u32::from_be_bytes).map(TimelineId))
 }
 
 /// Ends the pause of outgoing work.

@@ -102,6 +102,12 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
             name,
             with_settings(&|settings| commands::archive::run(&service, settings, arguments)),
         ),
+        Some(("promote", arguments)) => exit_code(
+            name,
+            read_settings(Some(arguments)).and_then(adapt).and_then(|settings| {
+                commands::second_site::promote(&service, &settings, arguments)
+            }),
+        ),
         Some(("resume", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::backup::resume(&service, settings, arguments)),
@@ -232,12 +238,13 @@ pub(crate) fn command(name: &'static str) -> Command {
         .after_help(format!(
             "`{name} COMMAND --help` describes a command. `{name} serve --help` lists all settings."
         ))
-        .subcommand(serve_command())
+        .subcommand(serve_command().args(commands::second_site::follow_flags()))
         .subcommand(gateway_command())
         .subcommand(commands::demo::command())
         .subcommand(commands::cluster::command())
         .subcommand(commands::backup::backup_command())
         .subcommand(commands::backup::restore_command())
+        .subcommand(commands::second_site::promote_command())
         .subcommand(commands::backup::resume_command())
         .subcommand(commands::archive::command())
         .subcommand(commands::call::command())
@@ -312,6 +319,9 @@ fn serve(
     let pages = crate::web::pages(&service, web);
     let events = crate::web::event_format(service.schema());
     let stop = Box::pin(stop_requested(arguments.get_flag("stop-at-end-of-input")));
+    if let Some(source) = commands::second_site::source(arguments) {
+        return end(onebox_node::second_site::follow(&service, &settings, source, pages, stop));
+    }
     end(onebox_node::serve(service, &settings, specs, pages, events, None, stop))
 }
 
@@ -388,11 +398,11 @@ pub(crate) fn read_settings(arguments: Option<&ArgMatches>) -> Result<Settings, 
     let mut settings =
         Settings::read(file.map(PathBuf::as_path), variables).map_err(|error| error.to_string())?;
     let Some(arguments) = arguments else { return Ok(settings) };
-    // `gateway` has only some of the flags.
+    // `gateway` and `promote` have only some of the flags.
     if let Ok(Some(data)) = arguments.try_get_one::<PathBuf>("data") {
         settings.data.clone_from(data);
     }
-    if let Some(listen) = arguments.get_one::<String>("listen") {
+    if let Ok(Some(listen)) = arguments.try_get_one::<String>("listen") {
         settings.listen = listen
             .parse()
             .map_err(|_| format!("--listen {listen:?} is not an address like 127.0.0.1:8080"))?;

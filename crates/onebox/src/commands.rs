@@ -23,6 +23,7 @@ pub(crate) mod messages;
 mod remote_specs;
 pub(crate) mod run_specs;
 pub(crate) mod schema;
+pub(crate) mod second_site;
 pub(crate) mod simulate;
 pub(crate) mod spec;
 mod spec_bench;

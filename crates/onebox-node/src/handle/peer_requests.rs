@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, Token};
+use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Time};
 use onebox_store::LogIndex;
@@ -216,6 +216,7 @@ pub(super) fn admin_input(token: Token, command: AdminCommand) -> Result<Input, 
         AdminCommandKind::Transfer => Some(Input::TransferLeadership(token, PeerId(command.node))),
         AdminCommandKind::Activate => Some(Input::ActivateVersion(token)),
         AdminCommandKind::Resume => Some(Input::ResumeOutgoing(token)),
+        AdminCommandKind::Fence => Some(Input::Fence(token, TimelineId(command.node as u32))),
         AdminCommandKind::Drain | AdminCommandKind::Unspecified => None,
     }
     .ok_or_else(wire::unsupported)

@@ -24,7 +24,9 @@ use tonic_prost::ProstCodec;
 
 use super::observers::observer_id;
 use super::tls::Security;
-use super::wire::{Batch, Body, Hello, Packet, PeerRequest, PeerResponse, ReplicaMessage};
+use super::wire::{
+    Batch, Body, Hello, Packet, PeerRequest, PeerResponse, ReplicaMessage, RequestBody,
+};
 use super::{
     BATCH_BYTES_MAX, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, check,
     lock,
@@ -349,7 +351,8 @@ pub(crate) async fn send_admin_request(
 /// The connection of an observer to a node: see `observers`.
 pub(crate) struct ObserverConnection {
     id: u64,
-    node: u64,
+    pub(crate) node: u64,
+    pub(crate) cluster: String,
     outbox: Outbox,
     received: Streaming<Batch>,
     packets: std::vec::IntoIter<Packet>,
@@ -371,7 +374,14 @@ impl ObserverConnection {
         send_first(&outbox, Body::Hello(Hello::without_cluster(schema.service)))?;
         let (received, hello, packets) = connect(security, address, batches).await?;
         let packets = packets.into_iter();
-        Ok(ObserverConnection { id, node: hello.node, outbox, received, packets })
+        Ok(ObserverConnection {
+            id,
+            node: hello.node,
+            cluster: hello.cluster,
+            outbox,
+            received,
+            packets,
+        })
     }
 
     /// Sends a request to a replica of the node until `take` accepts a response.
@@ -417,6 +427,22 @@ impl ObserverConnection {
         self.request(partition, PeerBody::EntriesRequest(EntriesRequest { from, last }), take).await
     }
 
+    /// Sends an admin request. A caller that cancels the wait must drop the connection.
+    pub(crate) async fn admin_request(
+        &mut self,
+        partition: u32,
+        body: RequestBody,
+    ) -> Result<PeerResponse, String> {
+        let request = PeerRequest { number: 1, partition, body: Some(body) };
+        let sent = self.outbox.send(Packet::of(Body::Request(request)));
+        sent.map_err(|_| "the connection to the node has ended")?;
+        loop {
+            if let Some(Body::Response(response)) = self.next_packet().await?.body {
+                return Ok(response);
+            }
+        }
+    }
+
     /// Sends a message to a replica of the node.
     fn send(&self, partition: u32, body: PeerBody) -> Result<(), String> {
         let (from, to) = (self.id, self.node);
@@ -429,13 +455,19 @@ impl ObserverConnection {
     /// Receives the next message of a partition's replica. Drops late responses of other partitions.
     async fn receive(&mut self, partition: u32) -> Result<PeerMessage, String> {
         loop {
-            for packet in self.packets.by_ref() {
-                if let Some(Body::Replica(ReplicaMessage { message: Some(message), partition: of })) =
-                    packet.body
-                    && of == partition
-                {
-                    return Ok(message);
-                }
+            if let Some(Body::Replica(received)) = self.next_packet().await?.body
+                && received.partition == partition
+                && let Some(message) = received.message
+            {
+                return Ok(message);
+            }
+        }
+    }
+
+    async fn next_packet(&mut self) -> Result<Packet, String> {
+        loop {
+            if let Some(packet) = self.packets.next() {
+                return Ok(packet);
             }
             let batch = self.received.message().await;
             let batch = batch.map_err(|status| status.message().to_owned())?;

@@ -282,6 +282,7 @@ pub(crate) enum AdminCommandKind {
     Activate = 5,
     Drain = 6,
     Resume = 7,
+    Fence = 8,
 }
 
 impl AdminCommand {
@@ -296,6 +297,7 @@ impl AdminCommand {
             | AdminCommandKind::Activate
             | AdminCommandKind::Drain
             | AdminCommandKind::Resume
+            | AdminCommandKind::Fence
             | AdminCommandKind::Unspecified => None,
         }
     }

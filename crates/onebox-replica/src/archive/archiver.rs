@@ -68,6 +68,7 @@ pub(crate) struct Archiver {
     worker: Option<Worker>,
     next_at: u64,
     was_leader: bool,
+    has_found_fence: bool,
     /// The tick at which a shutdown began to wait for the last upload.
     draining_since: Option<u64>,
 }
@@ -75,11 +76,24 @@ pub(crate) struct Archiver {
 impl Archiver {
     pub(crate) fn new(config: ArchiveConfig) -> Archiver {
         let (status, worker) = (ArchiveStatus::default(), Some(Worker::default()));
-        Archiver { config, status, worker, next_at: 0, was_leader: false, draining_since: None }
+        Archiver {
+            config,
+            status,
+            worker,
+            next_at: 0,
+            was_leader: false,
+            has_found_fence: false,
+            draining_since: None,
+        }
     }
 
     pub(crate) fn status(&self) -> ArchiveStatus {
         self.status
+    }
+
+    /// Returns the timeline if a promotion has left a fence for it in the archive.
+    pub(crate) fn requested_fence(&self) -> Option<TimelineId> {
+        self.has_found_fence.then_some(TimelineId(self.config.descriptor.timeline))
     }
 
     /// Returns the next step if it is due. A leader passes its last committed and synced entry.
@@ -141,6 +155,7 @@ impl Archiver {
             reader.history_mut().set_archived(range);
         }
         self.status = ArchiveStatus { end: worker.end, checkpoint, failures };
+        self.has_found_fence = worker.has_found_fence;
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;
         match result {
@@ -174,6 +189,7 @@ struct Worker {
     manifest: Option<Manifest>,
     entries: Option<EntriesUpload>,
     checkpoint: Checkpoint,
+    has_found_fence: bool,
 }
 
 /// The next checkpoint of a leader.
@@ -246,6 +262,8 @@ impl ArchiveJob {
 
     /// Returns true if more is waiting. After a failure, the next step searches the end again.
     fn upload(&mut self, last: LogIndex) -> Result<bool, Fault> {
+        let fence = self.config.descriptor.fence_name();
+        self.worker.has_found_fence |= self.config.store.get(&fence)?.is_some();
         let mut upload = match self.worker.entries.take() {
             Some(upload) => upload,
             None => {

@@ -63,6 +63,10 @@ impl Descriptor {
         format!("{}/{}/{name}", TimelineId(self.timeline), self.partition)
     }
 
+    pub(super) fn fence_name(&self) -> String {
+        self.path("fence")
+    }
+
     pub(super) fn chunk_name(&self, first: LogIndex) -> String {
         self.path(&format!("entries/{}-{first}", newest_first(first)))
     }

@@ -11,6 +11,7 @@ mod prefetch;
 mod replication;
 mod request_limits;
 mod request_statuses;
+mod second_site;
 mod service;
 mod slow_requests;
 mod speculation;

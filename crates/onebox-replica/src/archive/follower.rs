@@ -1,0 +1,297 @@
+//! The copy of a partition at a second site. It reads committed entries from the primary, or else
+//! from the archive, and is not a member of the cluster.
+//!
+//! Invariants: an entry is in the local log before readers see its rows. An entry leaves the disk
+//! only if the archive has it. Only the first start needs the store.
+
+use std::sync::Arc;
+
+use onebox_service::mutant::mutant;
+use onebox_service::{Fault, Service, Time};
+use onebox_store::log::{
+    self, Batch, HardState, HistoryCopy, LogEntry, LogOptions, Reset, SegmentNumber,
+};
+use onebox_store::state::{CHECKPOINT_FILE, SnapshotSource, StatePosition, View};
+use onebox_store::{Disk, LogIndex};
+
+use super::staging::Staging;
+use super::upload::other_log;
+use super::{Archive, ArchiveConfig, ArchivedState, Moment, Progress, RebuildOptions, objects};
+use crate::restore::ENTRY_OVERHEAD_BYTES;
+use crate::{Membership, PeerId, ReplicaConfig, TimelineId, timeline};
+
+/// The leaders of the followed cluster. Each call blocks, and returns the reason of a failure.
+pub trait Primary {
+    /// Returns the last committed entry.
+    fn committed(&mut self, partition: u32) -> Result<LogIndex, String>;
+    /// Returns some committed entries from `from` on.
+    fn entries(&mut self, partition: u32, from: LogIndex) -> Result<Vec<LogEntry>, String>;
+    /// Commits a fence.
+    fn fence(&mut self, partition: u32) -> Result<(), String>;
+}
+
+/// The distance of a [`Follower`] from the primary.
+#[derive(Debug, Clone, Default)]
+pub struct Lag {
+    /// The last entry that is known to exist.
+    pub newest: LogIndex,
+    /// The follower has all writes before this time.
+    pub complete_until: Time,
+    /// The failure of the last read from the primary.
+    pub primary_error: Option<String>,
+    /// The failure of the last read from the archive.
+    pub archive_error: Option<Fault>,
+}
+
+/// The copy of one partition. After an error of any method, the caller must open it again.
+pub struct Follower {
+    config: ArchiveConfig,
+    /// `None` until the store has responded.
+    archive: Option<Archive>,
+    disk: Arc<dyn Disk>,
+    options: LogOptions,
+    log: log::Opened,
+    state: ArchivedState,
+    lag: Lag,
+}
+
+impl Follower {
+    /// Opens the copy on a disk. The first start imports the newest archived checkpoint.
+    ///
+    /// # Errors
+    /// The disk failed, this build cannot apply an entry, or the store failed in the first start.
+    pub fn open(
+        config: ArchiveConfig,
+        disk: Arc<dyn Disk>,
+        service: &Arc<dyn Service>,
+        replica: &ReplicaConfig,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Follower, Fault> {
+        let options = LogOptions { segment_bytes: replica.segment_bytes, node: replica.node };
+        let rebuild = RebuildOptions { members: Some(sole_voter(options)), ..replica.into() };
+        let state = if log::preceding_entry(&*disk, options)?.is_some() {
+            ArchivedState::resume(unopened(&config), &disk, service, rebuild)?
+        } else {
+            let archive = open_archive(&config)?;
+            let state =
+                ArchivedState::open(archive, &disk, service, rebuild, Moment::End, progress)?;
+            disk.sync_folder("")?;
+            restart_log(&disk, options, state.position())?;
+            state
+        };
+        let StatePosition { index, term, .. } = state.position();
+        let mut log = log::open(Arc::clone(&disk), options, index, term, None)?;
+        log.reader.continue_history(index, state.log_hash())?;
+        let lag = Lag::default();
+        let mut follower = Follower { config, archive: None, disk, options, log, state, lag };
+        follower.apply_log()?;
+        follower.state.executor.state.set_replaying(false);
+        Ok(follower)
+    }
+
+    /// Fetches and applies the next entries. Returns true if more are waiting. [`Follower::lag`]
+    /// reports the failures of the primary and of the store.
+    ///
+    /// # Errors
+    /// The disk failed, or this build cannot apply an entry.
+    pub fn step(&mut self, now: Time, primary: &mut dyn Primary) -> Result<bool, Fault> {
+        let live = self.read_primary(primary);
+        self.lag.primary_error = live.as_ref().err().cloned();
+        let entries = live.unwrap_or_else(|_| self.read_archive().unwrap_or_default());
+        let has_advanced = !entries.is_empty();
+        self.append(entries)?;
+        self.apply_log()?;
+        if !self.log.reader.sealed_below(self.position().index).is_empty() {
+            self.shorten_log()?;
+            self.trim_history()?;
+        }
+        let is_current =
+            self.lag.primary_error.is_none() && self.position().index >= self.lag.newest;
+        if is_current {
+            self.lag.complete_until = now;
+        }
+        Ok(has_advanced && !is_current)
+    }
+
+    fn read_primary(&mut self, primary: &mut dyn Primary) -> Result<Vec<LogEntry>, String> {
+        let (committed, next) =
+            (primary.committed(self.partition())?, self.position().index.next());
+        self.lag.newest = self.lag.newest.max(committed);
+        if committed < next {
+            return Ok(Vec::new());
+        }
+        let entries = primary.entries(self.partition(), next)?;
+        if entries.is_empty() || entries.iter().zip(next.0..).any(|(entry, at)| entry.index.0 != at)
+        {
+            return Err(format!("the leader lacks entry {next}"));
+        }
+        Ok(entries)
+    }
+
+    fn read_archive(&mut self) -> Option<Vec<LogEntry>> {
+        let (last, hash, newest) = (self.position().index, self.state.log_hash(), self.lag.newest);
+        let (entries, newest) = self.with_archive(|archive| {
+            if archive.hash_at(last)?.is_some_and(|archived| archived != hash) {
+                return Err(other_log(archive, last));
+            }
+            let entries = archive.entries(last.next(), usize::MAX)?;
+            let is_new = entries.last().is_some_and(|entry| entry.index > newest);
+            // The search uses a copy, which keeps the current chunk in the cache.
+            Ok((entries, if is_new { archive.clone().end()?.index } else { newest }))
+        })?;
+        self.lag.newest = newest;
+        Some(entries)
+    }
+
+    /// Returns `None` and records the fault if the store fails.
+    fn with_archive<T>(
+        &mut self,
+        read: impl FnOnce(&mut Archive) -> Result<T, Fault>,
+    ) -> Option<T> {
+        let archive = self.archive.take().map_or_else(|| open_archive(&self.config), Ok);
+        let result = archive.and_then(|archive| read(self.archive.insert(archive)));
+        self.lag.archive_error = result.as_ref().err().cloned();
+        result.ok()
+    }
+
+    fn append(&mut self, mut entries: Vec<LogEntry>) -> Result<(), Fault> {
+        while !entries.is_empty() {
+            let mut bytes = 0;
+            let fits = |entry: &&LogEntry| {
+                bytes += entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES;
+                bytes <= self.options.frame_bytes_max()
+            };
+            let count = entries.iter().take_while(fits).count().max(1);
+            let batch = Batch { entries: entries.drain(..count).collect(), ..Batch::default() };
+            self.log.reader.extend(self.log.writer.append(&batch)?);
+        }
+        Ok(())
+    }
+
+    fn apply_log(&mut self) -> Result<(), Fault> {
+        let (last, bytes) = (self.log.reader.last(), self.config.chunk_bytes as u64);
+        while self.position().index < last {
+            for entry in self.log.reader.read(self.position().index.next(), last.next(), bytes)? {
+                if let Some(what) = self.state.apply(&entry)? {
+                    let detail = format!("entry {}: {what}; use the primary's build", entry.index);
+                    return Err(self.state.archive.fault("apply", detail));
+                }
+            }
+        }
+        self.lag.newest = self.lag.newest.max(last);
+        self.lag.complete_until = self.lag.complete_until.max(self.position().time);
+        Ok(())
+    }
+
+    /// Flushes all rows, copies all entries to the history, and removes the sealed log segments.
+    pub(super) fn shorten_log(&mut self) -> Result<(), Fault> {
+        self.state.flush()?;
+        let (last, reader) = (self.position().index, &mut self.log.reader);
+        while reader.history().end().0 < last {
+            let copied =
+                HistoryCopy::new(reader, last, self.state.log_hash(), false).run(&*self.disk)?;
+            reader.history_mut().add(copied.range);
+        }
+        let sealed = reader.sealed_below(last);
+        reader.retire(&sealed);
+        log::remove_segments(&*self.disk, &sealed)
+    }
+
+    fn trim_history(&mut self) -> Result<(), Fault> {
+        let oldest = |follower: &Follower, keep_from| {
+            follower.log.reader.history().oldest_file(keep_from, follower.config.history_bytes)
+        };
+        let Some(mut trim) = oldest(self, self.position().index)? else { return Ok(()) };
+        if !mutant("second site trims entries that are not archived") {
+            let end = self.with_archive(Archive::end).unwrap_or_default().index;
+            let Some(archived) = oldest(self, end.min(trim.last).next())? else { return Ok(()) };
+            trim = archived;
+            if self.with_archive(|archive| archive.hash_at(trim.last)) != Some(Some(trim.hash)) {
+                return Ok(());
+            }
+        }
+        self.log.reader.history_mut().forget(trim);
+        trim.run(&*self.disk)
+    }
+
+    /// Returns the rows as of the last entry.
+    pub fn publish(&mut self) -> View {
+        let state = &mut self.state.executor.state;
+        while let Some(job) = state.merge_job() {
+            state.merged(job.run());
+        }
+        state.publish()
+    }
+
+    /// Returns the last entry.
+    pub fn position(&self) -> StatePosition {
+        self.state.position()
+    }
+
+    /// Returns the distance from the primary as of the last step.
+    pub fn lag(&self) -> &Lag {
+        &self.lag
+    }
+
+    pub(super) fn partition(&self) -> u32 {
+        self.config.descriptor.partition
+    }
+
+    /// Returns true if the copy contains the primary's fence, and therefore all its writes.
+    pub(super) fn has_fence(&self) -> Result<bool, Fault> {
+        let followed = TimelineId(self.config.descriptor.timeline);
+        Ok(timeline::fenced(&self.state.executor.state)? == Some(followed))
+    }
+
+    /// Creates the object that makes the primary's leader log a fence.
+    pub(super) fn fence_archive(&self) -> Result<(), Fault> {
+        // A folder that is not mounted would accept the object.
+        open_archive(&self.config)?;
+        objects::create(&*self.config.store, &self.config.descriptor.fence_name(), &[]).map(drop)
+    }
+}
+
+/// Turns the files of a closed follower into those of a partition's only voter, which must then
+/// begin a timeline. Requires a successful [`take_over`](super::promotion::take_over). After a
+/// crash, the caller must repeat this call, and must not open the follower.
+///
+/// # Errors
+/// Returns the disk's fault.
+pub fn convert_to_replica(disk: &Arc<dyn Disk>, options: LogOptions) -> Result<(), Fault> {
+    let staging = Staging(Arc::clone(disk));
+    let Some(last) = SnapshotSource::open(&staging)?.map(|rows| rows.metadata().applied) else {
+        return disk.sync_folder("");
+    };
+    // A replica ignores the membership changes before a restart of its log.
+    restart_log(disk, options, last)?;
+    staging.publish(CHECKPOINT_FILE, CHECKPOINT_FILE)
+}
+
+fn restart_log(
+    disk: &Arc<dyn Disk>,
+    options: LogOptions,
+    last: StatePosition,
+) -> Result<(), Fault> {
+    let reset = Reset {
+        segment: SegmentNumber(1),
+        snapshot_index: last.index,
+        snapshot_term: last.term,
+        hard_state: HardState { term: last.term, ..HardState::default() },
+        membership: Some(sole_voter(options).encode()),
+    };
+    log::reset(disk, options, &reset)
+}
+
+fn sole_voter(options: LogOptions) -> Membership {
+    Membership::of_voters([PeerId::of(options.node)])
+}
+
+fn open_archive(config: &ArchiveConfig) -> Result<Archive, Fault> {
+    let missing = || unopened(config).fault("read", "the timeline is missing; check the URL");
+    config.open()?.ok_or_else(missing)
+}
+
+/// Returns an archive that serves only to name its location in faults.
+fn unopened(ArchiveConfig { store, descriptor, .. }: &ArchiveConfig) -> Archive {
+    Archive { store: Arc::clone(store), descriptor: descriptor.clone(), parent: None, cached: None }
+}

@@ -1,0 +1,49 @@
+//! Stops the work of a cluster that a second site has replaced.
+//!
+//! Invariant: no request takes effect after the fence in the log. The executor rejects attempts,
+//! because they may be queued already. This module rejects the other inputs.
+
+use onebox_service::attempt::Reply;
+use onebox_service::{Code, Fault};
+
+use super::{Replica, STOPPED};
+use crate::archive::archiver::Archiver;
+use crate::effect::StopReason;
+use crate::input::{Clock, Consistency, Input, Read};
+use crate::timeline::FENCED;
+
+impl Replica {
+    /// Returns true if the input was rejected. A linearizable read would miss the writes of the new
+    /// primary.
+    pub(super) fn reject_if_fenced(&mut self, input: &Input) -> bool {
+        let (Input::Read(Read { token, consistency: Consistency::Linearizable, .. })
+        | Input::ActivateVersion(token)
+        | Input::ResumeOutgoing(token)
+        | Input::SetApiKey(token, _)
+        | Input::TimerCommand(token, _)) = *input
+        else {
+            return false;
+        };
+        match self.is_leader().then(|| self.executor.is_fenced()) {
+            None | Some(Ok(false)) => return false,
+            Some(Ok(true)) => self.reply(token, Reply::refused(Code::Unavailable, FENCED)),
+            Some(Err(fault)) => {
+                self.reply(token, Reply::Retry(STOPPED));
+                self.stop(StopReason::Fault(fault));
+            }
+        }
+        true
+    }
+
+    /// Logs a fence that the archiver has found.
+    pub(super) fn fence_if_requested(&mut self, clock: Clock) -> Result<(), Fault> {
+        if let Some(current) = self.archiver.as_ref().and_then(Archiver::requested_fence)
+            && self.accepts_writes()
+            && !self.executor.is_fenced()?
+        {
+            self.begin_entry(clock)?;
+            self.executor.fence(current)?;
+        }
+        Ok(())
+    }
+}
