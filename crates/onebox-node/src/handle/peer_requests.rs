@@ -143,8 +143,9 @@ impl PartitionHandle {
             leader: leader.map_or(0, |leader| leader.0),
             term: replica.term.0,
             applied: replica.applied.0,
-            committed: replica.committed.0,
-            last: replica.last.0,
+            // The status is from the last tick, but a backup must contain all acknowledged writes.
+            committed: replica.committed.max(self.published()).0,
+            last: replica.last.max(self.published()).0,
             is_changing: members.is_joint(),
             voters: members.voters,
             learners: members.learners,
