@@ -298,7 +298,8 @@ fn import(
     let mut import = SnapshotImport::resume(staging, metadata)?;
     let done = manifest.parts.partition_point(|part| &part.after_key[..] < import.last_key());
     for part in done..manifest.parts.len() {
-        let rows = archive.rows(&manifest, part)?.rows;
+        let rows =
+            archive.rows(&manifest, part).or_else(|fault| import.flush().and(Err(fault)))?.rows;
         let rows = rows.iter().map(|row| (row.key[..].into(), row.value[..].into()));
         import.add(&rows.collect::<Vec<_>>())?;
         progress(Progress::Rows(import.rows(), manifest.head.rows_total));

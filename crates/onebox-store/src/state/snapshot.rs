@@ -240,9 +240,17 @@ impl SnapshotImport {
         if self.unwritten.memory() >= IMPORT_BUFFER_BYTES_MAX
             || buggify("an import writes early", 4)
         {
-            self.write(self.checkpoint.node())?;
+            self.flush()?;
         }
         Ok(())
+    }
+
+    /// Writes the rows received so far. [`SnapshotImport::resume`] continues after them.
+    ///
+    /// # Errors
+    /// Returns the disk's fault.
+    pub fn flush(&mut self) -> Result<(), Fault> {
+        self.write(self.checkpoint.node())
     }
 
     fn write(&mut self, node: NodeId) -> Result<(), Fault> {
