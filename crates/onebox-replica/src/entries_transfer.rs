@@ -48,8 +48,10 @@ impl EntriesSender {
         if self.reading || request.from > committed.0 {
             return None;
         }
-        let is_usable =
-            |kept: &KeptReader| kept.observer == from && request.from <= kept.committed.0;
+        let is_usable = |kept: &KeptReader| {
+            kept.observer == from
+                && (kept.reader.first()..=kept.committed).contains(&LogIndex(request.from))
+        };
         let (reader, committed) = match self.kept.take().filter(is_usable) {
             Some(kept) => (kept.reader, kept.committed),
             None if mutant("uncommitted entries sent to subscribers") => {
@@ -122,11 +124,12 @@ impl EntriesJob {
     pub fn run(self) -> Result<Box<EntriesRead>, Fault> {
         let EntriesJob { to, request, mut reader, committed, bytes } = self;
         let EntriesRequest { from, last } = request;
-        let first = LogIndex(from).max(reader.first());
+        // The read may reload the history, and so change the missing entries.
+        let missing = reader.missing().filter(|_| from < reader.first().0);
+        let first = missing.map_or(LogIndex(from), |(last, _)| last.next()).max(reader.first());
         let end = LogIndex(last).min(committed).min(reader.last()).next();
         let entries = if first < end { reader.read(first, end, bytes as u64)? } else { Vec::new() };
         let entries = entries.into_iter().map(RaftEntry::from).collect();
-        let missing = reader.missing().filter(|(last, _)| from <= last.0);
         let missing = missing.map(MissingEntries::from);
         let chunk = EntriesChunk { from, entries, missing };
         Ok(Box::new(EntriesRead { to, chunk, reader, committed }))

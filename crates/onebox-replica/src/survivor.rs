@@ -117,9 +117,9 @@ impl Survivor {
         LogEnd { term, index }
     }
 
-    /// Returns the oldest entry that the replica still has.
+    /// Returns the oldest entry that a recovery copies. The log may begin in a gap of the history.
     pub fn first_entry(&self) -> LogIndex {
-        self.log.first()
+        self.log.history().newest_gap().map_or(self.log.first(), |gap| gap.last.next())
     }
 
     /// Returns the last entry in the checkpoint.
@@ -170,7 +170,7 @@ impl Survivor {
         if let Some(gap) = self.log.history().newest_gap() {
             partition.skip_lost_entries(gap.last, gap.hash)?;
         }
-        let (mut next, end) = (self.log.first(), self.log.last().next());
+        let (mut next, end) = (self.first_entry(), self.log.last().next());
         while next < end {
             let entries = self.log.read(next, end, COPY_BYTES as u64)?;
             next = entries.last().expect("a read returns at least one entry").index.next();

@@ -532,7 +532,7 @@ impl Replica {
         }
         let (log, bytes) = (self.consensus.reader(), self.limits.snapshot_chunk_bytes);
         if let Some(archiver) = &self.archiver
-            && let Some(missing) = log.missing().filter(|(last, _)| request.from <= last.0)
+            && let Some(missing) = log.missing().filter(|_| request.from < log.first().0)
         {
             let job = self.archive_reader.request(&archiver.config, (to, request), missing, bytes);
             return self.effects.jobs.extend(job);

@@ -157,10 +157,13 @@ impl History {
 
     /// Returns the last entry that is missing before the consecutive entries up to `next`, and the
     /// log hash as of that entry. Returns `None` if no entry is missing.
+    ///
+    /// A trim can end after `next`. The result is then the end of the trim, because no file has an
+    /// earlier log hash.
     pub fn missing_before(&self, next: LogIndex) -> Option<(LogIndex, LogHash)> {
         let first = self.start_of(next);
-        let range = self.ranges.iter().rev().find(|range| range.first == first)?;
-        (first > LogIndex(1)).then(|| (LogIndex(first.0 - 1), range.hash_before))
+        let range = self.ranges.iter().find(|range| range.first >= first)?;
+        (first > LogIndex(1)).then(|| (LogIndex(range.first.0 - 1), range.hash_before))
     }
 
     /// Returns the newest gap.

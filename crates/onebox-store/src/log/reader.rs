@@ -221,7 +221,7 @@ impl LogReader {
     }
 
     /// Returns the entry before [`LogReader::first`] and the log hash as of it, if old entries are
-    /// missing.
+    /// missing. Returns a later entry if the history begins after the oldest segment.
     pub fn missing(&self) -> Option<(LogIndex, LogHash)> {
         self.history.missing_before(self.segments.first())
     }
