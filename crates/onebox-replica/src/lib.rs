@@ -33,6 +33,7 @@ pub mod input;
 mod leader;
 mod leadership_transfer;
 pub mod limits;
+mod lost_checkpoint;
 pub mod membership;
 pub mod peer;
 mod peers;

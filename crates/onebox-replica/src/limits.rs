@@ -187,6 +187,9 @@ pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
 /// Ticks for which a stopping leader without a successor waits for its last upload to the archive.
 pub const ARCHIVE_DRAIN_TICKS_MAX: u64 = 60;
 
+/// Ticks for which a replica that cannot rebuild its lost checkpoint waits for a leader.
+pub const LOST_CHECKPOINT_TICKS_MAX: u64 = 60;
+
 /// Consecutive failures after which the upload of a checkpoint starts over. Its read transaction
 /// keeps the checkpoint from reusing pages.
 pub const CHECKPOINT_UPLOAD_FAILURES_MAX: u32 = 10;

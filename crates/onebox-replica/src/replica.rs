@@ -47,6 +47,7 @@ use crate::index_fill::IndexFill;
 use crate::input::{Clock, Input, Token};
 use crate::leader::Leader;
 use crate::limits::Limits;
+use crate::lost_checkpoint::LostCheckpoint;
 use crate::membership::{Membership, PeerId};
 use crate::peer::PeerMessage;
 use crate::peers::Peers;
@@ -89,6 +90,7 @@ pub struct Replica {
     entries_sender: EntriesSender,
     archiver: Option<Archiver>,
     archive_reader: ArchiveReader,
+    lost_checkpoint: Option<LostCheckpoint>,
     jobs: BackgroundJobs,
     disk_space: DiskSpace,
     sync_stall: SyncStall,
@@ -267,7 +269,11 @@ impl Replica {
         self.effects.notices.extend(stalled);
         self.check_clock_skew(clock);
         self.executor.slow_requests.expire(clock.uptime);
-        if let Err(stop) = self.check_divergence().and_then(|()| self.compare_states()) {
+        if let Err(stop) = self
+            .check_divergence()
+            .and_then(|()| self.check_lost_checkpoint())
+            .and_then(|()| self.compare_states())
+        {
             return self.stop(stop);
         }
         self.consensus.tick();

@@ -356,6 +356,12 @@ impl Replica {
         Ok(())
     }
 
+    /// Limits the time that a replica without its checkpoint waits for a leader.
+    pub(super) fn check_lost_checkpoint(&mut self) -> Result<(), StopReason> {
+        let Some(lost) = &mut self.lost_checkpoint else { return Ok(()) };
+        lost.check(&self.consensus, self.archiver.is_some(), self.ticks)
+    }
+
     /// Handles the message of a leader whose log no longer has the entries that this replica needs.
     fn follow_shortened_log(&mut self, from: PeerId, log: SnapshotRequired) {
         if log.first_index == 0

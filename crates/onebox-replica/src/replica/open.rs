@@ -27,6 +27,7 @@ use crate::executor::Executor;
 use crate::history_transfer::{HistoryReceiver, HistorySender};
 use crate::index_fill::IndexFill;
 use crate::limits::{ELECTION_TICKS_MIN, Limits};
+use crate::lost_checkpoint::LostCheckpoint;
 use crate::membership::{Membership, PeerId};
 use crate::peers::Peers;
 use crate::reads::PositionReads;
@@ -131,7 +132,15 @@ impl Replica {
             Some(bytes) => decode_membership(&bytes)?,
             None => bootstrap.membership(id),
         };
-        let awaits_snapshot = awaits_snapshot(&membership, id, lost)?;
+        let lost_checkpoint = lost.map(|(last, _)| LostCheckpoint::new(last));
+        // If the log has lost its first segments, their entries may have added voters.
+        if let Some(lost) = &lost_checkpoint
+            && membership.voters == [id.0]
+            && applied == log.restarted_after
+        {
+            return Err(lost.fault(FaultKind::Corruption));
+        }
+        let awaits_snapshot = lost.is_some() || membership.is_empty();
         let first_membership = (is_new && !membership.is_empty()).then(|| membership.encode());
         if !membership.is_empty() {
             state.set_membership(membership.encode());
@@ -194,6 +203,7 @@ impl Replica {
             entries_sender: EntriesSender::default(),
             archiver: None,
             archive_reader: ArchiveReader::default(),
+            lost_checkpoint,
             jobs: BackgroundJobs::new(segment_bytes),
             disk_space: DiskSpace::default(),
             sync_stall: SyncStall::default(),
@@ -225,26 +235,6 @@ fn find_lost_checkpoint(
     let Some((before, term)) = log::preceding_entry(&**disk, options)? else { return Ok(None) };
     let is_complete = History::open(Arc::clone(disk))?.start_of(before.next()) == LogIndex(1);
     Ok((before > LogIndex(0) && !is_complete).then_some((before, term)))
-}
-
-/// Returns true if the replica must fetch its state from a peer.
-fn awaits_snapshot(
-    membership: &Membership,
-    id: PeerId,
-    lost: Option<(LogIndex, Term)>,
-) -> Result<bool, Fault> {
-    match lost {
-        Some((before, _)) if membership.voters == [id.0] => {
-            let detail = format!(
-                "checkpoint.redb is missing, entries up to {before} are missing in history/, and \
-                 there is no other voter with the state; start this node again when its archive is \
-                 reachable, or restore a backup"
-            );
-            Err(Fault::new(FaultKind::Corruption, "open", "log", detail))
-        }
-        Some(_) => Ok(true),
-        None => Ok(membership.is_empty()),
-    }
 }
 
 fn check_log_continues(log: &log::Opened, applied: LogIndex) -> Result<(), Fault> {

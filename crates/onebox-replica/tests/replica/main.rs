@@ -1,5 +1,6 @@
 //! Tests of replicas on memory disks. They control time, syncs, jobs and messages.
 
+mod archive;
 mod at_most_once;
 mod budgets;
 mod deliveries;
