@@ -98,10 +98,24 @@ pub enum Fault {
     /// After all other faults, a minority of the machines stays off, cut off, or without a working
     /// disk. The other machines must serve requests.
     BrokenMinority,
+    /// All requests to the object store fail.
+    StoreOutage,
+    /// Some requests to the object store fail.
+    StoreError,
+    /// Some uploads succeed, but report a failure.
+    StoreLostReply,
+    /// Some uploads report a failure, and their objects appear later.
+    StoreLateCreate,
+    /// Jobs reach the object store seconds late, so a deposed leader competes with its successor.
+    StoreSlow,
+    /// Some downloads are truncated, or have a flipped bit.
+    StoreGarbledRead,
+    /// Listings lack the newest objects.
+    StoreStaleListing,
 }
 
 /// All faults with their names.
-pub const FAULTS: [(Fault, &str); 39] = [
+pub const FAULTS: [(Fault, &str); 46] = [
     (Fault::Kill, "kill"),
     (Fault::PowerLoss, "power-loss"),
     (Fault::PowerLossAtWork, "power-loss-at-work"),
@@ -141,6 +155,13 @@ pub const FAULTS: [(Fault, &str); 39] = [
     (Fault::ConcurrentWrites, "concurrent-writes"),
     (Fault::SlowRequest, "slow-request"),
     (Fault::BrokenMinority, "broken-minority"),
+    (Fault::StoreOutage, "store-outage"),
+    (Fault::StoreError, "store-error"),
+    (Fault::StoreLostReply, "store-lost-reply"),
+    (Fault::StoreLateCreate, "store-late-create"),
+    (Fault::StoreSlow, "store-slow"),
+    (Fault::StoreGarbledRead, "store-garbled-read"),
+    (Fault::StoreStaleListing, "store-stale-listing"),
 ];
 
 /// The faults that are injected only on request, because they are most useful alone.
@@ -151,6 +172,17 @@ const OF_CONNECTIONS: [Fault; 3] = [Fault::HalfOpen, Fault::HangingDial, Fault::
 
 /// The longest time between two faults of connections of the same kind, in microseconds.
 const CONNECTION_FAULT_INTERVAL_MAX: u64 = 20_000_000;
+
+/// The faults of the object store. They begin shortly before other faults, to overlap with them.
+pub(crate) const OF_STORE: [Fault; 7] = [
+    Fault::StoreOutage,
+    Fault::StoreError,
+    Fault::StoreLostReply,
+    Fault::StoreLateCreate,
+    Fault::StoreSlow,
+    Fault::StoreGarbledRead,
+    Fault::StoreStaleListing,
+];
 
 /// The faults whose conditions seldom hold. They are drawn more often, and wait for the conditions.
 pub(crate) const CONDITIONAL: [Fault; 4] =
@@ -201,8 +233,11 @@ pub type Counts = BTreeMap<Fault, (u64, u64)>;
 pub(crate) fn draw(seed: u64, allowed: &[Fault], machines: usize, until: u64) -> Vec<Injection> {
     let mut random = Random::stream(seed, "faults", 0);
     let allowed = || allowed.iter().copied().filter(|fault| *fault != Fault::BrokenMinority);
-    let mut kinds: Vec<Fault> =
-        allowed().filter(|fault| !OF_CONNECTIONS.contains(fault) && !random.one_in(3)).collect();
+    let mut kinds: Vec<Fault> = allowed()
+        .filter(|fault| {
+            !OF_CONNECTIONS.contains(fault) && !OF_STORE.contains(fault) && !random.one_in(3)
+        })
+        .collect();
     if kinds.is_empty() {
         kinds = allowed().collect();
     }
@@ -230,6 +265,14 @@ pub(crate) fn draw(seed: u64, allowed: &[Fault], machines: usize, until: u64) ->
         if random.one_in(CONDITIONAL_ONE_IN) {
             let at = until / 4 + random.below(until / 2 + 1);
             list.push(draw_injection(&mut random, list.len(), at, &[fault], machines));
+        }
+    }
+    let of_store: Vec<Fault> = allowed().filter(|fault| OF_STORE.contains(fault)).collect();
+    for other in 0..list.len() {
+        if !of_store.is_empty() && random.one_in(2) {
+            let at = list[other].at.saturating_sub(random.below(1_000_000));
+            let injection = draw_injection(&mut random, list.len(), at, &of_store, machines);
+            list.push(Injection { lasts: injection.lasts + 2_000_000, ..injection });
         }
     }
     list

@@ -181,6 +181,15 @@ impl Simulation {
             Fault::Removal if runs => {
                 self.remove_until(injection.number % self.partitions.len(), machine, until)
             }
+            Fault::StoreOutage
+            | Fault::StoreError
+            | Fault::StoreLostReply
+            | Fault::StoreLateCreate
+            | Fault::StoreSlow
+            | Fault::StoreGarbledRead
+            | Fault::StoreStaleListing => {
+                self.store().map(|store| store.begin_fault(index, fault)).is_some()
+            }
             Fault::SlowRequest => self.send_endless_call(injection.number % self.partitions.len()),
             Fault::PowerLoss
             | Fault::PowerLossInRecovery
@@ -429,6 +438,13 @@ impl Simulation {
     pub(crate) fn end_fault(&mut self, index: usize) {
         let injection = self.plan.injections[index];
         self.network.end_fault(self.now, index);
+        if let Some(store) = self.store() {
+            store.end_fault(index);
+        }
+        if injection.fault == Fault::StoreSlow && self.injects(Fault::Transfer) {
+            // The delayed upload of the old leader competes with the uploads of the new leader.
+            self.transfer(injection.number % self.partitions.len(), injection.other);
+        }
         if injection.fault == Fault::SyncError
             && injection.random & 8 != 0
             && self.machines[injection.machine].process.is_some()
@@ -452,6 +468,9 @@ impl Simulation {
     pub(crate) fn end_all_faults(&mut self) {
         self.network.end_all_faults(self.now);
         self.connections.end_all_faults();
+        if let Some(store) = self.store() {
+            store.end_all_faults();
+        }
         self.ineffective_until = (0, 0);
         self.leaders_fail_until = 0;
         let now = self.now;

@@ -7,6 +7,7 @@
 //!
 //! Reading order: [`workload`], [`faults`], `plan`, `simulation`, `checker` and `invariants`.
 
+mod archive;
 mod checker;
 mod connections;
 mod degraded;
@@ -22,6 +23,7 @@ pub mod linearizability;
 mod machine;
 mod memory_quorum;
 mod network;
+mod object_store;
 mod operator;
 pub mod panics;
 mod partition;
@@ -32,6 +34,7 @@ pub mod random;
 mod rebuild;
 mod recovery;
 pub mod register;
+mod restore;
 pub mod shrink;
 mod simulation;
 pub mod specs;
@@ -43,6 +46,7 @@ mod traffic;
 mod turn_effects;
 pub mod workload;
 
+pub use archive::{ArchiveCounts, ArchivePath};
 pub use faults::{FAULTS, Fault, Injection};
 pub use invariants::{FailedInvariant, Verdict};
 pub use onebox_replica::Durability;

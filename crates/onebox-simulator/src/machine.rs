@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use onebox_replica::archive::fetch_missing_state;
 use onebox_replica::dispatcher::{Dispatcher, DispatcherConfig};
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
@@ -16,6 +17,7 @@ use onebox_store::log::LogWriter;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
+use crate::archive::{ArchivePath, ClusterArchive};
 use crate::endless::{EndlessTurn, ReceivedReports};
 use crate::folder::FolderDisk;
 use crate::invariants::Violation;
@@ -48,6 +50,7 @@ pub(crate) struct Machine {
     /// The identity of the node whose data is on the disk.
     pub(crate) node: NodeId,
     pub(crate) bootstrap: Bootstrap,
+    pub(crate) archive: Option<ClusterArchive>,
     pub(crate) process: Option<Process>,
     /// The build that the next process runs.
     pub(crate) build: Build,
@@ -201,6 +204,11 @@ impl RunningReplica {
         status.events_from <= LogIndex(1) && status.events_missing == 0
     }
 
+    /// Returns the last applied entry and the digest of the rows. No entry may be in flight.
+    pub(crate) fn state(&self) -> (LogIndex, u128) {
+        (self.replica.status().applied, self.replica.digests().1)
+    }
+
     /// Begins to write a log frame.
     pub(crate) fn begin_frame(&mut self, frame: PersistBatch) {
         let pending = self.log().frame.replace(frame);
@@ -227,6 +235,7 @@ impl Machine {
             disk: MemoryDisk::new(),
             node,
             bootstrap,
+            archive: None,
             process: None,
             build: Build::New,
             incarnation: 0,
@@ -300,25 +309,7 @@ impl Machine {
         }
         let mut replicas = Vec::with_capacity(plan.partitions);
         for partition in 0..plan.partitions {
-            let config = replica::ReplicaConfig {
-                limits: plan.limits,
-                node: self.node,
-                seed: self.random.next_u64(),
-                segment_bytes: plan.segment_bytes,
-                cache_bytes: plan.cache_bytes,
-                flush_bytes_target: plan.flush_bytes,
-                election_ticks: plan.election_ticks,
-                bootstrap: self.bootstrap.clone(),
-                durability: plan.durability,
-                ack_policy: match plan.ack_policy {
-                    AckPolicy::Executed { .. } => AckPolicy::Executed { build: self.build as u64 },
-                    AckPolicy::Committed | AckPolicy::Applied => plan.ack_policy,
-                },
-            };
-            let opened = self
-                .disk_of(partition, plan)
-                .and_then(|disk| RunningReplica::open(&disk, service, config, plan.dispatcher));
-            match opened {
+            match self.open_replica(partition, service, plan) {
                 Ok(running) => replicas.push(running),
                 Err(fault) => {
                     self.abandon(replicas);
@@ -331,6 +322,45 @@ impl Machine {
         self.promises.resize_with(plan.partitions, Promises::default);
         self.process = Some(Process { started: now, build: self.build, ticks: 0, replicas });
         Ok(())
+    }
+
+    pub(crate) fn replica_config(&mut self, plan: &Plan) -> replica::ReplicaConfig {
+        replica::ReplicaConfig {
+            limits: plan.limits,
+            node: self.node,
+            seed: self.random.next_u64(),
+            segment_bytes: plan.segment_bytes,
+            cache_bytes: plan.cache_bytes,
+            flush_bytes_target: plan.flush_bytes,
+            election_ticks: plan.election_ticks,
+            bootstrap: self.bootstrap.clone(),
+            durability: plan.durability,
+            ack_policy: match plan.ack_policy {
+                AckPolicy::Executed { .. } => AckPolicy::Executed { build: self.build as u64 },
+                AckPolicy::Committed | AckPolicy::Applied => plan.ack_policy,
+            },
+        }
+    }
+
+    fn open_replica(
+        &mut self,
+        partition: usize,
+        service: &Arc<dyn Service>,
+        plan: &Plan,
+    ) -> Result<RunningReplica, Fault> {
+        let config = self.replica_config(plan);
+        let disk = self.disk_of(partition, plan)?;
+        let Some(cluster) = &self.archive else {
+            return RunningReplica::open(&disk, service, config, plan.dispatcher);
+        };
+        let archive = cluster.config(partition);
+        // After a failure, a node starts without a state from the archive.
+        if let Ok(Some(_)) = fetch_missing_state(&archive, &disk, service, &config, &mut |_| {}) {
+            cluster.store.count(ArchivePath::FetchedState);
+        }
+        let mut running = RunningReplica::open(&disk, service, config, plan.dispatcher)?;
+        running.replica.set_archive(archive);
+        Ok(running)
     }
 
     /// Returns the replica of a partition, if the process is running.

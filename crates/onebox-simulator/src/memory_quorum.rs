@@ -9,7 +9,7 @@ use onebox_replica::{Durability, PeerId};
 use onebox_store::log::LogEntry;
 use onebox_store::{LogIndex, Term};
 
-use crate::faults::Fault;
+use crate::faults::{Fault, OF_STORE};
 use crate::invariants::Violation;
 use crate::machine::{Machine, ReplicaId};
 use crate::random::Random;
@@ -62,6 +62,7 @@ impl Simulation {
     pub(crate) fn omits(&self, fault: Fault) -> bool {
         self.plan.spares_majority
             && !WITHOUT_CRASH.contains(&fault)
+            && !OF_STORE.contains(&fault)
             && 2 * (self.unclean_machines() + 1) >= self.machines.len()
     }
 

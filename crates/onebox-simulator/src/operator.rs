@@ -22,6 +22,7 @@ impl Simulation {
         self.continue_upgrade();
         for partition in 0..self.partitions.len() {
             self.change_members(partition);
+            self.move_subscriber(partition);
             if !self.partitions[partition].has_second_tenant {
                 self.create_tenant(partition);
             } else {

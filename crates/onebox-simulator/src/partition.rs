@@ -13,6 +13,7 @@ use onebox_store::state::View;
 
 use crate::checker::Checker;
 use crate::invariants::Violation;
+use crate::invariants::archive_has_committed_entries::ArchivedEntries;
 use crate::invariants::messages_execute_once::ForeignReceipts;
 use crate::workload::{Operation, TENANTS, Workload};
 
@@ -29,6 +30,9 @@ pub(crate) struct Partition {
     /// Operations that were repeated before they had a result, by their position.
     pub(crate) given_up: BTreeSet<usize>,
     pub(crate) checker: Checker,
+    pub(crate) archived: ArchivedEntries,
+    /// The entry that the archive must reach after the last fault.
+    pub(crate) archive_goal: LogIndex,
     pub(crate) foreign_receipts: ForeignReceipts,
     /// True once a write is acknowledged that began after the last fault.
     pub(crate) has_recovered: bool,
@@ -50,6 +54,8 @@ impl Partition {
             operations: Vec::new(),
             given_up: BTreeSet::new(),
             checker,
+            archived: ArchivedEntries::default(),
+            archive_goal: LogIndex(0),
             foreign_receipts: ForeignReceipts::new(),
             has_recovered: false,
             next_read: LogIndex(1),

@@ -59,6 +59,7 @@ impl Simulation {
                     && self.have_lagging_caught_up();
                 if recovered && self.now > since + self.plan.election_timeout() {
                     self.phase = Phase::CatchingUp { since: self.now };
+                    self.begin_archive_catch_up();
                 } else if self.now > since + limit {
                     let message = format!(
                         "no write was acknowledged within {} after the last fault, or a repaired \
@@ -71,7 +72,7 @@ impl Simulation {
             }
             Phase::CatchingUp { since } => {
                 let limit = self.recovery_limit() + self.plan.request_timeout + self.fetch_limit();
-                if self.has_caught_up() {
+                if self.has_caught_up() && self.check_archive_caught_up().is_ok() {
                     self.phase = Phase::Done;
                     self.check_whole_run();
                 } else if self.now > since + limit {
@@ -79,6 +80,11 @@ impl Simulation {
                         self.check_timers().and_then(|()| self.check_deliveries())
                     {
                         return self.violated(invariant, message);
+                    }
+                    if self.has_caught_up()
+                        && let Err((invariant, message)) = self.check_archive_caught_up()
+                    {
+                        return self.stuck(invariant, message);
                     }
                     let message = format!(
                         "some replicas have not caught up {} after the last request: {}",
@@ -266,6 +272,7 @@ impl Simulation {
             needs_recovery: self.needs_recovery,
             entries: checkers().map(|checker| checker.entries.last().0).sum(),
             messages: (self.network.sent, self.network.lost, self.network.duplicated),
+            archive: self.store().map(|store| store.counts().clone()),
             faults: self.fault_counts,
             buggified,
             trace_hash: self.trace.hash(),

@@ -4,7 +4,7 @@
 use onebox_replica::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
 
-use crate::faults::{self, FAULTS, Fault, Injection, SPECIAL};
+use crate::faults::{self, FAULTS, Fault, Injection, OF_STORE, SPECIAL};
 use crate::random::Random;
 
 const KIB: usize = 1024;
@@ -27,6 +27,8 @@ pub struct Options {
     pub partitions: Option<usize>,
     /// The durability of all replicas.
     pub durability: Durability,
+    /// True if the cluster has an archive with any seed, and not only with a third of the seeds.
+    pub archive: bool,
     /// The kinds of faults that may be injected.
     pub faults: Vec<Fault>,
     /// The numbers of the faults to inject, of all faults that are drawn from the seed. `None`
@@ -54,6 +56,7 @@ impl Options {
             machines: None,
             partitions: None,
             durability: Durability::Disk,
+            archive: false,
             faults,
             keep: None,
             requests_per_second: 60,
@@ -78,6 +81,7 @@ pub(crate) struct Plan {
     pub(crate) dispatcher: DispatcherConfig,
     /// The second tenant of each partition has a subscription with a webhook.
     pub(crate) has_webhooks: bool,
+    pub(crate) has_archive: bool,
     /// Microseconds from an input to the next turn. The turn processes all inputs that have arrived
     /// by then.
     pub(crate) turn_delay: u64,
@@ -133,11 +137,13 @@ impl Plan {
             session_idle_max: random.choose(&[20 * SECOND, 3600 * SECOND]),
             ..Limits::default()
         };
+        let has_archive = options.archive || Random::stream(options.seed, "archive", 0).one_in(3);
         let allowed: Vec<Fault> = options
             .faults
             .iter()
             .copied()
             .filter(|fault| *fault != Fault::Upgrade || has_previous_build)
+            .filter(|fault| has_archive || !OF_STORE.contains(fault))
             .collect();
         let mut injections = faults::draw(options.seed, &allowed, machines, options.micros);
         if let Some(keep) = &options.keep {
@@ -188,6 +194,7 @@ impl Plan {
                 slow_retry_max: SECOND,
             },
             has_webhooks: random.one_in(3),
+            has_archive,
             durability: options.durability,
             spares_majority: options.durability == Durability::Memory && !random.one_in(4),
         };

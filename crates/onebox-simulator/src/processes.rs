@@ -50,8 +50,11 @@ impl Simulation {
                     partition.checker.positions.add(started.id(), applied);
                 }
                 let mut partitions = 0..self.partitions.len();
-                let checked =
-                    partitions.try_for_each(|number| events_are_kept::check(started, number));
+                let checked = partitions.try_for_each(|number| {
+                    self.check_uploads(number)?;
+                    let archived = self.partitions[number].archived.last();
+                    events_are_kept::check(&mut self.machines[machine], number, archived)
+                });
                 if let Err((invariant, message)) =
                     checked.and_then(|()| self.machines[machine].check_promises())
                 {

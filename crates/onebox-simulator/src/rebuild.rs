@@ -1,15 +1,15 @@
 //! The invariant "the log rebuilds the state": without its checkpoint, a machine applies the same
-//! entries with the same results, from its history and log alone.
+//! entries with the same results, from its history, its log and the archive alone.
 
 use onebox_replica::Input;
-use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_service::{Time, buggify};
+use onebox_service::Time;
 use onebox_store::Disk;
 use onebox_store::memory::CrashKind;
 
 use crate::invariants::{Verdict, Violation};
 use crate::machine::{Machine, START};
 use crate::panics::catch;
+use crate::recovery::OLD_TIMELINE;
 use crate::simulation::Simulation;
 use crate::turn_effects::TurnEffects;
 
@@ -59,13 +59,17 @@ const LOG_TIME_AHEAD_MAX: u64 = 2 * 3_600_000_000;
 
 impl Simulation {
     /// Performs the last check of a run without violations, and returns the final verdict.
-    pub(crate) fn finish(&mut self) -> Verdict {
-        let (invariant, message) =
-            match catch(|| self.check_time().and_then(|()| self.check_rebuild())) {
-                Ok(Ok(())) => return Verdict::Passed,
-                Ok(Err(violation)) => violation,
-                Err(message) => ("nothing panics", message),
-            };
+    pub(crate) fn finish(&mut self, has_wrong_hashes: bool) -> Verdict {
+        let check = || {
+            self.check_time()?;
+            self.check_archive(has_wrong_hashes)?;
+            self.check_rebuild(has_wrong_hashes)
+        };
+        let (invariant, message) = match catch(check) {
+            Ok(Ok(())) => return Verdict::Passed,
+            Ok(Err(violation)) => violation,
+            Err(message) => ("nothing panics", message),
+        };
         self.violated(invariant, message);
         self.verdict.take().expect("a violation sets the verdict")
     }
@@ -95,8 +99,8 @@ impl Simulation {
 
     /// Starts a copy of a machine without its checkpoints, and compares every entry that the copy
     /// applies. Prefers a machine that installed a snapshot and fetched older entries from peers.
-    fn check_rebuild(&mut self) -> Result<(), Violation> {
-        if buggify::happened(LEADER_MEMORY_FAILS) {
+    fn check_rebuild(&mut self, has_wrong_hashes: bool) -> Result<(), Violation> {
+        if has_wrong_hashes {
             // A replica without peers cannot tell that the hashes in the log are wrong.
             return Ok(());
         }
@@ -108,6 +112,7 @@ impl Simulation {
             return Ok(());
         };
         let mut copy = Machine::new(0, 0, original.node, original.bootstrap.clone());
+        copy.archive = original.archive.as_ref().map(|archive| archive.copy(OLD_TIMELINE));
         copy.disk = original.disk.crash_image(0, CrashKind::KeepAll);
         for file in copy.disk.files().iter().filter(|file| file.ends_with("checkpoint.redb")) {
             copy.disk.remove(file).map_err(|fault| (INVARIANT, fault.to_string()))?;
@@ -115,6 +120,14 @@ impl Simulation {
         copy.start(self.now, &self.service, plan)
             .map_err(|(_, fault)| (INVARIANT, fault.to_string()))?;
         for (number, partition) in partitions.iter_mut().enumerate() {
+            let started = copy.running(number).expect("the copy is running");
+            let (index, digest) = started.state();
+            let is_archived =
+                partition.archived.newest_checkpoint() >= started.replica.status().local_from;
+            let known = partition.checker.entries.get(index);
+            if is_archived && known.is_some_and(|known| known.digest != digest) {
+                return Err((INVARIANT, format!("the archive does not restore entry {index}")));
+            }
             let compare = &mut |effects: &mut TurnEffects| {
                 for entry in effects.applied.drain(..) {
                     let known = partition.checker.entries.add(machine, entry);

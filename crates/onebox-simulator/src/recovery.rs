@@ -22,7 +22,7 @@ use onebox_store::{Disk, LogIndex, NodeId};
 
 use crate::checker::Checker;
 use crate::invariants::Violation;
-use crate::machine::Machine;
+use crate::machine::{Machine, RunningReplica};
 use crate::panics::catch;
 use crate::plan::Plan;
 use crate::random::Random;
@@ -37,12 +37,14 @@ const RESET: &str = "a reset of log time revives no request";
 const TIME_RESET: i64 = 3 * 365 * 24 * 3_600_000_000;
 /// One in so many checks of the operator is a rehearsal.
 const REHEARSALS_ONE_IN: u64 = 48;
+/// One in so many recovered partitions continues the archive. The check replays all entries.
+const ARCHIVED_ONE_IN: u64 = 3;
 /// Requests that a rehearsal sends again.
 const REPEATED_MAX: usize = 8;
 /// The node of the recovered cluster, and the timelines before and after.
-const NODE: NodeId = NodeId(0x7ec0_7e7e_d000_0000);
-const OLD_TIMELINE: TimelineId = TimelineId(1);
-const NEW_TIMELINE: TimelineId = TimelineId(2);
+pub(crate) const NODE: NodeId = NodeId(0x7ec0_7e7e_d000_0000);
+pub(crate) const OLD_TIMELINE: TimelineId = TimelineId(1);
+pub(crate) const NEW_TIMELINE: TimelineId = TimelineId(2);
 
 impl Simulation {
     pub(crate) fn rehearse_recovery(&mut self) {
@@ -87,7 +89,12 @@ impl Simulation {
                 checker: &partition.checker,
                 rebuilds: random.one_in(2),
             };
-            lost.recover(&images, &self.service, self.now)?;
+            if let Some(mut recovered) = lost.recover(&images, &self.service, self.now)? {
+                if self.archive.is_some() && random.one_in(ARCHIVED_ONE_IN) {
+                    self.check_new_timeline(&mut recovered)?;
+                }
+                recovered.machine.kill();
+            }
         }
         Ok(())
     }
@@ -108,7 +115,7 @@ impl Lost<'_> {
         images: &[(MemoryDisk, NodeId)],
         service: &Arc<dyn Service>,
         now: u64,
-    ) -> Result<(), Violation> {
+    ) -> Result<Option<Recovered>, Violation> {
         let fault = |fault: onebox_service::Fault| (LOSS, fault.to_string());
         // A replica without a state, which waits for its first snapshot, cannot be recovered from.
         let open = |(disk, node): &(MemoryDisk, NodeId)| {
@@ -120,7 +127,7 @@ impl Lost<'_> {
         let mut survivors: Vec<Survivor> = images.iter().filter_map(open).collect();
         let held = survivors.iter().map(|survivor| self.last_held(survivor)).max();
         let logs: Vec<LogEnd> = survivors.iter().map(Survivor::log_end).collect();
-        let (Some(held), Some(selected)) = (held, most_complete(&logs)) else { return Ok(()) };
+        let (Some(held), Some(selected)) = (held, most_complete(&logs)) else { return Ok(None) };
 
         let mut machine = Machine::new(0, 0, NODE, Bootstrap::Single);
         let disk = machine.disk_of(self.partition, self.plan).map_err(fault)?;
@@ -136,13 +143,7 @@ impl Lost<'_> {
             return Err((LOSS, format!("a survivor has entry {held}, the new log ends at {last}")));
         }
         machine.start(now, service, self.plan).map_err(|(_, error)| fault(error))?;
-        let mut recovered = Recovered {
-            machine,
-            partition: self.partition,
-            now,
-            replies: BTreeMap::new(),
-            token: 0,
-        };
+        let mut recovered = Recovered::new(machine, self.partition, now);
         let entries = recovered.take_turns().map_err(|what| (LOSS, what))?;
         self.check_entries(&recovered, &entries, held)?;
         let ended = EndedTimeline { id: OLD_TIMELINE, last };
@@ -150,8 +151,7 @@ impl Lost<'_> {
         self.check_positions(&recovered, last)?;
         self.check_requests(&mut recovered, held)?;
         self.check_time_reset(&mut recovered, held).map_err(|what| (RESET, what))?;
-        recovered.machine.kill();
-        Ok(())
+        Ok(Some(recovered))
     }
 
     fn options(&self, node: NodeId) -> LogOptions {
@@ -259,22 +259,30 @@ impl Lost<'_> {
     }
 }
 
-/// The recovered partition, on a machine without peers.
-struct Recovered {
-    machine: Machine,
-    partition: usize,
+/// A recovered or restored partition, on a machine without peers.
+pub(crate) struct Recovered {
+    pub(crate) machine: Machine,
+    pub(crate) partition: usize,
     now: u64,
     replies: BTreeMap<Token, Reply>,
     token: u64,
 }
 
 impl Recovered {
-    fn running(&self) -> &crate::machine::RunningReplica {
+    pub(crate) fn new(machine: Machine, partition: usize, now: u64) -> Recovered {
+        Recovered { machine, partition, now, replies: BTreeMap::new(), token: 0 }
+    }
+
+    pub(crate) fn running_mut(&mut self) -> &mut RunningReplica {
+        self.machine.running_mut(self.partition).expect("the copy is running")
+    }
+
+    pub(crate) fn running(&self) -> &RunningReplica {
         self.machine.running(self.partition).expect("the copy is running")
     }
 
     /// Takes turns until nothing is left to do. Returns the applied entries.
-    fn take_turns(&mut self) -> Result<Vec<AppliedEntry>, String> {
+    pub(crate) fn take_turns(&mut self) -> Result<Vec<AppliedEntry>, String> {
         let mut applied = Vec::new();
         let replies = &mut self.replies;
         self.machine.run_alone(self.partition, self.now, &mut |effects| {
@@ -286,11 +294,10 @@ impl Recovered {
     }
 
     /// Sends an input and returns the reply.
-    fn send(&mut self, input: impl FnOnce(Token) -> Input) -> Result<Reply, String> {
+    pub(crate) fn send(&mut self, input: impl FnOnce(Token) -> Input) -> Result<Reply, String> {
         self.token += 1;
         let token = Token(self.token);
-        let running = self.machine.running_mut(self.partition).expect("the copy is running");
-        running.inbox.push(input(token));
+        self.running_mut().inbox.push(input(token));
         self.take_turns()?;
         self.replies.remove(&token).ok_or_else(|| "the replica does not reply".to_owned())
     }

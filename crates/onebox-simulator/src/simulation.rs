@@ -12,7 +12,8 @@ use onebox_replica::LEADER_DECIDES_WRONGLY;
 use onebox_replica::dispatcher::{Action, Completion};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
-    Bootstrap, Durability, Input, Membership, Notice, PeerId, PeerMessage, Query, SlowRequest,
+    Bootstrap, Durability, Input, Job, JobDone, Membership, Notice, PeerId, PeerMessage, Query,
+    SlowRequest,
 };
 use onebox_service::attempt::{Attempt, Reply, RequestId};
 use onebox_service::buggify::{self, FireCounts};
@@ -20,6 +21,7 @@ use onebox_service::execute::{self, Context};
 use onebox_service::{Code, Failure, FaultKind, Service, Time};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
+use crate::archive::{ArchiveCounts, ClusterArchive};
 use crate::connections::{Connections, Link, SocketEvent};
 use crate::deliveries::Origin;
 use crate::endless::take_endless_call;
@@ -149,6 +151,7 @@ pub(crate) struct Simulation {
     pub(crate) plan: Plan,
     pub(crate) machines: Vec<Machine>,
     pub(crate) network: Network,
+    pub(crate) archive: Option<ClusterArchive>,
     pub(crate) connections: Connections,
     pub(crate) fault_counts: Counts,
     pub(crate) partitions: Vec<Partition>,
@@ -231,6 +234,8 @@ pub struct Report {
     pub faults: Counts,
     /// How often each rare condition of `buggify` was triggered.
     pub buggified: FireCounts,
+    /// How often each rare path of the archive was reached; `None` without an archive.
+    pub archive: Option<ArchiveCounts>,
     /// A hash of everything that happened. Equal runs have equal hashes.
     pub trace_hash: u64,
     /// The events of the run.
@@ -261,9 +266,10 @@ pub fn run(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -
             );
         }
     };
+    let has_wrong_hashes = buggify::happened(LEADER_MEMORY_FAILS);
     let buggified = buggify::end();
     let verdict = match verdict {
-        Verdict::Passed => simulation.finish(),
+        Verdict::Passed => simulation.finish(has_wrong_hashes),
         failed => failed,
     };
     // A process with a corrupt checkpoint is never dropped, and would keep the memory of its disk.
@@ -286,13 +292,16 @@ impl Simulation {
             .collect();
         let voters: Vec<PeerId> = nodes.iter().map(|node| PeerId::of(*node)).collect();
         let build = if plan.upgrades { Build::Old } else { Build::New };
+        let archive = plan.has_archive.then(|| ClusterArchive::draw(options.seed, plan.partitions));
         let machine = |(number, node): (usize, &NodeId)| Machine {
             build,
+            archive: archive.clone(),
             ..Machine::new(options.seed, number, *node, Bootstrap::Voters(voters.clone()))
         };
         Simulation {
             now: 0,
             machines: nodes.iter().enumerate().map(machine).collect(),
+            archive,
             network: Network::new(options.seed, plan.machines + plan.gateways, plan.link_delay),
             connections: Connections::new(options.seed, plan.machines),
             fault_counts: Counts::default(),
@@ -567,7 +576,9 @@ impl Simulation {
             self.reply(replica, token, reply, position);
         }
         for job in effects.jobs.drain(..) {
-            let when = self.now + self.draw_disk_delay(machine, self.plan.job_delay);
+            let when = self.now
+                + self.draw_disk_delay(machine, self.plan.job_delay)
+                + self.draw_store_delay(&job);
             let running = self.running_mut(replica);
             running.jobs_started += 1;
             let number = running.jobs_started;
@@ -716,14 +727,26 @@ impl Simulation {
             return self.at(when, Event::RunJob(replica, incarnation, number));
         }
         let now = self.now;
+        let trim = match self.running_mut(replica).jobs[&number] {
+            Job::TrimHistory(trim) => Some(trim),
+            _ => None,
+        };
         let done = catch(|| self.machines[machine].run_job(now, replica.partition, number));
         // Prefetch has a thread of its own, and no replica waits for it.
         drop(take_endless_call());
         if self.machines[machine].has_lost_power() {
             return self.power_loss(machine);
         }
-        match done {
-            Err(message) => self.violated("nothing panics", message),
+        let checked = done.map_err(|message| ("nothing panics", message)).and_then(|done| {
+            match (&done, trim) {
+                (JobDone::Archive(_), _) => self.check_uploads(replica.partition)?,
+                (JobDone::TrimHistory(Ok(())), Some(trim)) => self.check_trim(replica, trim)?,
+                _ => {}
+            }
+            Ok(done)
+        });
+        match checked {
+            Err((invariant, message)) => self.violated(invariant, message),
             Ok(done) => self.give(replica, Input::JobDone(done)),
         }
     }

@@ -6,17 +6,30 @@ use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{AppliedEntry, Input, PeerMessage};
 use onebox_store::LogIndex;
 
+use crate::archive::ArchivePath;
 use crate::invariants::Violation;
 use crate::machine::ReplicaId;
-use crate::simulation::Simulation;
+use crate::simulation::{Phase, Simulation};
 
 /// The id of all subscribers. No machine has it.
 const SUBSCRIBER: u64 = u64::MAX;
 /// At each tick, one of this number of replicas gets a request.
 const REQUEST_TICKS: u64 = 8;
+/// With an archive, one of this number of checks of the operator moves the subscriber.
+const MOVES_ONE_IN: u64 = 16;
 const INVARIANT: &str = "subscribers read all committed entries in order";
 
 impl Simulation {
+    /// Sometimes moves the subscriber to an entry that may be trimmed, or to the end of the log.
+    pub(crate) fn move_subscriber(&mut self, partition: usize) {
+        if self.archive.is_some() && self.phase == Phase::Faults && self.random.one_in(MOVES_ONE_IN)
+        {
+            let partition = &mut self.partitions[partition];
+            let next = partition.checker.entries.last().next().0;
+            partition.next_read = LogIndex(self.random.between(1, 2 * next).min(next));
+        }
+    }
+
     /// Requests the next entries from a replica that has applied them.
     pub(crate) fn request_entries(&mut self, replica: ReplicaId) {
         let Some(running) = self.machines[replica.machine].running(replica.partition) else {
@@ -66,11 +79,15 @@ impl Simulation {
             }
             partition.next_read = partition.next_read.next();
         }
+        let sender = self.machines[sender.machine].running(sender.partition);
+        if sender.is_some_and(|sender| chunk.from < sender.replica.status().local_from.0) {
+            self.count(ArchivePath::Read);
+        }
         Ok(())
     }
 }
 
-fn is_equal(entry: &RaftEntry, committed: &AppliedEntry) -> bool {
+pub(crate) fn is_equal(entry: &RaftEntry, committed: &AppliedEntry) -> bool {
     let has_records = entry.kind == u32::from(KIND_DATA) && !entry.data.is_empty();
     let chain = || Entry::decode(&entry.data).and_then(|entry| entry.chain_after());
     entry.term == committed.term.0 && (!has_records || chain() == Ok(committed.chain))

@@ -196,6 +196,13 @@ fn span_of(fault: Fault) -> Option<SpanKind> {
         | Fault::PowerLossInRecovery
         | Fault::ConcurrentWrites
         | Fault::SlowRequest
+        | Fault::StoreOutage
+        | Fault::StoreError
+        | Fault::StoreLostReply
+        | Fault::StoreLateCreate
+        | Fault::StoreSlow
+        | Fault::StoreGarbledRead
+        | Fault::StoreStaleListing
         | Fault::BrokenMinority => None,
     }
 }

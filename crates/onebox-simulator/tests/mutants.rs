@@ -79,6 +79,15 @@ const MUTANTS: &[(&str, u64)] = &[
     ("uncommitted entries sent to subscribers", 60),
 ];
 
+/// The mutants that need an archive.
+const ARCHIVE_MUTANTS: &[(&str, u64)] = &[
+    ("uncommitted entries archived", 20),
+    ("result of an upload ignored", 20),
+    ("checkpoint archived without a part", 20),
+    ("history trimmed before its upload", 30),
+    ("restore passes its moment", 10),
+];
+
 /// The mutants that need a quorum in memory.
 const MEMORY_MUTANTS: &[(&str, u64)] = &[
     ("unclean stop ignored", 30),
@@ -105,10 +114,13 @@ const SAMPLE: &[&str] = &[
     "half-open connection kept",
     "apply is not deterministic",
     "history file deleted",
+    "restore passes its moment",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.
-const NEEDED_FAULTS: [(&str, &[Fault]); 7] = [
+const NEEDED_FAULTS: [(&str, &[Fault]); 9] = [
+    ("checkpoint archived without a part", &[Fault::StoreError]),
+    ("history trimmed before its upload", &[Fault::StoreOutage]),
     ("dial without a timeout", &[Fault::HangingDial]),
     ("handshake without a timeout", &[Fault::HangingDial]),
     ("half-open connection kept", &[Fault::HalfOpen]),
@@ -126,7 +138,7 @@ fn setting(name: &str, default: u64) -> u64 {
 fn the_simulator_finds_every_mutant() {
     let (searches, seeds_max) = (setting("MUTANT_RUNS", 1), setting("MUTANT_SEEDS", 2_000));
     let (only, wants_all) = (std::env::var("MUTANT").ok(), setting("MUTANT_ALL", 0) == 1);
-    let mutants = || MUTANTS.iter().chain(MEMORY_MUTANTS);
+    let mutants = || MUTANTS.iter().chain(MEMORY_MUTANTS).chain(ARCHIVE_MUTANTS);
     let is_selected = |name: &str| match &only {
         Some(only) => only == name,
         None => wants_all || SAMPLE.contains(&name),
@@ -147,6 +159,7 @@ fn the_simulator_finds_every_mutant() {
             let found = (1..=seeds_max).find_map(|number| {
                 let mut options = Options::of_seed(1_000_000 * (search + 1) + number);
                 options.micros = seconds * 1_000_000;
+                options.archive = ARCHIVE_MUTANTS.iter().any(|(mutant, _)| mutant == name);
                 if let Some((_, faults)) = NEEDED_FAULTS.iter().find(|(mutant, _)| mutant == name) {
                     options.faults = faults.to_vec();
                 }

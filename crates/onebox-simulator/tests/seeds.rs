@@ -6,7 +6,7 @@ use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::Service;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::{
-    Call, Durability, Fault, Options, Random, Report, Verdict, Workload, panics, run,
+    ArchivePath, Call, Durability, Fault, Options, Random, Report, Verdict, Workload, panics, run,
 };
 
 fn simulate(options: &Options) -> Report {
@@ -92,6 +92,22 @@ fn replicas_rejoin_a_memory_quorum() {
         }
     }
     panic!("only {rejoins} rejoins");
+}
+
+#[test]
+fn runs_with_an_archive_reach_its_rare_paths() {
+    let mut missing = ArchivePath::ALL.to_vec();
+    for seed in 1..=40 {
+        let report =
+            simulate(&Options { archive: true, micros: 20_000_000, ..Options::of_seed(seed) });
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        let reached = report.archive.expect("the run has an archive");
+        missing.retain(|path| !reached.contains_key(path));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("never reached: {missing:?}");
 }
 
 #[test]

@@ -16,8 +16,8 @@ use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
 use onebox_simulator::{
-    Durability, FAULTS, Fault, Options, PARTITIONS_MAX, Report, Verdict, Workload, panics, run,
-    shrink, trace_page,
+    ArchiveCounts, ArchivePath, Durability, FAULTS, Fault, Options, PARTITIONS_MAX, Report,
+    Verdict, Workload, panics, run, shrink, trace_page,
 };
 use onebox_spec::{Catalogue, catalogue, text};
 
@@ -65,6 +65,7 @@ pub(crate) fn command() -> Command {
                 .value_parser(["disk", "memory"])
                 .default_value("disk"),
         )
+        .arg(flag("archive", "Give every run an archive [default: a third of the seeds]"))
         .arg(number("rate", "N", "Requests per virtual second").default_value("60"))
         .arg(number("jobs", "N", "Number of seeds to run in parallel").default_value("1"))
         .arg(
@@ -256,6 +257,7 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     if arguments.get_one::<String>("durability").is_some_and(|mode| mode == "memory") {
         options.durability = Durability::Memory;
     }
+    options.archive = arguments.get_flag("archive");
     options.requests_per_second = number("rate").unwrap_or(60);
     options.trace = arguments.get_flag("trace") || arguments.get_one::<String>("html").is_some();
     match arguments.get_one::<String>("faults").map_or("all", String::as_str) {
@@ -338,6 +340,9 @@ struct Summary {
     methods: BTreeMap<&'static str, (u64, u64)>,
     faults: BTreeMap<Fault, (u64, u64)>,
     buggified: BTreeMap<&'static str, u64>,
+    /// The number of runs with an archive.
+    archive_runs: u64,
+    archive: ArchiveCounts,
     /// The hash of each seed's run.
     hashes: BTreeMap<u64, u64>,
     failed: Option<(Options, Report)>,
@@ -357,6 +362,10 @@ impl Summary {
         self.hashes.insert(options.seed, report.trace_hash);
         self.undecided += report.undecided;
         self.recoveries += u64::from(report.needs_recovery);
+        self.archive_runs += u64::from(report.archive.is_some());
+        for (path, count) in report.archive.iter().flatten() {
+            *self.archive.entry(*path).or_default() += count;
+        }
         self.repeated += report.repeated;
         self.statuses_known += report.statuses_known;
         self.leaders.push(report.leaders);
@@ -470,6 +479,13 @@ impl Summary {
                 }
             );
         }
+        if self.archive_runs > 0 {
+            let _ = writeln!(out, "{:>9} runs with an archive", self.archive_runs);
+            for path in ArchivePath::ALL {
+                let count = self.archive.get(&path).unwrap_or(&0);
+                let _ = writeln!(out, "{count:>9} archive: {path}");
+            }
+        }
         for (place, count) in &self.buggified {
             let _ = writeln!(out, "{count:>9} buggified: {place}");
         }
@@ -536,6 +552,9 @@ fn replay_command(name: &str, job: &Job, options: &Options) -> String {
     }
     if options.durability == Durability::Memory {
         out.push_str(" --durability memory");
+    }
+    if options.archive {
+        out.push_str(" --archive");
     }
     if let Some(partitions) = options.partitions {
         let _ = write!(out, " --partitions {partitions}");

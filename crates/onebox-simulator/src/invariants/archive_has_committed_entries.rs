@@ -1,0 +1,88 @@
+//! The archive contains only committed entries, without gaps, and each entry in one chunk.
+
+use onebox_replica::archive::{Archive, ArchiveConfig};
+use onebox_replica::entry::{Entry, KIND_DATA};
+use onebox_service::{Fault, Time};
+use onebox_store::LogIndex;
+
+use super::Violation;
+use super::replicas_agree::AppliedEntries;
+use crate::subscriber::is_equal;
+
+const INVARIANT: &str = "the archive has committed entries, each once";
+
+/// The checked part of the archive of a partition.
+#[derive(Default)]
+pub(crate) struct ArchivedEntries {
+    archive: Option<Archive>,
+    /// The log time as of each entry.
+    times: Vec<Time>,
+    chunks: usize,
+}
+
+impl ArchivedEntries {
+    /// Reads and checks the new chunks.
+    pub(crate) fn read_new(
+        &mut self,
+        config: &ArchiveConfig,
+        committed: &AppliedEntries,
+    ) -> Result<(), Violation> {
+        if self.archive.is_none() {
+            self.archive = config.open().map_err(violation)?;
+        }
+        loop {
+            let next = self.last().next();
+            let Some(archive) = &mut self.archive else { return Ok(()) };
+            let entries = archive.entries(next, usize::MAX).map_err(violation)?;
+            if entries.is_empty() {
+                return Ok(());
+            }
+            self.chunks += 1;
+            for entry in entries {
+                let (index, term) = (entry.index, entry.term.0);
+                let has_requests = entry.kind == KIND_DATA && !entry.data.is_empty();
+                let decoded = Entry::decode(&entry.data).ok().filter(|_| has_requests);
+                let time = decoded.map(|entry| entry.header.time).or(self.times.last().copied());
+                self.times.push(time.unwrap_or_default());
+                if !committed.get(self.last()).is_some_and(|known| is_equal(&entry.into(), known)) {
+                    let what =
+                        format!("the archived entry {index} of term {term} is not committed");
+                    return Err((INVARIANT, what));
+                }
+            }
+        }
+    }
+
+    /// Checks that the store has no chunks besides the consecutive ones that were read.
+    pub(crate) fn check_chunks(&self, config: &ArchiveConfig) -> Result<(), Violation> {
+        let names = config.store.list(&config.descriptor.path("entries"), "", usize::MAX);
+        let (stored, read) = (names.map_err(violation)?.len(), self.chunks);
+        if stored == read {
+            return Ok(());
+        }
+        Err((INVARIANT, format!("{read} chunks contain all entries, but the store has {stored}")))
+    }
+
+    pub(crate) fn last(&self) -> LogIndex {
+        LogIndex(self.times.len() as u64)
+    }
+
+    pub(crate) fn time_of(&self, index: LogIndex) -> Time {
+        self.times[index.0 as usize - 1]
+    }
+
+    /// Returns the entry before the first one with a later log time.
+    pub(crate) fn last_until(&self, until: Time) -> LogIndex {
+        LogIndex(self.times.iter().take_while(|time| **time <= until).count() as u64)
+    }
+
+    /// Returns the last entry of the newest checkpoint, or 0.
+    pub(crate) fn newest_checkpoint(&self) -> LogIndex {
+        let names = self.archive.as_ref().and_then(|archive| archive.checkpoints().ok());
+        names.unwrap_or_default().first().map_or(LogIndex(0), |name| name.index)
+    }
+}
+
+fn violation(fault: Fault) -> Violation {
+    (INVARIANT, fault.to_string())
+}

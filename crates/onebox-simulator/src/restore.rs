@@ -1,0 +1,176 @@
+//! Verifies the archive at the end of a run, and restores random moments from a copy of the store,
+//! as `archive verify` and `restore --at` do. Store faults and power losses interrupt the restores.
+
+use std::sync::Arc;
+
+use onebox_replica::archive::{self, Archive, ArchivedState, Moment, RebuildOptions, Verified};
+use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership};
+use onebox_service::Fault;
+use onebox_store::memory::MemoryDisk;
+use onebox_store::{Disk, LogIndex};
+
+use crate::archive::{ArchivePath, ClusterArchive};
+use crate::faults::{self, OF_STORE};
+use crate::invariants::Violation;
+use crate::machine::Machine;
+use crate::random::Random;
+use crate::recovery::{NEW_TIMELINE, NODE, OLD_TIMELINE, Recovered};
+use crate::simulation::Simulation;
+
+const VERIFIES: &str = "the archive passes its verification";
+const EXACT: &str = "a restore has the state of its moment";
+const CONTINUES: &str = "a new timeline continues the archive";
+
+/// The attempts of a restore that faults may interrupt.
+const INTERRUPTIONS_MAX: usize = 8;
+/// The power fails during one of so many disk operations of an attempt.
+const POWER_LOSS_OPERATIONS_MAX: u64 = 100;
+/// Ticks within which a new timeline must have archived its entries and a checkpoint.
+const UPLOAD_TICKS_MAX: u64 = 400;
+
+impl Simulation {
+    /// `has_wrong_hashes` is true if a leader with a memory failure has logged hashes of wrong rows.
+    pub(crate) fn check_archive(&mut self, has_wrong_hashes: bool) -> Result<(), Violation> {
+        let Some(archive) = self.archive.clone() else { return Ok(()) };
+        let mut random = Random::stream(self.options.seed, "restore", 0);
+        for partition in 0..self.partitions.len() {
+            self.check_uploads(partition)?;
+            let archived = &self.partitions[partition].archived;
+            archived.check_chunks(&archive.reliable(partition))?;
+            let last = archived.last();
+            if last == LogIndex(0) || has_wrong_hashes {
+                continue;
+            }
+            let verified = self.verify(&archive, partition).map_err(|what| (VERIFIES, what))?;
+            self.compare_state(partition, (verified.last.index, verified.digest.0), last)
+                .map_err(|what| (VERIFIES, what))?;
+            let index = LogIndex(random.between(1, last.0));
+            let time = archived.time_of(LogIndex(random.between(1, last.0)));
+            let other = [(Moment::Entry(index), index), (Moment::End, last)];
+            let moments = [(Moment::Time(time), archived.last_until(time)), random.choose(&other)];
+            let mut restore = |(moment, last)| {
+                let copy = archive.copy(OLD_TIMELINE);
+                self.restore(&copy, partition, (moment, last), &mut random)
+                    .map_err(|what| (EXACT, format!("{moment:?}: {what}")))
+            };
+            restore(moments[0])?.machine.kill();
+            let mut restored = restore(moments[1])?;
+            self.check_new_timeline(&mut restored)?;
+            restored.machine.kill();
+        }
+        Ok(())
+    }
+
+    fn verify(&self, archive: &ClusterArchive, partition: usize) -> Result<Verified, String> {
+        let scratch: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
+        let config = Machine::new(0, 0, NODE, Bootstrap::Single).replica_config(&self.plan);
+        let verified = open(archive, partition).and_then(|opened| {
+            archive::verify(opened, &scratch, &self.service, (&config).into(), None, &mut |_| {})
+        });
+        verified.map_err(|fault| fault.to_string())
+    }
+
+    /// Compares a position and a digest with the state of the cluster after the expected entry.
+    fn compare_state(
+        &self,
+        partition: usize,
+        (index, digest): (LogIndex, u128),
+        expected: LogIndex,
+    ) -> Result<(), String> {
+        let known = self.partitions[partition].checker.entries.get(expected);
+        if known.is_some_and(|known| (known.index, known.digest) == (index, digest)) {
+            return Ok(());
+        }
+        Err(format!("found entry {index} with digest {digest}, expected {known:?}"))
+    }
+
+    /// Restores a moment whose last entry is known, starts the node and begins its timeline.
+    fn restore(
+        &self,
+        archive: &ClusterArchive,
+        partition: usize,
+        (moment, last): (Moment, LogIndex),
+        random: &mut Random,
+    ) -> Result<Recovered, String> {
+        let mut machine = Machine::new(random.next_u64(), 0, NODE, Bootstrap::Single);
+        let members = Some(Membership::of_voters([machine.id()]));
+        let options = RebuildOptions { members, ..(&machine.replica_config(&self.plan)).into() };
+        let attempt = |machine: &Machine| {
+            let (from, disk) = (open(archive, partition)?, machine.disk_of(partition, &self.plan)?);
+            let (service, options) = (&self.service, options.clone());
+            let mut state =
+                ArchivedState::open(from, &disk, service, options, moment, &mut |_| {})?;
+            state.advance(moment, &mut |_| {})?;
+            state.flush().map(|()| state)
+        };
+        let mut interruptions = 0;
+        while interruptions < INTERRUPTIONS_MAX {
+            // Sporadic errors interrupt an attempt at any point.
+            let faults = [random.choose(&OF_STORE), faults::Fault::StoreError];
+            archive.store.begin_fault(0, random.mostly_last(&faults));
+            machine.lose_power_after(random.below(POWER_LOSS_OPERATIONS_MAX));
+            let is_complete = attempt(&machine).is_ok();
+            machine.lose_power();
+            if is_complete {
+                break;
+            }
+            interruptions += 1;
+        }
+        archive.store.end_all_faults();
+        let restored = attempt(&machine).and_then(ArchivedState::into_snapshot);
+        restored.map_err(|fault| fault.to_string())?;
+        if interruptions > 0 {
+            self.count(ArchivePath::ResumedRestore);
+        }
+        machine.lose_power();
+        machine
+            .start(self.now, &self.service, &self.plan)
+            .map_err(|(_, fault)| fault.to_string())?;
+        let mut restored = Recovered::new(machine, partition, self.now);
+        self.compare_state(partition, restored.running().state(), last)?;
+        restored.take_turns()?;
+        let ended = EndedTimeline { id: OLD_TIMELINE, last };
+        restored.send(|token| Input::BeginTimeline(token, ended))?;
+        Ok(restored)
+    }
+
+    /// Lets a recovered or restored node upload to a copy of the store, and verifies its archive.
+    pub(crate) fn check_new_timeline(&self, node: &mut Recovered) -> Result<(), Violation> {
+        let Some(archive) = &self.archive else { return Ok(()) };
+        let (archive, partition) = (archive.copy(NEW_TIMELINE), node.partition);
+        let local_from = node.running().replica.status().local_from;
+        node.running_mut().replica.set_archive(archive.config(partition));
+        let verified = upload_all(node).and_then(|()| self.verify(&archive, partition));
+        let Verified { first, last, digest, .. } = verified.map_err(|what| (CONTINUES, what))?;
+        let is_complete = local_from <= self.partitions[partition].archived.last().next();
+        let state = node.running().state();
+        if (last.index, digest.0) != state || (is_complete && first > LogIndex(1)) {
+            let what = format!(
+                "the archive has entries {first} to {} and digest {}, the node has {state:?}",
+                last.index, digest.0
+            );
+            return Err((CONTINUES, what));
+        }
+        if first < local_from {
+            self.count(ArchivePath::ChildTimeline);
+        }
+        Ok(())
+    }
+}
+
+fn open(archive: &ClusterArchive, partition: usize) -> Result<Archive, Fault> {
+    Ok(archive.config(partition).open()?.expect("an archive with entries has a descriptor"))
+}
+
+fn upload_all(node: &mut Recovered) -> Result<(), String> {
+    for _ in 0..UPLOAD_TICKS_MAX {
+        node.running_mut().inbox.push(Input::Tick);
+        node.take_turns()?;
+        let status = node.running().replica.status();
+        let archive = status.archive.unwrap_or_default();
+        if archive.end.index == status.applied && archive.checkpoint > LogIndex(0) {
+            return Ok(());
+        }
+    }
+    Err(format!("the upload does not end: {:?}", node.running().replica.status()))
+}
