@@ -5,6 +5,7 @@
 #[cfg(feature = "cloud")]
 mod cloud_store;
 mod folder_store;
+pub mod replay;
 mod restore;
 
 use std::path::Path;
@@ -69,6 +70,7 @@ pub(crate) fn config(
         chunk_bytes: CHUNK_BYTES,
         checkpoint_bytes: settings.archive_checkpoint_bytes,
         history_bytes: settings.history_bytes,
+        samples: settings.archive_samples,
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crossbeam_channel::{Sender, bounded};
 use onebox_replica::replica::TICK_MICROS;
+use onebox_replica::samples::Unlogged;
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
 use onebox_replica::{Query, SlowRequest};
 use onebox_service::attempt::Reply;
@@ -144,7 +145,7 @@ fn execute_query(
 
 /// Runs a query on this thread. Returns its encoded response.
 pub(crate) fn run_query(
-    Query { tenant, method, body, view, .. }: Query,
+    Query { tenant, method, body, view, samples, .. }: Query,
     service: &dyn Service,
     budget: Budget,
     running: &RunningRequest,
@@ -162,6 +163,10 @@ pub(crate) fn run_query(
             };
             let outcome = execute::query(service, method, &body, &view, &context);
             running.end();
+            if let Some(samples) = samples {
+                let read = Unlogged { method, body: &body, context: &context, result: &outcome };
+                samples.offer_read(service, read, view.position().index);
+            }
             outcome
         }
         Ok(None) => Err(onebox_replica::absent_tenant(&view, &tenant)

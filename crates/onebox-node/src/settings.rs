@@ -131,6 +131,8 @@ pub struct Settings {
     pub archive_interval_ms: u64,
     /// Bytes of entries between two archived checkpoints.
     pub archive_checkpoint_bytes: u64,
+    /// Unlogged requests that a node archives per upload, method and kind of result.
+    pub archive_samples: u32,
     /// Bytes of archived history files that a partition keeps on the disk.
     pub history_bytes: u64,
     /// Requests that wait for execution.
@@ -189,6 +191,7 @@ impl Default for Settings {
             archive: String::new(),
             archive_interval_ms: 10_000,
             archive_checkpoint_bytes: 1 << 30,
+            archive_samples: 2,
             history_bytes: 1 << 30,
             queue_requests_max: limits.queue_requests_max,
             queue_bytes_max: limits.queue_bytes_max,
@@ -309,6 +312,10 @@ pub const SETTINGS: &[SettingDoc] = &[
     doc(
         "archive_checkpoint_bytes",
         "bytes of log between two archived checkpoints, unless the last checkpoint is larger",
+    ),
+    doc(
+        "archive_samples",
+        "reads and refusals to archive for `replay`, per upload, method and result; 0 for none",
     ),
     doc("history_bytes", "bytes of archived entries that stay on the disk, for each partition"),
     doc(

@@ -17,6 +17,7 @@ pub mod follower;
 mod objects;
 pub mod promotion;
 pub(crate) mod reader;
+pub(crate) mod samples;
 mod staging;
 mod state;
 mod upload;

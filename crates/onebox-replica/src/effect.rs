@@ -1,6 +1,7 @@
 //! The effects of a replica's turn. [`turn`](crate::turn) performs them in the correct order.
 
 use std::fmt;
+use std::sync::Arc;
 
 use onebox_service::attempt::{Reply, RequestStatus};
 use onebox_service::{Fault, MethodId, Refusal, TenantId};
@@ -21,6 +22,7 @@ use crate::input::Token;
 use crate::membership::{Membership, PeerId};
 use crate::peer::{HistoryBlock, PeerMessage, SnapshotChunk};
 use crate::prefetch::PrefetchJob;
+use crate::samples::SampleBuffer;
 use crate::slow_requests::SlowRequest;
 use crate::snapshot_transfer::{ImportJob, RowsJob};
 
@@ -118,6 +120,8 @@ pub struct Query {
     pub view: View,
     /// The uptime, in microseconds, after which the caller no longer waits.
     pub deadline: u64,
+    /// The buffer to which the host offers the result, if the replica takes samples.
+    pub samples: Option<Arc<SampleBuffer>>,
 }
 
 /// Work that takes long. The host runs it on another thread and returns the result as an input.

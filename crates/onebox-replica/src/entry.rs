@@ -20,7 +20,7 @@
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::version::FIRST_VERSION;
-use onebox_service::{EventId, TenantId, Time};
+use onebox_service::{Caller, EventId, TenantId, Time};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use crate::requests::Retention;
@@ -102,6 +102,8 @@ pub struct Record<'e> {
     pub first_event: u64,
     /// Hash of the rows that the request wrote; 0 if it wrote none.
     pub rows_hash: u128,
+    /// The size in bytes of the earlier records of the entry.
+    pub offset: u32,
     /// The encoded clear part.
     clear: &'e [u8],
     /// The encoded private part.
@@ -123,6 +125,8 @@ pub struct Private<'e> {
     pub hash_key: Option<HashKey>,
     /// The encoded inputs for a re-execution; empty if followers only apply the record.
     pub inputs: &'e [u8],
+    /// The encoded roles. `None` for a caller that has all roles and lists none.
+    roles: Option<&'e [u8]>,
     first_event: u64,
     /// The events as encoded fields of the private part.
     events: &'e [u8],
@@ -153,6 +157,7 @@ impl<'e> Record<'e> {
             fingerprint: 0,
             hash_key: None,
             inputs: &[],
+            roles: None,
             first_event: self.first_event,
             events: &[],
         };
@@ -175,6 +180,10 @@ impl<'e> Record<'e> {
                 (5, Value::Bytes(bytes)) => private.fingerprint = decode_hash(bytes)?,
                 (6, Value::Bytes(bytes)) => private.hash_key = Some(HashKey::decode(bytes)?),
                 (7, Value::Bytes(bytes)) => private.inputs = bytes,
+                (8, Value::Bytes(bytes)) => {
+                    decode_roles(bytes, |_| {})?;
+                    private.roles = Some(bytes);
+                }
                 (field, _) => {
                     return Err(format!("unknown field {field} in the private part of a record"));
                 }
@@ -199,6 +208,19 @@ impl<'e> Record<'e> {
 }
 
 impl<'e> Private<'e> {
+    /// Returns the caller with its roles. `name` is [`Record::caller`].
+    pub fn caller(&self, name: &str) -> Caller {
+        let mut roles = Vec::new();
+        let decode = |bytes| decode_roles(bytes, |role| roles.push(role.to_owned())) == Ok(true);
+        let has_all_roles = self.roles.is_none_or(decode);
+        Caller { name: name.to_owned(), roles, has_all_roles }
+    }
+
+    /// Returns a copy without the events.
+    pub(crate) fn without_events(&self) -> Private<'e> {
+        Private { events: &[], ..*self }
+    }
+
     /// Returns the events, in order.
     pub fn events(&self) -> impl Iterator<Item = LoggedEvent<'e>> + use<'e> {
         Events { wire: Wire(self.events), number: self.first_event }
@@ -258,6 +280,7 @@ pub struct NewRecord<'r> {
     pub fingerprint: u128,
     pub hash_key: Option<HashKey>,
     pub inputs: &'r [u8],
+    pub roles: &'r Caller,
 }
 
 impl EntryWriter {
@@ -338,6 +361,7 @@ impl EntryWriter {
             put_bytes(out, 6, key.as_bytes());
         }
         put_bytes(out, 7, new.inputs);
+        put_roles(out, new.roles);
     }
 
     /// Returns the encoded entry and the hash chain after it. Removes all records.
@@ -424,13 +448,16 @@ impl<'e> Entry<'e> {
     /// Decodes the records, in order.
     pub fn records(&self) -> impl Iterator<Item = Result<Record<'e>, String>> + '_ {
         let mut wire = Wire(self.records);
-        std::iter::from_fn(move || match wire.next() {
-            Ok(None) => None,
-            Ok(Some((10, Value::Bytes(bytes)))) => Some(self.record(bytes)),
-            Ok(Some((field, _))) => {
-                Some(Err(format!("field {field} between the records of an entry")))
+        std::iter::from_fn(move || {
+            let offset = (self.records.len() - wire.0.len()) as u32;
+            match wire.next() {
+                Ok(None) => None,
+                Ok(Some((10, Value::Bytes(bytes)))) => Some(self.record(bytes, offset)),
+                Ok(Some((field, _))) => {
+                    Some(Err(format!("field {field} between the records of an entry")))
+                }
+                Err(error) => Some(Err(error)),
             }
-            Err(error) => Some(Err(error)),
         })
     }
 
@@ -447,7 +474,7 @@ impl<'e> Entry<'e> {
         Ok(chain_after(self.header_bytes, &hashes))
     }
 
-    fn record(&self, bytes: &'e [u8]) -> Result<Record<'e>, String> {
+    fn record(&self, bytes: &'e [u8], offset: u32) -> Result<Record<'e>, String> {
         let mut record = Record {
             kind: RecordKind::Call,
             tenant: TenantId(0),
@@ -462,6 +489,7 @@ impl<'e> Entry<'e> {
             event_count: 0,
             first_event: 0,
             rows_hash: 0,
+            offset,
             clear: bytes,
             private: &[],
         };
@@ -498,6 +526,32 @@ impl<'e> Entry<'e> {
         })?;
         Ok(record)
     }
+}
+
+fn put_roles(out: &mut Vec<u8>, Caller { roles, has_all_roles, .. }: &Caller) {
+    if *has_all_roles && roles.is_empty() {
+        return;
+    }
+    let names = roles.iter().map(|role| 1 + varint_len(role.len() as u64) + role.len());
+    put_length(out, 8, names.sum::<usize>() + 2 * usize::from(*has_all_roles));
+    for role in roles {
+        put_length(out, 1, role.len());
+        out.extend_from_slice(role.as_bytes());
+    }
+    put_number(out, 2, u64::from(*has_all_roles));
+}
+
+/// Calls `each` with the listed roles. Returns true if the caller has all roles.
+fn decode_roles(bytes: &[u8], mut each: impl FnMut(&str)) -> Result<bool, String> {
+    let (mut wire, mut has_all) = (Wire(bytes), false);
+    while let Some(field) = wire.next()? {
+        match field {
+            (1, Value::Bytes(role)) => each(decode_text(role)?),
+            (2, Value::Number(number)) => has_all = number != 0,
+            (field, _) => return Err(format!("unknown field {field} in the roles of a record")),
+        }
+    }
+    Ok(has_all)
 }
 
 fn decode_u32(number: u64) -> Result<u32, String> {

@@ -355,6 +355,7 @@ fn encode(entry: &schema::Entry) -> Vec<u8> {
             fingerprint: decode_hash(&private.fingerprint).unwrap_or(0),
             hash_key: HashKey::decode(&private.hash_key).ok(),
             inputs: &[],
+            roles: &onebox_service::ANONYMOUS,
         };
         writer.push(&new, &recorded(&private.events));
     }
@@ -527,6 +528,7 @@ fn a_writer_can_be_reused() {
         fingerprint: 0,
         hash_key: None,
         inputs: &[],
+        roles: &onebox_service::ANONYMOUS,
     };
     writer.push(&new, &RecordedEvents::default());
     let (first, chain) = writer.seal(&header);

@@ -7,6 +7,7 @@
 //! This module does not depend on the consensus or on callers. Specs run services with it, without
 //! a replica.
 
+mod by_record;
 mod delivery;
 mod time_reset;
 
@@ -40,6 +41,7 @@ use crate::requests::{
     self, EffectiveRequest, KnownKey, KnownRequest, REFUSED, RequestTable, Retention, WITHDRAWN,
 };
 use crate::row_hashes::{self, GroupedWrites};
+use crate::samples::{Sampler, Unlogged};
 use crate::slow_requests::SlowRequests;
 use crate::timeline::{self, EndedTimeline, TimelineId};
 use crate::watchdog::RunningRequest;
@@ -55,6 +57,9 @@ pub struct Executor {
     pub(crate) slow_requests: SlowRequests,
     pub(crate) running: Arc<RunningRequest>,
     pub(crate) reexecution: Reexecution,
+    pub(crate) sampler: Sampler,
+    /// Replaces the seed of each call, for specs.
+    fixed_seed: Option<u64>,
     /// The first difference between the entry that is being applied and its leader's result.
     difference: Option<String>,
     /// All timers up to this one have fired. Log time has reached it, so no new timer comes before
@@ -132,6 +137,8 @@ impl Executor {
             slow_requests: SlowRequests::default(),
             running: Arc::default(),
             reexecution: Reexecution::default(),
+            sampler: Sampler::default(),
+            fixed_seed: None,
             difference: None,
             timers_fired: DueTimer::end_of(Time(0)),
             timers_checked: Time(0),
@@ -178,6 +185,11 @@ impl Executor {
     /// Returns true if nothing was ever written to this state.
     pub fn is_new(&self) -> bool {
         self.state.chain() == Chain::default() && self.is_empty()
+    }
+
+    /// Sets the seed of `random()` in the following calls of a spec. `None` derives each seed.
+    pub fn set_fixed_seed(&mut self, seed: Option<u64>) {
+        self.fixed_seed = seed;
     }
 
     // ---- the open entry ----
@@ -407,13 +419,13 @@ impl Executor {
             let message = "the request did not end in time on another node".to_owned();
             return (name, Err(Failure::Bug(message)));
         }
+        let seed = timer_seed(self.open.seed, id, self.open_bytes());
         let sequence = Sequence(id.0 as u64);
         let id = RequestId { session: SessionId(0), sequence, not_after: self.open.time };
         let context = Context {
             tenant,
             now: self.open.time,
-            // A timer can fire several times in an entry.
-            seed: request_seed(self.open.seed, id).wrapping_add(self.open.writer.len() as u64),
+            seed,
             budget: self.limits.budget,
             caller: &ANONYMOUS,
         };
@@ -558,6 +570,7 @@ impl Executor {
             rows_hash,
         });
         self.close_entry(chain);
+        self.sampler.seal(Chain(chain));
         Ok(data)
     }
 
@@ -586,6 +599,7 @@ impl Executor {
             self.state.rollback_to(start);
         }
         self.open.writer.clear();
+        self.sampler.undo();
         self.open.hashed = 0;
         self.forget_fired_timers();
         self.requests.clear_cache();
@@ -594,6 +608,7 @@ impl Executor {
     /// Undoes the newest sealed entry. There must be no open entry.
     pub fn undo_sealed_entry(&mut self) {
         self.state.undo_entry();
+        self.sampler.undo();
         if !mutant("undone timers are lost") {
             self.forget_fired_timers();
         }
@@ -664,6 +679,11 @@ impl Executor {
             let private = record.private().map_err(undecodable)?;
             self.apply_record(index, header, &record, &private)?;
         }
+        self.apply_entry_end(header)
+    }
+
+    /// Writes the rows after the last record, and compares them with those of the leader.
+    fn apply_entry_end(&mut self, header: EntryHeader) -> Result<(), StopReason> {
         let rows_hash =
             self.finish_entry(header.time, header.retention).map_err(StopReason::Fault)?;
         self.compare(rows_hash == header.rows_hash, || {
@@ -909,7 +929,7 @@ impl Executor {
         let context = Context {
             tenant,
             now: self.open.time,
-            seed: request_seed(self.open.seed, attempt.id),
+            seed: self.fixed_seed.unwrap_or_else(|| request_seed(self.open.seed, attempt.id)),
             budget: self.limits.budget,
             caller,
         };
@@ -926,6 +946,10 @@ impl Executor {
         );
         self.running.end();
         self.rows_used += recorded.rows_used();
+        if result.is_err() || (recorded.is_empty() && key.is_none()) {
+            let write = Unlogged { method, body, context: &context, result: &result };
+            self.sampler.offer(&*self.service, write, &self.state, self.open.writer.len());
+        }
         let outcome = match result {
             Ok(mut response) => {
                 // A service copies a message only to remove its secret fields.
@@ -947,6 +971,7 @@ impl Executor {
                     idempotency_key: key.unwrap_or(""),
                     fingerprint,
                     caller: &caller.name,
+                    roles: caller,
                     inputs: &inputs,
                     ..platform_record(RecordKind::Call, attempt)
                 };
@@ -1283,6 +1308,7 @@ fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
         fingerprint: 0,
         hash_key: None,
         inputs: &[],
+        roles: &ANONYMOUS,
     }
 }
 
@@ -1309,9 +1335,17 @@ fn entry_seed(secret: u64) -> u64 {
 
 /// Derives the seed of a request's `random()` from its entry's seed and its id. Both are in the
 /// log.
-fn request_seed(entry_seed: u64, id: RequestId) -> u64 {
+pub(crate) fn request_seed(entry_seed: u64, id: RequestId) -> u64 {
     let id = [id.session.0.to_le_bytes(), id.sequence.0.to_le_bytes()];
     xxhash_rust::xxh3::xxh3_64_with_seed(id.as_flattened(), entry_seed)
+}
+
+/// Derives the seed of a timer. A timer can fire several times in an entry, so the seed depends on
+/// the offset of its record.
+pub(crate) fn timer_seed(entry_seed: u64, timer: TimerId, offset: usize) -> u64 {
+    let (session, sequence) = (SessionId(0), Sequence(timer.0 as u64));
+    let id = RequestId { session, sequence, not_after: Time(0) };
+    request_seed(entry_seed, id).wrapping_add(offset as u64)
 }
 
 /// Hashes a request and the name of its caller, to recognize a different request with the same

@@ -184,6 +184,15 @@ pub const UNCONFIRMED_HASHES_MAX: usize = 65_536;
 /// receiver keeps in memory.
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
 
+/// Bytes of the request and the result in a sample. Larger requests are not sampled.
+pub const SAMPLE_BYTES_MAX: usize = 64 << 10;
+
+/// Bytes of the samples that wait for an upload. Further samples are discarded.
+pub const SAMPLES_BYTES_MAX: usize = 4 << 20;
+
+/// Examples that a replay keeps for each method and kind of difference.
+pub const REPLAY_EXAMPLES_MAX: usize = 3;
+
 /// Ticks for which a stopping leader without a successor waits for its last upload to the archive.
 pub const ARCHIVE_DRAIN_TICKS_MAX: u64 = 60;
 

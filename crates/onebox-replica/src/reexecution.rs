@@ -8,7 +8,7 @@ use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::buggify::buggify;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
-use onebox_service::{Caller, Fault, TenantId, Time};
+use onebox_service::{Fault, TenantId, Time};
 use prost::Message;
 
 use crate::confirmation::RequestHashes;
@@ -30,10 +30,6 @@ struct ExecutionInputs {
     /// The watchdog identifies a request by the name of its tenant.
     #[prost(string, tag = "3")]
     tenant_name: String,
-    #[prost(string, repeated, tag = "4")]
-    roles: Vec<String>,
-    #[prost(bool, tag = "5")]
-    has_all_roles: bool,
 }
 
 /// A request whose logged result this replica has not reproduced.
@@ -70,13 +66,8 @@ impl Reexecution {
         let Some(build) = self.build.filter(|_| !recorded.has_run_script()) else {
             return Vec::new();
         };
-        let inputs = ExecutionInputs {
-            build,
-            seed: context.seed,
-            tenant_name: tenant_name.to_owned(),
-            roles: context.caller.roles.clone(),
-            has_all_roles: context.caller.has_all_roles,
-        };
+        let inputs =
+            ExecutionInputs { build, seed: context.seed, tenant_name: tenant_name.to_owned() };
         inputs.encode_to_vec()
     }
 
@@ -140,7 +131,7 @@ fn find_difference(
     record: &Record<'_>,
     private: &Private<'_>,
 ) -> Result<Option<&'static str>, Fault> {
-    let ExecutionInputs { build: _, seed, tenant_name, roles, has_all_roles } = inputs;
+    let ExecutionInputs { build: _, seed, tenant_name } = inputs;
     let (schema, tenant) = (executor.service.schema(), record.tenant);
     let Some(method) = schema.method(record.method) else {
         return Ok(Some("the method does not exist"));
@@ -150,7 +141,7 @@ fn find_difference(
     if is_timer && timer.is_none() {
         return Ok(Some("the timer does not exist"));
     }
-    let caller = Caller { name: record.caller.to_owned(), roles, has_all_roles };
+    let caller = private.caller(record.caller);
     let context = Context { tenant, now, seed, budget: executor.limits.budget, caller: &caller };
     let (session, sequence) = (SessionId(record.session), Sequence(record.sequence));
     let id = RequestId { session, sequence, not_after: now };

@@ -52,6 +52,7 @@ use crate::membership::{Membership, PeerId};
 use crate::peer::PeerMessage;
 use crate::peers::Peers;
 use crate::reads::PositionReads;
+use crate::samples::SampleBuffer;
 use crate::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
 use crate::state_comparison::StateComparison;
 use crate::sync_stall::SyncStall;
@@ -179,7 +180,9 @@ pub struct Status {
 impl Replica {
     /// Connects the replica to an archive. Call it before the first turn.
     pub fn set_archive(&mut self, config: ArchiveConfig) {
-        self.archiver = Some(Archiver::new(config));
+        let samples = Arc::new(SampleBuffer::new(self.executor.service.schema(), config.samples));
+        self.executor.sampler.buffer = (config.samples > 0).then(|| Arc::clone(&samples));
+        self.archiver = Some(Archiver::new(config, samples));
     }
 
     /// Processes one input.

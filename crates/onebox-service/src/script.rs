@@ -58,6 +58,13 @@ pub fn source(tx: &mut Tx<'_>, hook: &str) -> Option<String> {
 }
 
 impl ScriptInstalled {
+    /// Returns the event that writes this row, if the row is a script.
+    pub fn of_row(key: &[u8], value: &[u8]) -> Option<ScriptInstalled> {
+        let (_, table, index, hook): (u64, u32, u32, _) = foundationdb_tuple::unpack(key).ok()?;
+        let source = String::from_utf8_lossy(value).into_owned();
+        ((table, index) == (PLATFORM_TABLE, SCRIPT)).then_some(ScriptInstalled { hook, source })
+    }
+
     /// Returns the event that installs a script for the hook `H`.
     pub fn new<H: Hook>(source: impl Into<String>) -> ScriptInstalled {
         ScriptInstalled { hook: H::NAME.to_owned(), source: source.into() }

@@ -67,6 +67,21 @@ pub enum Given {
     Wait(Duration),
 }
 
+/// A row that exists before the request under test. Only the text format has rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GivenRow {
+    /// The id of the table.
+    pub table: u32,
+    /// The full name of the row's message.
+    pub message: &'static str,
+    /// The encoded row.
+    pub bytes: Vec<u8>,
+    /// The encoded primary key.
+    pub key: Vec<u8>,
+    /// The encoded key of the row's entry in each index.
+    pub index_keys: Vec<Vec<u8>>,
+}
+
 /// The expected result of a spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Then {
@@ -94,7 +109,7 @@ pub struct Spec {
     pub defined_at: (&'static str, u32),
     /// The tenant of all events and requests.
     pub tenant: String,
-    /// The role of the caller. Empty for all roles.
+    /// The role of the caller, or its name and roles: `ann [clerk,admin]`. Empty for all roles.
     pub caller: String,
     /// The time of the first event or request, as returned by `now()`. Only [`SpecGiven::after`]
     /// lets time pass.
@@ -103,6 +118,10 @@ pub struct Spec {
     pub next_id: Option<u64>,
     /// The preceding events and requests, in order.
     pub given: Vec<Given>,
+    /// The rows that are written after the given events and requests.
+    pub rows: Vec<GivenRow>,
+    /// The seed of `random()` in the request, if it is not the default.
+    pub seed: Option<u64>,
     /// The method under test.
     pub method: MethodId,
     /// The encoded request.
@@ -130,9 +149,26 @@ impl Spec {
         self.time_at(self.given.len())
     }
 
+    /// Formats a caller for [`Spec::caller`]. The role `*` stands for all roles.
+    #[must_use]
+    pub fn caller_text(caller: &Caller) -> String {
+        if *caller == ANONYMOUS {
+            return String::new();
+        }
+        let roles = caller.roles.iter().map(String::as_str);
+        let roles: Vec<_> = roles.chain(caller.has_all_roles.then_some("*")).collect();
+        format!("{} [{}]", caller.name, roles.join(","))
+    }
+
     /// Returns the caller of the request.
     #[must_use]
     pub fn sender(&self) -> Caller {
+        if let Some((name, roles)) = self.caller.strip_suffix(']').and_then(|t| t.rsplit_once('['))
+        {
+            let mut roles: Vec<_> = roles.split_terminator(',').map(str::to_owned).collect();
+            let has_all_roles = roles.pop_if(|role| role == "*").is_some();
+            return Caller { name: name.trim_end().to_owned(), roles, has_all_roles };
+        }
         match &self.caller[..] {
             "" => ANONYMOUS.clone(),
             name if let Some(address) = Address::of_caller(name) => address.caller(),
@@ -157,6 +193,8 @@ pub fn spec(name: &str) -> SpecGiven {
         at: SPEC_TIME,
         next_id: None,
         given: Vec::new(),
+        rows: Vec::new(),
+        seed: None,
         method: MethodId(0),
         request: Vec::new(),
         then: Then::Returns { response: Vec::new(), events: Vec::new() },

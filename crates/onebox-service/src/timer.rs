@@ -291,6 +291,16 @@ pub fn list(
     fault.map_or(Ok(()), Err)
 }
 
+impl TimerSet {
+    /// Returns the event that sets the timer in this row, if the row is a timer.
+    pub fn of_row(key: &[u8], value: &[u8]) -> Option<TimerSet> {
+        let head = keyspace::key(keyspace::tenant_of(key)?, PLATFORM_TABLE, TIMER, &());
+        let Timer { request, every_micros, catches_up, planned, .. } =
+            key.starts_with(&head).then(|| decode(value))?.ok()?;
+        Some(TimerSet { at: Some(Time(planned).into()), request, every_micros, catches_up })
+    }
+}
+
 impl Timer {
     /// Returns the event for a success at the log time `now`.
     #[must_use]

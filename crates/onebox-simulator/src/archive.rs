@@ -114,6 +114,7 @@ impl ClusterArchive {
             chunk_bytes: self.chunk_bytes,
             checkpoint_bytes: self.checkpoint_bytes,
             history_bytes: self.history_bytes,
+            samples: 1,
         }
     }
 

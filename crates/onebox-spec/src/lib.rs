@@ -7,15 +7,18 @@
 //! Reading order: [`run`] (runs one spec in all modes), [`modes`] (the modes), [`sandbox`] (the
 //! in-memory execution that runs a spec), [`catalogue`] (the messages of a schema by name),
 //! [`text`] (the text format), [`difference`], [`page`], [`wire`] (the protocol for other
-//! implementations), [`fingerprint`] and [`older_version`] (checks for upgrades).
+//! implementations), [`fingerprint`] and [`older_version`] (checks for upgrades), [`export`] (specs
+//! from recorded requests).
 
 pub mod catalogue;
 pub mod coverage;
 pub mod difference;
+pub mod export;
 pub mod fingerprint;
 pub mod modes;
 pub mod older_version;
 pub mod page;
+mod rows;
 pub mod run;
 pub mod sandbox;
 pub mod text;

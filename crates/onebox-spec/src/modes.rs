@@ -107,14 +107,14 @@ fn replayed(runner: &mut Runner, spec: &Spec, got: &Then, run: &SpecRun) -> Spec
     Ok(())
 }
 
-/// Replays the given events from their log entry. If the spec sets the id counter, which is not in
-/// the log, runs the normal set-up instead.
+/// Replays the given events from their log entry. If the spec has rows or an id counter, which are
+/// not in the log, runs the normal set-up instead.
 fn set_up_from(
     sandbox: &mut Sandbox,
     spec: &Spec,
     given: &[Vec<u8>],
 ) -> Result<SpecTenant, InvalidSpec> {
-    if spec.next_id.is_some() {
+    if spec.next_id.is_some() || !spec.rows.is_empty() {
         let tenant = sandbox.set_up(spec, EVENTS_UNCHANGED)?;
         sandbox.seal()?;
         return Ok(tenant);
@@ -186,7 +186,7 @@ fn in_second_tenant(
         }
     }
     for tenant in &tenants {
-        sandbox.set_counter(spec, tenant).map_err(&invalid)?;
+        sandbox.write_rows(spec, tenant).map_err(&invalid)?;
     }
     let [tenant, other] = &tenants;
     let others_before = sandbox.rows(other.id).map_err(&fault)?;

@@ -38,7 +38,7 @@ pub const GIVEN_BYTES_MAX: usize = 64 << 20;
 /// The requests that create tenants use the sequence numbers below this one.
 const TENANT_SEQUENCES: u64 = 10;
 /// Index number of the id counter in the platform table of a tenant.
-const COUNTER_INDEX: u32 = 0;
+pub(crate) const COUNTER_INDEX: u32 = 0;
 
 /// The error for a spec that cannot be run, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,8 +89,8 @@ pub struct Sandbox {
     empty: (u128, u64),
     /// Number of tenants created for the current spec.
     tenants: u64,
-    /// True if the id counter was written directly, without an event.
-    counter_set: bool,
+    /// True if rows were written directly, without an event.
+    has_direct_writes: bool,
     /// The entries sealed since the last call of [`Sandbox::seal`].
     sealed: Vec<Vec<u8>>,
 }
@@ -150,7 +150,7 @@ impl Sandbox {
             session,
             empty,
             tenants: 0,
-            counter_set: false,
+            has_direct_writes: false,
             sealed: Vec::new(),
         })
     }
@@ -227,7 +227,7 @@ impl Sandbox {
         self.begin(spec);
         let tenant = self.tenant(&spec.tenant, 0)?;
         self.given(spec, &tenant, 0..spec.given.len(), transform)?;
-        self.set_counter(spec, &tenant)?;
+        self.write_rows(spec, &tenant)?;
         Ok(tenant)
     }
 
@@ -394,17 +394,27 @@ impl Sandbox {
         }
     }
 
-    /// Sets the id counter of a tenant if the spec has a `next_id`.
+    /// Writes the rows of a spec, and the id counter if the spec has a `next_id`.
     ///
     /// # Errors
     /// Returns an error if the spec itself is invalid.
-    pub fn set_counter(&mut self, spec: &Spec, tenant: &SpecTenant) -> Result<(), InvalidSpec> {
+    pub fn write_rows(&mut self, spec: &Spec, tenant: &SpecTenant) -> Result<(), InvalidSpec> {
+        for row in &spec.rows {
+            self.has_direct_writes = true;
+            let entries = row.index_keys.iter().map(|fields| (fields, &row.key));
+            for (index, (fields, value)) in
+                (0..).zip([(&row.key, &row.bytes)].into_iter().chain(entries))
+            {
+                let head = keyspace::key(tenant.id, row.table, index, &());
+                self.executor.state_mut().put(&[&head[..], fields].concat(), value)?;
+            }
+        }
         let Some(next) = spec.next_id else { return Ok(()) };
         let last = next
             .checked_sub(1)
             .ok_or_else(|| InvalidSpec("next_id is 0; ids start at 1".to_owned()))?;
         let key = keyspace::key(tenant.id, PLATFORM_TABLE, COUNTER_INDEX, &());
-        self.counter_set = true;
+        self.has_direct_writes = true;
         Ok(self.executor.state_mut().put(&key, &last.to_be_bytes())?)
     }
 
@@ -465,7 +475,10 @@ impl Sandbox {
             key: None,
             caller: spec.sender(),
         };
-        match self.execute(tenant.sequence_from + spec.given.len() as u64, call)? {
+        self.executor.set_fixed_seed(spec.seed);
+        let outcome = self.execute(tenant.sequence_from + spec.given.len() as u64, call);
+        self.executor.set_fixed_seed(None);
+        match outcome? {
             ExecutionOutcome::TookEffect(Reply::Done { response, .. }) => {
                 Ok(RequestResult::Done { response, recorded: true })
             }
@@ -529,7 +542,7 @@ impl Sandbox {
     }
 
     fn seal_entry(&mut self) -> Result<(), Fault> {
-        if !self.executor.is_empty() || std::mem::take(&mut self.counter_set) {
+        if !self.executor.is_empty() || std::mem::take(&mut self.has_direct_writes) {
             self.sealed.push(self.executor.seal_entry()?);
         }
         Ok(())
@@ -611,7 +624,7 @@ impl Sandbox {
         for _ in 0..self.executor.state().entries_in_flight() {
             self.executor.undo_sealed_entry();
         }
-        (self.tenants, self.counter_set) = (0, false);
+        (self.tenants, self.has_direct_writes) = (0, false);
         self.sealed.clear();
         let left = (self.executor.state().digest().0, self.executor.state().rows());
         assert_eq!(left, self.empty, "undoing a spec must restore the empty state");

@@ -33,7 +33,7 @@ mod parse;
 
 use std::fmt::Write;
 
-use onebox_service::spec::{Given, SPEC_TIME, Spec, Then};
+use onebox_service::spec::{Given, GivenRow, SPEC_TIME, Spec, Then};
 use onebox_service::{EncodedEvent, EventId, Refusal, Time};
 use prost::Message;
 use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage};
@@ -75,15 +75,20 @@ pub fn print(catalogue: &Catalogue, spec: &Spec) -> String {
     if let Some(id) = spec.next_id {
         let _ = writeln!(out, "NEXT_ID {id}");
     }
+    if let Some(seed) = spec.seed {
+        let _ = writeln!(out, "SEED {seed}");
+    }
     out.push_str(&steps(catalogue, spec));
     out
 }
 
-/// Formats only the sections GIVEN, WHEN and the expected result of a spec.
+/// Formats only the sections GIVEN, ROWS, WHEN and the expected result of a spec.
 #[must_use]
 pub fn steps(catalogue: &Catalogue, spec: &Spec) -> String {
     let mut out = String::new();
     section(&mut out, "GIVEN", spec.given.iter().map(|given| self::given(catalogue, given)));
+    let row = |row: &GivenRow| encoded(catalogue, catalogue.message(row.message), &row.bytes);
+    section(&mut out, "ROWS", spec.rows.iter().map(row));
     section(&mut out, "WHEN", [encoded(catalogue, catalogue.request(spec.method), &spec.request)]);
     match &spec.then {
         Then::Returns { response, events } => {

@@ -201,6 +201,8 @@ impl Codec {
             caller: request.caller,
             at,
             next_id: request.next_id,
+            seed: None,
+            rows: Vec::new(),
             given,
             method,
             request: when.value,

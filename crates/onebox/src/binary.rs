@@ -108,6 +108,10 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
                 commands::second_site::promote(&service, &settings, arguments)
             }),
         ),
+        Some(("replay", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::replay::run(&service, settings, arguments)),
+        ),
         Some(("resume", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::backup::resume(&service, settings, arguments)),
@@ -247,6 +251,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::second_site::promote_command())
         .subcommand(commands::backup::resume_command())
         .subcommand(commands::archive::command())
+        .subcommand(commands::replay::command())
         .subcommand(commands::call::command())
         .subcommand(commands::events::command())
         .subcommand(commands::subscription::command())

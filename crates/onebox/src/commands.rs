@@ -21,6 +21,7 @@ mod local_node;
 pub(crate) mod log;
 pub(crate) mod messages;
 mod remote_specs;
+pub(crate) mod replay;
 pub(crate) mod run_specs;
 pub(crate) mod schema;
 pub(crate) mod second_site;

@@ -141,7 +141,15 @@ impl Reads {
             }
             let view = reads.view(partition);
             let position = reads.token(partition, view.position().index);
-            let query = Query { token: Token(0), tenant, method, body, view, deadline: u64::MAX };
+            let query = Query {
+                token: Token(0),
+                tenant,
+                method,
+                body,
+                view,
+                deadline: u64::MAX,
+                samples: None,
+            };
             let log = |fault: Fault| tracing::error!(%fault, "a query cannot read a row");
             let outcome =
                 run_query(query, &*reads.service, reads.budget, &Default::default(), &log);

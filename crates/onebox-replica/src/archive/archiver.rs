@@ -15,10 +15,12 @@ use onebox_store::objects::ObjectStore;
 use onebox_store::state::{SnapshotSource, State};
 
 use super::objects::{self, Manifest};
+use super::samples::SampleBatch;
 use super::upload::other_log;
 use super::{Archive, ArchiveEnd, CheckpointUpload, Descriptor, EntriesUpload};
 use crate::effect::{Job, Notice};
 use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
+use crate::samples::SampleBuffer;
 use crate::snapshot_transfer::{metadata_of, read_chunk};
 use crate::{EndedTimelines, TimelineId};
 
@@ -37,6 +39,8 @@ pub struct ArchiveConfig {
     pub checkpoint_bytes: u64,
     /// Bytes of the newest history files that stay on the disk although they are archived.
     pub history_bytes: u64,
+    /// [Samples](crate::samples) per interval, method and kind of result; 0 for none.
+    pub samples: u32,
 }
 
 impl ArchiveConfig {
@@ -67,6 +71,10 @@ pub(crate) struct Archiver {
     /// `None` while a job has the worker.
     worker: Option<Worker>,
     next_at: u64,
+    samples: Arc<SampleBuffer>,
+    /// The tick from which a step takes the samples and renews their quotas.
+    samples_at: u64,
+    is_uploading_samples: bool,
     was_leader: bool,
     has_found_fence: bool,
     /// The tick at which a shutdown began to wait for the last upload.
@@ -74,13 +82,16 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    pub(crate) fn new(config: ArchiveConfig) -> Archiver {
+    pub(crate) fn new(config: ArchiveConfig, samples: Arc<SampleBuffer>) -> Archiver {
         let (status, worker) = (ArchiveStatus::default(), Some(Worker::default()));
         Archiver {
             config,
             status,
             worker,
             next_at: 0,
+            samples,
+            samples_at: 0,
+            is_uploading_samples: false,
             was_leader: false,
             has_found_fence: false,
             draining_since: None,
@@ -108,6 +119,7 @@ impl Archiver {
         let mut worker =
             self.worker.take_if(|_| ticks >= self.next_at || is_leader != self.was_leader)?;
         self.was_leader = is_leader;
+        self.take_samples(&mut worker.batch, ticks);
         let flushed = state.checkpoint_applied().index;
         match worker.checkpoint {
             _ if !is_leader => (worker.entries, worker.checkpoint) = (None, Checkpoint::NotDue),
@@ -126,6 +138,19 @@ impl Archiver {
         let (config, reader) = (self.config.clone(), reader.fork());
         let job = ArchiveJob { config, worker, reader, upload_until, inherited, keep_from };
         Some(Job::Archive(Box::new(job)))
+    }
+
+    /// Fills the batch once per interval and at a shutdown, unless its last upload has failed.
+    fn take_samples(&mut self, batch: &mut SampleBatch, ticks: u64) {
+        let is_due = ticks >= self.samples_at;
+        if batch.samples.is_empty() && (is_due || self.draining_since.is_some()) {
+            batch.samples = self.samples.take();
+            self.is_uploading_samples = !batch.samples.is_empty();
+        }
+        if is_due {
+            self.samples.renew_quotas();
+            self.samples_at = ticks + self.config.interval_ticks;
+        }
     }
 
     /// Records the result of a step. Returns the job that removes history files, if one is due.
@@ -156,6 +181,7 @@ impl Archiver {
         }
         self.status = ArchiveStatus { end: worker.end, checkpoint, failures };
         self.has_found_fence = worker.has_found_fence;
+        self.is_uploading_samples = !worker.batch.samples.is_empty();
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;
         match result {
@@ -176,7 +202,8 @@ impl Archiver {
     pub(crate) fn drain(&mut self, last: LogIndex, ticks: u64) -> bool {
         self.next_at = self.next_at.min(ticks + 1);
         let since = *self.draining_since.get_or_insert(ticks);
-        self.status.end.index >= last || ticks - since >= ARCHIVE_DRAIN_TICKS_MAX
+        let has_samples = !self.samples.is_empty() || self.is_uploading_samples;
+        (self.status.end.index >= last && !has_samples) || ticks - since >= ARCHIVE_DRAIN_TICKS_MAX
     }
 }
 
@@ -190,6 +217,7 @@ struct Worker {
     entries: Option<EntriesUpload>,
     checkpoint: Checkpoint,
     has_found_fence: bool,
+    batch: SampleBatch,
 }
 
 /// The next checkpoint of a leader.
@@ -256,6 +284,7 @@ impl ArchiveJob {
         let refreshed = self.refresh();
         let has_more = has_more?;
         refreshed?;
+        self.worker.batch.upload(&self.config)?;
         let is_checkpoint_due = self.upload_until.is_some() && self.schedule_checkpoint();
         Ok(StepResult { has_more: has_more || is_checkpoint_due, trim: self.find_trim() })
     }

@@ -185,6 +185,18 @@ impl ArchivedState {
     /// # Errors
     /// The disk failed, or this build cannot apply the entry. The state is unusable then.
     pub fn apply(&mut self, entry: &LogEntry) -> Result<Option<String>, Fault> {
+        self.apply_with(entry, Executor::apply_and_compare)
+    }
+
+    /// Like [`ArchivedState::apply`]. `apply` writes the rows of an entry with requests.
+    pub(crate) fn apply_with<F>(
+        &mut self,
+        entry: &LogEntry,
+        apply: F,
+    ) -> Result<Option<String>, Fault>
+    where
+        F: FnOnce(&mut Executor, LogIndex, &[u8]) -> Result<(Time, Option<String>), StopReason>,
+    {
         let LogEntry { index, term, kind, ref data } = *entry;
         let before = self.position();
         assert_eq!(index, before.index.next(), "entries are applied in order");
@@ -207,7 +219,7 @@ impl ArchivedState {
             return Ok(None);
         }
         let (time, difference) =
-            self.executor.apply_and_compare(index, data).map_err(|stop| match stop {
+            apply(&mut self.executor, index, data).map_err(|stop| match stop {
                 StopReason::Fault(fault) => fault,
                 StopReason::CannotApply { what, .. } | StopReason::Diverged { what, .. } => {
                     invalid(format!("{what}; use a build that supports the entry"))

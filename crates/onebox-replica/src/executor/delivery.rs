@@ -249,6 +249,7 @@ impl Executor {
             tenant,
             sequence: number,
             caller: &caller.name,
+            roles: &caller,
             method: method.map_or("", |method| self.service.schema().info(method).name),
             request: &request.unwrap_or_default(),
             response: &receipt.response,

@@ -10,6 +10,7 @@ use crate::effect::{Query, StopReason};
 use crate::executor::ExecutionOutcome;
 use crate::input::{Clock, Consistency, Read, Token};
 use crate::reads::HeldResponse;
+use crate::samples::Sampler;
 
 impl Replica {
     pub(super) fn admit_read(&mut self, read: Read) {
@@ -63,12 +64,12 @@ impl Replica {
     pub(super) fn run_reads(&mut self) {
         if let Role::Leader(leader) = &mut self.role {
             while let Some(read) = leader.reads.next_runnable() {
-                self.effects.queries.push(query(read, &self.view));
+                self.effects.queries.push(query(read, &self.view, &self.executor.sampler));
             }
         }
         let applied = self.view.position().index;
         for read in self.position_reads.take_runnable(applied) {
-            self.effects.queries.push(query(read, &self.view));
+            self.effects.queries.push(query(read, &self.view, &self.executor.sampler));
         }
     }
 
@@ -134,7 +135,15 @@ impl Replica {
     }
 }
 
-fn query(read: Read, view: &View) -> Query {
+fn query(read: Read, view: &View, sampler: &Sampler) -> Query {
     let Read { token, tenant, method, body, deadline, consistency: _ } = read;
-    Query { token, tenant, method, body, view: view.clone(), deadline }
+    Query {
+        token,
+        tenant,
+        method,
+        body,
+        view: view.clone(),
+        deadline,
+        samples: sampler.buffer.clone(),
+    }
 }

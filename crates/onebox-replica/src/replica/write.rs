@@ -442,6 +442,7 @@ impl Replica {
             }
         }
         let (chain, digest) = self.executor.state.committed_digests();
+        self.executor.sampler.commit(index, chain);
         self.comparison.applied(index, digest);
         self.effects.applied.push(AppliedEntry { index, term, chain: chain.0, digest: digest.0 });
         Ok(bytes)

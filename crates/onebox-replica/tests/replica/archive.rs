@@ -63,6 +63,7 @@ fn connect(harness: &mut Harness, checkpoint_bytes: u64) -> Arc<Store> {
         chunk_bytes: 1 << 20,
         checkpoint_bytes,
         history_bytes: 0,
+        samples: 0,
     });
     store
 }

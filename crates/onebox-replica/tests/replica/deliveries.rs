@@ -30,7 +30,11 @@ fn execute(harness: &mut Harness, command: &DeliveryCommand) -> Result<DeliveryR
 }
 
 /// Delivers messages that set these cells. Returns whether each one succeeded.
-fn deliver(harness: &mut Harness, outbox: Outbox, keys: &[&str]) -> Result<Vec<bool>, Code> {
+pub(crate) fn deliver(
+    harness: &mut Harness,
+    outbox: Outbox,
+    keys: &[&str],
+) -> Result<Vec<bool>, Code> {
     let message = |key: &&str| {
         let request = Request { key: (*key).to_owned(), ..Request::default() }.encode_to_vec();
         BatchedMessage {
@@ -45,7 +49,7 @@ fn deliver(harness: &mut Harness, outbox: Outbox, keys: &[&str]) -> Result<Vec<b
     Ok(response.receipts.iter().map(|receipt| receipt.refusal.is_empty()).collect())
 }
 
-fn after(delivered: u64) -> Outbox {
+pub(crate) fn after(delivered: u64) -> Outbox {
     Outbox { epoch: 1, delivered, ..Outbox::default() }
 }
 

@@ -9,6 +9,7 @@ mod harness;
 mod limits;
 mod output_rule;
 mod prefetch;
+mod replay;
 mod replication;
 mod request_limits;
 mod request_statuses;

@@ -3,6 +3,7 @@
 mod confirmation;
 mod memory_quorum;
 mod pipeline;
+mod samples;
 mod snapshot_window;
 
 use std::ops::RangeInclusive;

@@ -210,6 +210,7 @@ fn archive(store: &Arc<Store>, timeline: TimelineId) -> ArchiveConfig {
         chunk_bytes: 1_000,
         checkpoint_bytes: 5_000,
         history_bytes: 0,
+        samples: 0,
     }
 }
 

@@ -30,7 +30,11 @@ pub(crate) const PANICS: &str = "panics";
 pub(crate) const FRAGILE: &str = "fragile";
 /// `Set` requires the role `clerk` for this key.
 pub(crate) const FOR_CLERKS: &str = "for clerks";
-/// The log omits requests that end with this value.
+/// `Set` stores a random number and the caller under this key.
+pub(crate) const RANDOM: &str = "random";
+/// For this key, `Set` changes nothing and returns the value of the key `cell`.
+pub(crate) const READS: &str = "reads";
+/// The log stores only this value of a request that ends with it.
 pub(crate) const SECRET: &[u8] = b"secret";
 
 /// The request of every method.
@@ -171,6 +175,13 @@ impl Service for Cells {
             SET if self.0 == Replay::DecidesWrongly && request.key == FRAGILE => {
                 set(tx, Request { value: b"wrong".to_vec(), ..request })?
             }
+            SET if request.key == RANDOM => {
+                let value = format!("{} {:?}", tx.random(), tx.caller()).into_bytes();
+                set(tx, Request { value, ..request })?
+            }
+            SET if request.key == READS => {
+                response.value = Table::<Cell>::new(tx).get(&"cell").unwrap_or_default().value;
+            }
             SET => set(tx, request)?,
             LARGE_RESPONSE => {
                 if request.flag {
@@ -263,7 +274,8 @@ impl Service for Cells {
         Ok(body.to_vec())
     }
     fn redact_request<'r>(&self, _: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {
-        if request.ends_with(SECRET) { Cow::Owned(Vec::new()) } else { Cow::Borrowed(request) }
+        // A real service decides by the type, so a redacted request counts as secret, too.
+        if request.ends_with(SECRET) { Cow::Owned(SECRET.to_vec()) } else { Cow::Borrowed(request) }
     }
     fn redact_response<'r>(&self, _: MethodId, response: &'r [u8]) -> Cow<'r, [u8]> {
         Cow::Borrowed(response)

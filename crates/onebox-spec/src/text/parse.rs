@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use miette::Diagnostic;
-use onebox_service::spec::{Given, SPEC_TIME, Spec, Then};
+use onebox_service::spec::{Given, GivenRow, SPEC_TIME, Spec, Then};
 use onebox_service::{Code, Duration, EncodedEvent, EventId, MethodId, Refusal};
 use prost::Message;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 
 use crate::catalogue::{Catalogue, Role, encode};
+use crate::rows::given_row;
 
 /// Maximum nesting of messages. prost has the same limit for binary messages.
 const NESTING_MAX: usize = 100;
@@ -90,6 +91,8 @@ impl<'t> Reader<'t> {
             at: SPEC_TIME,
             next_id: None,
             given: Vec::new(),
+            rows: Vec::new(),
+            seed: None,
             method: MethodId(0),
             request: Vec::new(),
             then: Then::Returns { response: Vec::new(), events: Vec::new() },
@@ -116,7 +119,7 @@ impl<'t> Reader<'t> {
         sections: &mut Sections,
     ) -> Result<(), TextError> {
         let at = self.at;
-        if ["ABOUT", "GIVEN", "WHEN", "THEN", "EVENTS", "REFUSED"].contains(&keyword)
+        if ["ABOUT", "GIVEN", "ROWS", "WHEN", "THEN", "EVENTS", "REFUSED"].contains(&keyword)
             && self.peek_line().is_some_and(|line| line.trim_end() != keyword)
         {
             return Err(self.error(
@@ -151,6 +154,16 @@ impl<'t> Reader<'t> {
                     spec.given.push(self.given(at, &message, bytes)?);
                 }
             }
+            "SEED" => {
+                let seed = self.inline_value("SEED")?.parse();
+                spec.seed = Some(seed.map_err(|_| self.error(at, "expected an integer from 0"))?);
+            }
+            "ROWS" => {
+                for (at, message, bytes) in self.messages()? {
+                    let row = self.row(&message, bytes);
+                    spec.rows.push(row.map_err(|why| self.message_error(at, &message, why))?);
+                }
+            }
             "WHEN" => {
                 let (at, message, bytes) = self.single_message("WHEN")?;
                 match self.catalogue.role(&message) {
@@ -177,8 +190,8 @@ impl<'t> Reader<'t> {
             }
             "REFUSED" => sections.refused = Some(self.refused()?),
             _ => {
-                let problem = "expected SPEC, ABOUT, TENANT, AT, NEXT_ID, GIVEN, WHEN, THEN, \
-                               EVENTS, REFUSED or --- at the start of the line";
+                let problem = "expected SPEC, ABOUT, TENANT, AT, NEXT_ID, SEED, GIVEN, ROWS, \
+                               WHEN, THEN, EVENTS, REFUSED or --- at the start of the line";
                 return Err(self.error(at, problem));
             }
         }
@@ -244,6 +257,11 @@ impl<'t> Reader<'t> {
                 Err(self.message_error(at, message, "GIVEN can contain only events and requests"))
             }
         }
+    }
+
+    fn row(&self, message: &MessageDescriptor, bytes: Vec<u8>) -> Result<GivenRow, String> {
+        let table = self.catalogue.schema.tables.iter().find(|t| t.row == message.full_name());
+        given_row(self.catalogue, table.ok_or("ROWS can contain only rows of tables")?, bytes)
     }
 
     fn event(&self, at: usize, message: &MessageDescriptor) -> Result<EventId, TextError> {

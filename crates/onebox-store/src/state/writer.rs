@@ -82,6 +82,15 @@ impl State {
         }
     }
 
+    /// Calls `run` and undoes its writes. Unlike a savepoint, this also works during replay.
+    pub fn with_rollback<T>(&mut self, run: impl FnOnce(&mut State) -> T) -> T {
+        let (savepoint, replaying) = (self.savepoint(), std::mem::take(&mut self.replaying));
+        let result = run(self);
+        self.rollback_to(savepoint);
+        self.replaying = replaying;
+        result
+    }
+
     /// Returns the hashes of all writes in the open entry, in order. Each has 16 bytes, little
     /// endian. A rollback removes the hashes of the writes that it undoes.
     pub fn write_hashes(&self) -> &[u8] {

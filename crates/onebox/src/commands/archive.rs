@@ -71,7 +71,10 @@ pub(super) fn scratch_folder(arguments: &ArgMatches) -> Result<TempDir, String> 
         .map_err(|error| format!("cannot write to {}: {error}; set --scratch", parent.display()))
 }
 
-fn url<'a>(settings: &'a Settings, arguments: &'a ArgMatches) -> Result<&'a str, String> {
+pub(super) fn url<'a>(
+    settings: &'a Settings,
+    arguments: &'a ArgMatches,
+) -> Result<&'a str, String> {
     match arguments.get_one::<String>("from").unwrap_or(&settings.archive).as_str() {
         "" => Err("no archive is named; use --from URL, or the setting archive".to_owned()),
         url => Ok(url),
@@ -178,19 +181,22 @@ pub(super) fn restore(
 
 /// Returns a function that prints the progress of a partition from time to time.
 pub(super) fn progress(from: &ClusterArchive) -> impl FnMut(u32, Progress) + use<> {
+    let (text, mut report) = (progress_text(from), Report::begin());
+    move |partition, progress| report.print(|| text(partition, progress))
+}
+
+/// Returns a function that describes the progress of a partition in one line.
+pub(super) fn progress_text(from: &ClusterArchive) -> impl Fn(u32, Progress) -> String + use<> {
     let ends: Vec<_> = from.partitions.iter().map(|archive| archive.clone().end()).collect();
-    let mut report = Report::begin();
-    move |partition, progress| {
-        report.print(|| match progress {
-            Progress::Rows(rows, total) => {
-                format!("partition {partition}: {} of {} rows\n", grouped(rows), grouped(total))
-            }
-            Progress::Entries(at) => format!(
-                "partition {partition}: entry {} of {}, at {}\n",
-                at.index,
-                ends[partition as usize].as_ref().map_or(at.index, |end| end.index.max(at.index)),
-                Timestamp::from(at.time)
-            ),
-        })
+    move |partition, progress| match progress {
+        Progress::Rows(rows, total) => {
+            format!("partition {partition}: {} of {} rows\n", grouped(rows), grouped(total))
+        }
+        Progress::Entries(at) => format!(
+            "partition {partition}: entry {} of {}, at {}\n",
+            at.index,
+            ends[partition as usize].as_ref().map_or(at.index, |end| end.index.max(at.index)),
+            Timestamp::from(at.time)
+        ),
     }
 }

@@ -54,6 +54,9 @@ async fn run_all(
     let mut verdicts = Vec::with_capacity(specs.len());
     for spec in specs {
         let failed = |why: String| format!("cannot encode the spec \"{}\": {why}", spec.name);
+        if !spec.rows.is_empty() || spec.seed.is_some() {
+            return Err(failed("the protocol has no ROWS and no SEED; use GIVEN".to_owned()));
+        }
         let body =
             codec.write(Encoding::Json, "RunRequest", &codec.request(spec)).map_err(failed)?;
         let response = remote.send(Method::POST, "/onebox/v1/specs:run", body).await;

@@ -1,6 +1,6 @@
 //! The binary `inventory-endless`, for tests: the service with two bugs. A write that contains the
 //! word `endless` never ends, and neither does a query for the location 2^64 - 1. The check of
-//! its workload fails.
+//! its workload fails. The variable `PLANTED_CHANGE` adds a change of behavior, for `replay.rs`.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -8,10 +8,16 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use inventory::*;
-use onebox::{BadRequest, EventId, MethodId, Outcome, Reader, Rows, Schema, Service, Spec, Tx};
+use onebox::{
+    BadRequest, Event, EventId, Method, MethodId, Outcome, Reader, Rows, Schema, Service, Spec, Tx,
+};
 
+#[allow(clippy::disallowed_methods, reason = "one binary stands for several builds")]
 fn main() -> ExitCode {
-    onebox::Binary::new(WithEndlessRequests(Inventory)).simulation_workload(|| NoProducts).run()
+    let change = std::env::var("PLANTED_CHANGE").unwrap_or_default();
+    onebox::Binary::new(WithEndlessRequests(Inventory, change))
+        .simulation_workload(|| NoProducts)
+        .run()
 }
 
 /// A workload that violates its own invariant.
@@ -31,7 +37,8 @@ impl onebox::Workload for NoProducts {
     }
 }
 
-struct WithEndlessRequests<S>(S);
+/// A service, and the name of the planted change.
+struct WithEndlessRequests<S>(S, String);
 
 /// Never returns if the encoded request contains these bytes.
 fn loop_if_it_contains(request: &[u8], bytes: &[u8]) {
@@ -43,12 +50,24 @@ fn loop_if_it_contains(request: &[u8], bytes: &[u8]) {
 impl<S: Service> Service for WithEndlessRequests<S> {
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         loop_if_it_contains(request, b"endless");
-        self.0.execute(method, tx, request)
+        let outcome = self.0.execute(method, tx, request);
+        match &self.1[..] {
+            // The last byte encodes the change 7.
+            "feature" if method == UpdateStock::ID && request.ends_with(&[14]) => {
+                self.0.execute(method, tx, request)
+            }
+            "refusal" if method == UpdateStock::ID => Ok(outcome.unwrap_or_default()),
+            "random" => Err(UnknownLocation { location: tx.random() }.into()),
+            _ => outcome,
+        }
     }
 
     fn query(&self, method: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         // 2^64 - 1 as a varint.
         loop_if_it_contains(request, b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01");
+        if self.1 == "query" && method == GetStock::ID {
+            return Ok(Vec::new());
+        }
         self.0.query(method, reader, request)
     }
 
@@ -61,6 +80,9 @@ impl<S: Service> Service for WithEndlessRequests<S> {
     }
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
+        if self.1 == "apply" && event == StockUpdated::ID {
+            return Ok(());
+        }
         self.0.apply(event, bytes, rows)
     }
 

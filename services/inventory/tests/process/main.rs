@@ -41,6 +41,7 @@ mod overload;
 mod partitions;
 mod pauses;
 mod readme;
+mod replay;
 mod second_site;
 mod server;
 mod shop;

@@ -141,7 +141,7 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 36] = [
+const SETTINGS: [&str; 37] = [
     "services",
     "service_tokens",
     "webhook_timeout_ms",
@@ -163,6 +163,7 @@ const SETTINGS: [&str; 36] = [
     "archive",
     "archive_interval_ms",
     "archive_checkpoint_bytes",
+    "archive_samples",
     "history_bytes",
     "queue_requests_max",
     "queue_bytes_max",

@@ -292,7 +292,7 @@ fn an_incomplete_spec_is_an_error() {
     check_error(
         "SPEC s\nTHAN\n",
         expect![[r#"
-        line 2, column 1: expected SPEC, ABOUT, TENANT, AT, NEXT_ID, GIVEN, WHEN, THEN, EVENTS, REFUSED or --- at the start of the line
+        line 2, column 1: expected SPEC, ABOUT, TENANT, AT, NEXT_ID, SEED, GIVEN, ROWS, WHEN, THEN, EVENTS, REFUSED or --- at the start of the line
     "#]],
     );
 }

@@ -1,0 +1,45 @@
+//! Computes the keys of the rows in a spec. The keys equal those of the generated code.
+
+use onebox_service::keyspace::pack_onto;
+use onebox_service::spec::GivenRow;
+use onebox_service::{FieldInfo, TableInfo, Timestamp};
+use prost_reflect::{DynamicMessage, Value};
+
+use crate::catalogue::{Catalogue, decode};
+
+/// Adds the primary key and the index entries to an encoded row.
+pub(crate) fn given_row(
+    catalogue: &Catalogue,
+    table: &TableInfo,
+    bytes: Vec<u8>,
+) -> Result<GivenRow, String> {
+    let row = decode(catalogue.message(table.row), &bytes)?;
+    let key = pack(&row, table.key);
+    let index_keys = table.indexes.iter().map(|index| {
+        [&pack(&row, index.fields)[..], if index.unique { &[] } else { &key[..] }].concat()
+    });
+    let index_keys = index_keys.collect();
+    Ok(GivenRow { table: table.id, message: table.row, bytes, key, index_keys })
+}
+
+fn pack(row: &DynamicMessage, fields: &[FieldInfo]) -> Vec<u8> {
+    let mut key = Vec::new();
+    for field in fields {
+        match &*row.get_field_by_name(field.name).expect("a row has the fields of its keys") {
+            Value::Bool(value) => pack_onto(value, &mut key),
+            Value::I32(value) | Value::EnumNumber(value) => pack_onto(value, &mut key),
+            Value::I64(value) => pack_onto(value, &mut key),
+            Value::U32(value) => pack_onto(value, &mut key),
+            Value::U64(value) => pack_onto(value, &mut key),
+            Value::String(value) => pack_onto(value, &mut key),
+            Value::Bytes(value) => pack_onto(&&value[..], &mut key),
+            Value::Message(time) => {
+                pack_onto(&time.transcode_to::<Timestamp>().unwrap_or_default(), &mut key);
+            }
+            Value::F32(_) | Value::F64(_) | Value::List(_) | Value::Map(_) => {
+                unreachable!("the build rejects the key field {}", field.name)
+            }
+        }
+    }
+    key
+}
