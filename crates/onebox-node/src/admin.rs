@@ -165,7 +165,7 @@ impl Command {
             Command::Resume => (AdminCommandKind::Resume, 0),
         };
         let allow_same_host = matches!(self, Command::Promote(_, SameHost::Allowed));
-        AdminCommand { kind: kind as i32, node, allow_same_host }
+        AdminCommand { kind: kind as i32, node, allow_same_host, timeline: 0 }
     }
 }
 

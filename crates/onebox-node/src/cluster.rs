@@ -219,7 +219,7 @@ pub(crate) async fn become_member(
             }
         };
         let command =
-            AdminCommand { kind: kind as i32, node: local_node.0, allow_same_host: false };
+            AdminCommand { kind: kind as i32, node: local_node.0, ..AdminCommand::default() };
         let reply = tokio::time::timeout(MEMBERSHIP_TIMEOUT, handle.admin_command(command)).await;
         let refusal = match reply {
             Ok(Ok(Reply::Refused(refusal))) => refusal.message,
@@ -240,7 +240,7 @@ pub(crate) async fn become_member(
 /// stays a member.
 async fn remove_replaced(handle: &PartitionHandle, node: PeerId) {
     let kind = AdminCommandKind::Remove as i32;
-    let command = AdminCommand { kind, node: node.0, allow_same_host: false };
+    let command = AdminCommand { kind, node: node.0, ..AdminCommand::default() };
     while let Some(status) = handle.status()
         && status.members.contains(node)
         && !handle.knows_address_of(node.0)

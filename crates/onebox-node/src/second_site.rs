@@ -140,8 +140,8 @@ fn keep_following(
         }
         let pause_ms = match follower.lag().primary_error {
             _ if has_more => 0,
-            None => settings.heartbeat_ms,
-            Some(_) => settings.archive_interval_ms.clamp(1, ARCHIVE_POLL_MS_MAX),
+            None if !follower.lag().is_disk_low => settings.heartbeat_ms,
+            None | Some(_) => settings.archive_interval_ms.clamp(1, ARCHIVE_POLL_MS_MAX),
         };
         due[partition] = Instant::now() + Duration::from_millis(pause_ms);
     }
@@ -173,7 +173,8 @@ pub fn promote(
         if !is_ready {
             return Err(StartError::Other(format!(
                 "cannot promote {shown} without a possible loss of acknowledged writes\n{report}\
-                 Repeat the command when the primary is reachable, or add --allow-data-loss"
+                 If the primary was unreachable, repeat the command later. To accept the loss, \
+                 add --allow-data-loss"
             )));
         }
         site.promoted_after = followers.iter().map(|copy| copy.position().index.0).collect();

@@ -43,7 +43,7 @@ use crate::requests::{
 use crate::row_hashes::{self, GroupedWrites};
 use crate::samples::{Sampler, Unlogged};
 use crate::slow_requests::SlowRequests;
-use crate::timeline::{self, EndedTimeline, TimelineId};
+use crate::timeline::{self, EndedTimeline, Fence};
 use crate::watchdog::RunningRequest;
 
 /// A service, its state, and the open entry.
@@ -255,11 +255,11 @@ impl Executor {
     }
 
     /// Fences the current timeline, in the open entry.
-    pub(crate) fn fence(&mut self, current: TimelineId) -> Result<(), Fault> {
+    pub(crate) fn fence(&mut self, fence: Fence) -> Result<(), Fault> {
         self.assert_entry_has_begun();
         self.may_be_fenced = true;
-        timeline::fence(&mut self.state, &current.0.to_be_bytes())?;
-        self.add_platform_record(RecordKind::Fence, &current.0.to_be_bytes());
+        timeline::fence(&mut self.state, &fence.encode())?;
+        self.add_platform_record(RecordKind::Fence, &fence.encode());
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use crate::effect::JobDone;
 use crate::membership::{MembershipChange, PeerId};
 use crate::peer::PeerMessage;
 use crate::slow_requests::SlowRequest;
-use crate::timeline::{EndedTimeline, TimelineId};
+use crate::timeline::{EndedTimeline, Fence};
 use crate::timer_commands::TimerCommand;
 
 /// The node's clocks, read once per turn.
@@ -73,8 +73,8 @@ pub enum Input {
     ResetTime(Token, TenantId),
     /// Resumes outgoing work. Only the leader accepts it.
     ResumeOutgoing(Token),
-    /// Ends all writes of the current timeline, which has this id. Only the leader accepts it.
-    Fence(Token, TimelineId),
+    /// Ends all writes of the current timeline. Only the leader accepts it.
+    Fence(Token, Fence),
     /// Creates or removes an API key. Only the leader accepts it.
     SetApiKey(Token, Box<ApiKey>),
     /// Lists, retries or cancels timers.

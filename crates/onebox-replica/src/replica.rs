@@ -219,8 +219,8 @@ impl Replica {
             Input::ResumeOutgoing(token) => {
                 self.execute_command(clock, token, Executor::resume_outgoing)
             }
-            Input::Fence(token, current) => {
-                self.execute_command(clock, token, |executor| executor.fence(current))
+            Input::Fence(token, fence) => {
+                self.execute_command(clock, token, |executor| executor.fence(fence))
             }
             Input::SetApiKey(token, key) => {
                 self.execute_command(clock, token, |executor| executor.set_api_key(&key))

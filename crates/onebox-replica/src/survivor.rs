@@ -19,10 +19,11 @@ use onebox_store::{Disk, LogIndex, Term};
 
 use crate::consensus::membership_after;
 use crate::durability::UncleanFile;
-use crate::entry::KIND_DATA;
+use crate::entry::{Entry, KIND_DATA, RecordKind};
 use crate::membership::{Membership, PeerId};
 use crate::restore::RestoredPartition;
 use crate::snapshot_transfer::read_chunk;
+use crate::timeline::fence_key;
 
 /// Bytes of rows or entries that are copied at once. A larger row or entry is copied alone.
 const COPY_BYTES: usize = 4 << 20;
@@ -62,6 +63,7 @@ pub struct Survivor {
     committed: LogIndex,
     members: Membership,
     is_unclean: bool,
+    is_fenced: bool,
 }
 
 impl Survivor {
@@ -83,13 +85,14 @@ impl Survivor {
         let recorded = rows.metadata().membership.or(opened.membership);
         let members = recorded.and_then(|bytes| Membership::decode(&bytes)).unwrap_or_default();
         let is_unclean = UncleanFile::find(&**disk)? != UncleanFile::Absent;
-        let mut survivor = Survivor { rows, log, committed, members, is_unclean };
-        survivor.apply_membership_changes()?;
+        let is_fenced = rows.contains(&fence_key())?;
+        let mut survivor = Survivor { rows, log, committed, members, is_unclean, is_fenced };
+        survivor.scan_log()?;
         Ok(survivor)
     }
 
-    /// Applies the membership changes after the checkpoint. The last ones may not be committed.
-    fn apply_membership_changes(&mut self) -> Result<(), Fault> {
+    /// Applies the membership changes and fences after the checkpoint. Some may not be committed.
+    fn scan_log(&mut self) -> Result<(), Fault> {
         let (mut next, end) = (self.checkpoint().next(), self.log.last().next());
         while next < end {
             for entry in self.log.read(next, end, COPY_BYTES as u64)? {
@@ -99,6 +102,11 @@ impl Survivor {
                         membership_after(&self.members, &entry.data).map_err(|detail| {
                             Fault::new(FaultKind::Corruption, "read", "log/", &detail)
                         })?;
+                } else if let Ok(entry) = Entry::decode(&entry.data) {
+                    for record in entry.records().map_while(Result::ok) {
+                        self.is_fenced |= record.kind == RecordKind::Fence;
+                        self.is_fenced &= record.kind != RecordKind::BeginTimeline;
+                    }
                 }
             }
         }
@@ -108,6 +116,11 @@ impl Survivor {
     /// Returns true if the replica may have lost acknowledged entries, and therefore cannot vote.
     pub fn is_unclean(&self) -> bool {
         self.is_unclean
+    }
+
+    /// Returns true if the replica has a fence, which a recovery removes.
+    pub fn is_fenced(&self) -> bool {
+        self.is_fenced
     }
 
     /// Returns the end of the log.

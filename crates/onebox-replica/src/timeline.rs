@@ -25,6 +25,8 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId};
 use onebox_store::LogIndex;
 
+use crate::PeerId;
+
 /// Ended timelines that a state keeps. At the limit, the oldest one is removed, and its positions
 /// are invalid from then on.
 const ENDED_TIMELINES_MAX: usize = 64;
@@ -145,7 +147,7 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
         space.delete(&platform_key(index::ENDED, &oldest.0))?;
     }
     if fenced(space)?.is_some() {
-        space.delete(&platform_key(index::FENCED, &()))?;
+        space.delete(&fence_key())?;
     }
     space.put(&platform_key(index::ENDED, &ended.id.0), &ended.last.0.to_be_bytes())?;
     space.put(&platform_key(index::PAUSED, &()), &[])
@@ -173,19 +175,46 @@ pub fn reset_time(mut step: impl FnMut(TenantId) -> Result<Reply, String>) -> Re
 pub const FENCED: &str = "this cluster is fenced, because a second site was promoted; use that \
                           site (see docs/second-site.md#the-old-primary)";
 
-/// Fences a timeline, and pauses outgoing work. Only a new timeline removes the fence.
-pub(crate) fn fence(space: &mut dyn KeyspaceMut, timeline: &[u8]) -> Result<(), Fault> {
-    space.put(&platform_key(index::FENCED, &()), timeline)?;
+/// Ends the writes of a timeline.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fence {
+    /// The timeline.
+    pub timeline: TimelineId,
+    /// The second site that replaces the cluster.
+    pub site: PeerId,
+}
+
+impl Fence {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        [&self.timeline.0.to_be_bytes()[..], &self.site.0.to_be_bytes()].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Fence> {
+        let (timeline, site) = bytes.split_first_chunk()?;
+        let site = PeerId(u64::from_be_bytes(site.try_into().ok()?));
+        Some(Fence { timeline: TimelineId(u32::from_be_bytes(*timeline)), site })
+    }
+}
+
+/// Fences a timeline, and pauses outgoing work. The first fence stays until a new timeline begins.
+pub(crate) fn fence(space: &mut dyn KeyspaceMut, encoded: &[u8]) -> Result<(), Fault> {
+    if fenced(space)?.is_some() {
+        return Ok(());
+    }
+    space.put(&fence_key(), encoded)?;
     space.put(&platform_key(index::PAUSED, &()), &[])
 }
 
-/// Returns the timeline of a state if the timeline is fenced.
+/// Returns the fence of a state.
 ///
 /// # Errors
 /// The fault of reading a row.
-pub fn fenced(space: &dyn Keyspace) -> Result<Option<TimelineId>, Fault> {
-    let row = space.get(&platform_key(index::FENCED, &()))?;
-    Ok(row.and_then(|row| row[..].try_into().ok()).map(u32::from_be_bytes).map(TimelineId))
+pub fn fenced(space: &dyn Keyspace) -> Result<Option<Fence>, Fault> {
+    Ok(space.get(&fence_key())?.and_then(|row| Fence::decode(&row)))
+}
+
+pub(crate) fn fence_key() -> Vec<u8> {
+    platform_key(index::FENCED, &())
 }
 
 /// Ends the pause of outgoing work.

@@ -71,6 +71,8 @@ pub struct PartitionPlan {
     pub events_from: u64,
     /// The voters that are not among the survivors.
     pub lost: Vec<u64>,
+    /// A second site has fenced the partition. The new cluster has no fence.
+    pub is_fenced: bool,
 }
 
 impl RecoveryPlan {
@@ -269,6 +271,7 @@ fn plan_partition(
         committed: survivor.committed().0,
         complete_until,
         events_from: survivor.first_entry().0,
+        is_fenced: survivor.is_fenced(),
         lost: members
             .voters
             .iter()

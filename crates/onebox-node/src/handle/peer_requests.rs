@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use onebox_replica::timeline::Fence;
 use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Time};
@@ -217,7 +218,11 @@ pub(super) fn admin_input(token: Token, command: AdminCommand) -> Result<Input, 
         AdminCommandKind::Transfer => Some(Input::TransferLeadership(token, PeerId(command.node))),
         AdminCommandKind::Activate => Some(Input::ActivateVersion(token)),
         AdminCommandKind::Resume => Some(Input::ResumeOutgoing(token)),
-        AdminCommandKind::Fence => Some(Input::Fence(token, TimelineId(command.node as u32))),
+        AdminCommandKind::Fence => {
+            let fence =
+                Fence { timeline: TimelineId(command.timeline), site: PeerId(command.node) };
+            Some(Input::Fence(token, fence))
+        }
         AdminCommandKind::Drain | AdminCommandKind::Unspecified => None,
     }
     .ok_or_else(wire::unsupported)

@@ -269,6 +269,9 @@ pub(crate) struct AdminCommand {
     /// Allows `Promote` although another voter is on the same host.
     #[prost(bool, tag = "3")]
     pub(crate) allow_same_host: bool,
+    /// The current timeline, for `Fence`.
+    #[prost(uint32, tag = "4")]
+    pub(crate) timeline: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]

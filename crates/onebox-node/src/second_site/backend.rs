@@ -35,10 +35,10 @@ const GAUGES: [Gauge; 5] = [
     ("site_lag_entries", "Known entries that this site lacks", |copy| copy.lag_entries() as f64),
     ("site_lag_seconds", "Age of the oldest write that may be missing", Published::lag_seconds),
     ("site_live", "1 if the last read from the primary succeeded", |copy| {
-        copy.lag.primary_error.is_none().into()
+        (copy.lag.primary_error.is_none() && !copy.lag.is_disk_low).into()
     }),
     ("site_archive_failed", "1 if the last read from the archive failed", |copy| {
-        copy.lag.archive_error.is_some().into()
+        (copy.lag.archive_error.is_some() || copy.lag.trim_error.is_some()).into()
     }),
     ("site_primary_fenced", "1 if the primary is fenced", |copy| copy.is_fenced.into()),
 ];
@@ -76,12 +76,17 @@ impl Published {
 
     /// Describes the source of new entries.
     pub(super) fn source(&self) -> String {
-        match (&self.lag.primary_error, &self.lag.archive_error) {
+        let mut text = match (&self.lag.primary_error, &self.lag.archive_error) {
             _ if self.is_fenced => "the primary is fenced".to_owned(),
+            _ if self.lag.is_disk_low => {
+                "cannot follow: the free space is below disk_free_min".to_owned()
+            }
             (None, _) => "following the primary".to_owned(),
             (Some(error), None) => format!("following the archive ({error})"),
             (Some(error), Some(fault)) => format!("cannot follow: {error}; {fault}"),
-        }
+        };
+        text.extend(self.lag.trim_error.iter().map(|fault| format!("; old entries stay: {fault}")));
+        text
     }
 }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use onebox_replica::TimelineId;
 use onebox_replica::archive::follower::Primary;
+use onebox_replica::{PeerId, TimelineId};
 use onebox_service::Schema;
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
@@ -23,12 +23,16 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// An address is skipped for this multiple of the time that a failed connection attempt took.
 /// Timeouts then leave time to read the archive.
 const SKIP_FACTOR: u32 = 10;
+/// The length of a pause between two attempts of a promotion.
+const PAUSE_HEARTBEATS: u64 = 5;
 
 pub(super) struct Leaders {
     schema: &'static Schema,
     settings: Settings,
     timeline: TimelineId,
     configured: Vec<String>,
+    /// The addresses that the last leader has reported.
+    discovered: Vec<String>,
     /// The address of the last known leader of each partition.
     leaders: BTreeMap<u32, String>,
     /// The connection to each address, or its error and the time of the next attempt.
@@ -45,13 +49,22 @@ impl Leaders {
     ) -> Result<Leaders, String> {
         let settings = Settings { network_threads: 1, ..settings.clone() };
         let runtime = network_runtime(&settings)?;
-        let (leaders, connections) = Default::default();
-        Ok(Leaders { schema, settings, timeline, configured, leaders, connections, runtime })
+        let (discovered, leaders, connections) = Default::default();
+        Ok(Leaders {
+            schema,
+            settings,
+            timeline,
+            configured,
+            discovered,
+            leaders,
+            connections,
+            runtime,
+        })
     }
 
     /// Returns the address of a partition's leader, and its last committed entry.
     fn find(&mut self, partition: u32) -> Result<(String, LogIndex), String> {
-        let mut addresses = self.configured.clone();
+        let mut addresses = [&self.discovered[..], &self.configured[..]].concat();
         addresses.extend(self.leaders.remove(&partition));
         let mut errors = BTreeMap::new();
         while let Some(address) = addresses.pop() {
@@ -70,6 +83,7 @@ impl Leaders {
             let error = match status {
                 Ok((node, published, status)) if status.leader == node => {
                     self.leaders.insert(partition, address.clone());
+                    self.discovered = status.known.into_iter().map(|known| known.address).collect();
                     // The status may be older than the last response, unlike the published entry.
                     return Ok((address, LogIndex(status.committed.max(published))));
                 }
@@ -134,9 +148,18 @@ impl Primary for Leaders {
         })
     }
 
-    fn fence(&mut self, partition: u32) -> Result<(), String> {
-        let (kind, node) = (AdminCommandKind::Fence as i32, self.timeline.0.into());
-        let body = RequestBody::AdminCommand(AdminCommand { kind, node, allow_same_host: false });
+    fn pause(&mut self) {
+        if !self.configured.is_empty() {
+            std::thread::sleep(Duration::from_millis(
+                PAUSE_HEARTBEATS * self.settings.heartbeat_ms,
+            ));
+        }
+    }
+
+    fn fence(&mut self, partition: u32, site: PeerId) -> Result<(), String> {
+        let (kind, timeline) = (AdminCommandKind::Fence as i32, self.timeline.0);
+        let command = AdminCommand { kind, node: site.0, allow_same_host: false, timeline };
+        let body = RequestBody::AdminCommand(command);
         let (address, _) = self.find(partition)?;
         match self
             .request(&address, async |leader| leader.admin_request(partition, body).await)?

@@ -22,7 +22,8 @@ use crate::effect::{Job, Notice};
 use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
 use crate::samples::SampleBuffer;
 use crate::snapshot_transfer::{metadata_of, read_chunk};
-use crate::{EndedTimelines, TimelineId};
+use crate::timeline::Fence;
+use crate::{EndedTimelines, PeerId, TimelineId};
 
 /// The archive of a replica.
 #[derive(Debug, Clone)]
@@ -51,6 +52,16 @@ impl ArchiveConfig {
     pub fn open(&self) -> Result<Option<Archive>, Fault> {
         Archive::open(&self.store, TimelineId(self.descriptor.timeline), self.descriptor.partition)
     }
+
+    /// Returns the fence in the archive. A damaged object still fences, for the unknown site 0.
+    pub(super) fn read_fence(&self) -> Result<Option<Fence>, Fault> {
+        let site = match objects::read::<u64>(&*self.store, &self.descriptor.fence_name()) {
+            Err(fault) if fault.kind == FaultKind::Corruption => Some(0),
+            read => read?,
+        };
+        let timeline = TimelineId(self.descriptor.timeline);
+        Ok(site.map(|site| Fence { timeline, site: PeerId(site) }))
+    }
 }
 
 /// The condition of the archive. Only the leader follows its end closely.
@@ -76,7 +87,7 @@ pub(crate) struct Archiver {
     samples_at: u64,
     is_uploading_samples: bool,
     was_leader: bool,
-    has_found_fence: bool,
+    fence: Option<Fence>,
     /// The tick at which a shutdown began to wait for the last upload.
     draining_since: Option<u64>,
 }
@@ -93,7 +104,7 @@ impl Archiver {
             samples_at: 0,
             is_uploading_samples: false,
             was_leader: false,
-            has_found_fence: false,
+            fence: None,
             draining_since: None,
         }
     }
@@ -102,9 +113,9 @@ impl Archiver {
         self.status
     }
 
-    /// Returns the timeline if a promotion has left a fence for it in the archive.
-    pub(crate) fn requested_fence(&self) -> Option<TimelineId> {
-        self.has_found_fence.then_some(TimelineId(self.config.descriptor.timeline))
+    /// Returns the fence that a promotion has left in the archive.
+    pub(crate) fn requested_fence(&self) -> Option<Fence> {
+        self.fence
     }
 
     /// Returns the next step if it is due. A leader passes its last committed and synced entry.
@@ -180,8 +191,8 @@ impl Archiver {
             reader.history_mut().set_archived(range);
         }
         self.status = ArchiveStatus { end: worker.end, checkpoint, failures };
-        self.has_found_fence = worker.has_found_fence;
         self.is_uploading_samples = !worker.batch.samples.is_empty();
+        self.fence = worker.fence;
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;
         match result {
@@ -216,8 +227,8 @@ struct Worker {
     manifest: Option<Manifest>,
     entries: Option<EntriesUpload>,
     checkpoint: Checkpoint,
-    has_found_fence: bool,
     batch: SampleBatch,
+    fence: Option<Fence>,
 }
 
 /// The next checkpoint of a leader.
@@ -276,6 +287,13 @@ impl ArchiveJob {
     }
 
     fn step(&mut self) -> Result<StepResult, Fault> {
+        if self.upload_until.is_some() && self.worker.fence.is_none() {
+            self.worker.fence = self.config.read_fence()?;
+            // The leader accepts writes until this step ends, and an upload may take long.
+            if self.worker.fence.is_some() {
+                return Ok(StepResult { has_more: true, trim: Ok(None) });
+            }
+        }
         let has_more = match self.upload_until {
             Some(last) => self.upload(last),
             None => Ok(false),
@@ -291,8 +309,6 @@ impl ArchiveJob {
 
     /// Returns true if more is waiting. After a failure, the next step searches the end again.
     fn upload(&mut self, last: LogIndex) -> Result<bool, Fault> {
-        let fence = self.config.descriptor.fence_name();
-        self.worker.has_found_fence |= self.config.store.get(&fence)?.is_some();
         let mut upload = match self.worker.entries.take() {
             Some(upload) => upload,
             None => {

@@ -8,15 +8,18 @@ use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, Service, Time};
+use onebox_store::history::HistoryTrim;
 use onebox_store::log::{
     self, Batch, HardState, HistoryCopy, LogEntry, LogOptions, Reset, SegmentNumber,
 };
 use onebox_store::state::{CHECKPOINT_FILE, SnapshotSource, StatePosition, View};
 use onebox_store::{Disk, LogIndex};
+use prost::Message;
 
 use super::staging::Staging;
 use super::upload::other_log;
 use super::{Archive, ArchiveConfig, ArchivedState, Moment, Progress, RebuildOptions, objects};
+use crate::disk_space::DiskSpace;
 use crate::restore::ENTRY_OVERHEAD_BYTES;
 use crate::{Membership, PeerId, ReplicaConfig, TimelineId, timeline};
 
@@ -26,8 +29,10 @@ pub trait Primary {
     fn committed(&mut self, partition: u32) -> Result<LogIndex, String>;
     /// Returns some committed entries from `from` on.
     fn entries(&mut self, partition: u32, from: LogIndex) -> Result<Vec<LogEntry>, String>;
-    /// Commits a fence.
-    fn fence(&mut self, partition: u32) -> Result<(), String>;
+    /// Commits a fence for a second site. An earlier fence stays in effect.
+    fn fence(&mut self, partition: u32, site: PeerId) -> Result<(), String>;
+    /// Waits for about one election timeout.
+    fn pause(&mut self);
 }
 
 /// The distance of a [`Follower`] from the primary.
@@ -41,6 +46,10 @@ pub struct Lag {
     pub primary_error: Option<String>,
     /// The failure of the last read from the archive.
     pub archive_error: Option<Fault>,
+    /// The failure of the last comparison of old entries with the archive. They stay on the disk.
+    pub trim_error: Option<Fault>,
+    /// The follower fetches nothing, because the free space is below `disk_free_min`.
+    pub is_disk_low: bool,
 }
 
 /// The copy of one partition. After an error of any method, the caller must open it again.
@@ -53,6 +62,9 @@ pub struct Follower {
     log: log::Opened,
     state: ArchivedState,
     lag: Lag,
+    disk_space: DiskSpace,
+    disk_free_min: u64,
+    is_trim_due: bool,
 }
 
 impl Follower {
@@ -82,9 +94,20 @@ impl Follower {
         let StatePosition { index, term, .. } = state.position();
         let mut log = log::open(Arc::clone(&disk), options, index, term, None)?;
         log.reader.continue_history(index, state.log_hash())?;
-        let lag = Lag::default();
-        let mut follower = Follower { config, archive: None, disk, options, log, state, lag };
+        let mut follower = Follower {
+            config,
+            archive: None,
+            disk,
+            options,
+            log,
+            state,
+            lag: Lag::default(),
+            disk_space: DiskSpace::default(),
+            disk_free_min: replica.limits.disk_free_min,
+            is_trim_due: false,
+        };
         follower.apply_log()?;
+        follower.lag.complete_until = follower.position().time;
         follower.state.executor.state.set_replaying(false);
         Ok(follower)
     }
@@ -95,6 +118,13 @@ impl Follower {
     /// # Errors
     /// The disk failed, or this build cannot apply an entry.
     pub fn step(&mut self, now: Time, primary: &mut dyn Primary) -> Result<bool, Fault> {
+        self.disk_space.update(self.disk.free_bytes()?, self.disk_free_min);
+        self.lag.is_disk_low = self.disk_space.is_low();
+        if self.lag.is_disk_low { self.trim_history() } else { self.fetch(now, primary) }
+    }
+
+    /// Takes a step, and may use the space that `disk_free_min` reserves.
+    pub(super) fn fetch(&mut self, now: Time, primary: &mut dyn Primary) -> Result<bool, Fault> {
         let live = self.read_primary(primary);
         self.lag.primary_error = live.as_ref().err().cloned();
         let entries = live.unwrap_or_else(|_| self.read_archive().unwrap_or_default());
@@ -103,12 +133,15 @@ impl Follower {
         self.apply_log()?;
         if !self.log.reader.sealed_below(self.position().index).is_empty() {
             self.shorten_log()?;
-            self.trim_history()?;
+            self.is_trim_due = true;
         }
+        self.is_trim_due = self.is_trim_due && self.trim_history()?;
         let is_current =
             self.lag.primary_error.is_none() && self.position().index >= self.lag.newest;
-        if is_current {
-            self.lag.complete_until = now;
+        // After a fence, the writes go to another timeline.
+        if self.fenced_by()?.is_none() {
+            let known = self.lag.complete_until.max(self.position().time);
+            self.lag.complete_until = if is_current { now } else { known };
         }
         Ok(has_advanced && !is_current)
     }
@@ -179,7 +212,6 @@ impl Follower {
             }
         }
         self.lag.newest = self.lag.newest.max(last);
-        self.lag.complete_until = self.lag.complete_until.max(self.position().time);
         Ok(())
     }
 
@@ -197,21 +229,30 @@ impl Follower {
         log::remove_segments(&*self.disk, &sealed)
     }
 
-    fn trim_history(&mut self) -> Result<(), Fault> {
-        let oldest = |follower: &Follower, keep_from| {
-            follower.log.reader.history().oldest_file(keep_from, follower.config.history_bytes)
+    /// Returns true if the oldest history file was removed.
+    fn trim_history(&mut self) -> Result<bool, Fault> {
+        let (history, kept) = (self.log.reader.history(), self.config.history_bytes);
+        let Some(trim) = history.oldest_file(self.position().index, kept)? else {
+            return Ok(false);
         };
-        let Some(mut trim) = oldest(self, self.position().index)? else { return Ok(()) };
-        if !mutant("second site trims entries that are not archived") {
-            let end = self.with_archive(Archive::end).unwrap_or_default().index;
-            let Some(archived) = oldest(self, end.min(trim.last).next())? else { return Ok(()) };
-            trim = archived;
-            if self.with_archive(|archive| archive.hash_at(trim.last)) != Some(Some(trim.hash)) {
-                return Ok(());
-            }
+        let is_archived = self.is_archived(trim);
+        self.lag.trim_error = is_archived.as_ref().err().cloned();
+        if is_archived != Ok(true) && !mutant("second site trims entries that are not archived") {
+            return Ok(false);
         }
         self.log.reader.history_mut().forget(trim);
-        trim.run(&*self.disk)
+        trim.run(&*self.disk).map(|()| true)
+    }
+
+    /// Reads the entries of a history file back. Returns false if the archive ends before them.
+    fn is_archived(&self, trim: HistoryTrim) -> Result<bool, Fault> {
+        // Cached objects would hide that someone has emptied the store.
+        let mut archive = open_archive(&self.config)?;
+        match archive.hash_at(trim.last)? {
+            None => Ok(false),
+            Some(hash) if hash != trim.hash => Err(other_log(&archive, trim.last)),
+            Some(_) => archive.check_chunks(trim.first, trim.last).map(|()| true),
+        }
     }
 
     /// Returns the rows as of the last entry.
@@ -237,17 +278,29 @@ impl Follower {
         self.config.descriptor.partition
     }
 
-    /// Returns true if the copy contains the primary's fence, and therefore all its writes.
-    pub(super) fn has_fence(&self) -> Result<bool, Fault> {
-        let followed = TimelineId(self.config.descriptor.timeline);
-        Ok(timeline::fenced(&self.state.executor.state)? == Some(followed))
+    pub(super) fn site(&self) -> PeerId {
+        PeerId::of(self.options.node)
     }
 
-    /// Creates the object that makes the primary's leader log a fence.
+    /// Returns the site of the applied fence. A copy with a fence has all writes of the primary.
+    pub(super) fn fenced_by(&self) -> Result<Option<PeerId>, Fault> {
+        let followed = TimelineId(self.config.descriptor.timeline);
+        let fence = timeline::fenced(&self.state.executor.state)?;
+        Ok(fence.filter(|fence| fence.timeline == followed).map(|fence| fence.site))
+    }
+
+    /// Returns another site that has a fence in the log, or in the archive if the store responds.
+    pub(super) fn other_site(&self) -> Result<Option<PeerId>, Fault> {
+        let archived = self.config.read_fence().ok().flatten().map(|fence| fence.site);
+        Ok(self.fenced_by()?.into_iter().chain(archived).find(|site| *site != self.site()))
+    }
+
+    /// Creates the object that makes the primary's leader log a fence. The first object stays.
     pub(super) fn fence_archive(&self) -> Result<(), Fault> {
         // A folder that is not mounted would accept the object.
         open_archive(&self.config)?;
-        objects::create(&*self.config.store, &self.config.descriptor.fence_name(), &[]).map(drop)
+        let site = self.site().0.encode_to_vec();
+        objects::create(&*self.config.store, &self.config.descriptor.fence_name(), &site).map(drop)
     }
 }
 

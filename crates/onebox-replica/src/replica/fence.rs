@@ -37,12 +37,12 @@ impl Replica {
 
     /// Logs a fence that the archiver has found.
     pub(super) fn fence_if_requested(&mut self, clock: Clock) -> Result<(), Fault> {
-        if let Some(current) = self.archiver.as_ref().and_then(Archiver::requested_fence)
+        if let Some(fence) = self.archiver.as_ref().and_then(Archiver::requested_fence)
             && self.accepts_writes()
             && !self.executor.is_fenced()?
         {
             self.begin_entry(clock)?;
-            self.executor.fence(current)?;
+            self.executor.fence(fence)?;
         }
         Ok(())
     }

@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use fastrand::Rng;
 use onebox_replica::archive::follower::{Follower, Primary, convert_to_replica};
-use onebox_replica::archive::promotion::{DataLoss, take_over};
+use onebox_replica::archive::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
 use onebox_replica::archive::{ArchiveConfig, Descriptor, verify};
+use onebox_replica::timeline::Fence;
 use onebox_replica::{
-    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, ReplicaConfig, TimelineId,
-    timeline,
+    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, PeerId, ReplicaConfig,
+    TimelineId, timeline,
 };
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::enable_mutant;
@@ -70,6 +71,10 @@ struct BusyPrimary {
     rng: Rng,
     failure_percent: u32,
     acknowledged: LogIndex,
+    /// Fences fail for this number of pauses.
+    election_pauses: u32,
+    /// A site whose fence arrives just before the next one.
+    rival: Option<PeerId>,
 }
 
 impl BusyPrimary {
@@ -99,10 +104,20 @@ impl Primary for BusyPrimary {
         Ok(self.harness.replica.entries().read(from, last.next(), 1_000).unwrap())
     }
 
-    fn fence(&mut self, _: u32) -> Result<(), String> {
+    fn pause(&mut self) {
+        self.election_pauses = self.election_pauses.saturating_sub(1);
+    }
+
+    fn fence(&mut self, _: u32, site: PeerId) -> Result<(), String> {
         self.transmit()?;
-        let token = self.harness.token();
-        self.harness.inputs.push(Input::Fence(token, OLD));
+        if self.election_pauses > 0 {
+            self.write();
+            return Err("no leader".to_owned());
+        }
+        for site in self.rival.into_iter().chain([site]) {
+            let token = self.harness.token();
+            self.harness.inputs.push(Input::Fence(token, Fence { timeline: OLD, site }));
+        }
         self.harness.run_until_idle();
         self.transmit()
     }
@@ -128,8 +143,15 @@ impl Sites {
             .replica
             .set_archive(ArchiveConfig { history_bytes: u64::MAX, ..archive(&store, OLD) });
         let (session, acknowledged) = (harness.session(), LogIndex(0));
-        let primary =
-            BusyPrimary { harness, session, rng: rng.fork(), failure_percent: 0, acknowledged };
+        let primary = BusyPrimary {
+            harness,
+            session,
+            rng: rng.fork(),
+            failure_percent: 0,
+            acknowledged,
+            election_pauses: 0,
+            rival: None,
+        };
         Sites {
             rng,
             store,
@@ -138,6 +160,17 @@ impl Sites {
             follower: None,
             published: LogIndex(0),
         }
+    }
+
+    /// Opens another second site.
+    fn open(&self, node: u128) -> Follower {
+        let (disk, config) = (MemoryDisk::new(), ReplicaConfig { node: NodeId(node), ..config() });
+        Follower::open(archive(&self.store, OLD), Arc::new(disk), &service(), &config, &mut |_| {})
+            .unwrap()
+    }
+
+    fn take_over(&mut self, follower: &mut Follower, loss: DataLoss) -> Takeover {
+        take_over(std::slice::from_mut(follower), &mut self.primary, loss).unwrap()
     }
 
     fn set_failure_percents(&mut self, store: u32, primary: u32) {
@@ -263,7 +296,8 @@ fn run(seed: u64) -> Result<(), String> {
     new.set(session, "new", b"");
     new.replica.set_archive(archive(&sites.store, NEW));
     pass(&mut new, 3);
-    let archived = archive(&sites.store, NEW).open().unwrap().expect("the new primary uploads");
+    // The new primary does not begin an archive after a gap.
+    let archived = archive(&sites.store, NEW).open().unwrap().ok_or("the archive lacks entries")?;
     let fence = archive(&sites.store, OLD).descriptor.path("fence");
     let scratch: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
     let verified = verify(archived, &scratch, &service(), (&config()).into(), None, &mut |_| {});
@@ -272,7 +306,7 @@ fn run(seed: u64) -> Result<(), String> {
         return Err("the archive lacks entries".to_owned());
     }
     pass(&mut sites.primary.harness, 3);
-    let is_fenced = timeline::fenced(sites.primary.harness.replica.view()) == Ok(Some(OLD));
+    let is_fenced = timeline::fenced(sites.primary.harness.replica.view()).unwrap().is_some();
     assert!(is_fenced || sites.store.get(&fence) == Ok(None), "the archived fence is ignored");
     Ok(())
 }
@@ -303,7 +337,7 @@ fn a_fence_stops_writes_timers_and_linearizable_reads_also_after_a_restart() {
     let timer = Request { key: "cell".to_owned(), steps: SECOND, ..Request::default() };
     harness.execute(call(session, 1, SCHEDULE, &timer));
     let mut rejected = vec![harness.send(set(session, 2, "queued", b""))];
-    harness.inputs.push(Input::Fence(fence, OLD));
+    harness.inputs.push(Input::Fence(fence, Fence { timeline: OLD, site: PeerId(8) }));
     for _ in 0..2 {
         let resume = harness.token();
         harness.inputs.push(Input::ResumeOutgoing(resume));
@@ -316,4 +350,78 @@ fn a_fence_stops_writes_timers_and_linearizable_reads_also_after_a_restart() {
         assert_eq!(was_repeated(&harness.execute(call(session, 1, SCHEDULE, &timer))), Ok(true));
         harness = harness.restarted(Limits::default());
     }
+}
+
+#[test]
+fn the_fence_of_another_site_in_the_log_or_in_the_archive_needs_the_flag() {
+    // The failure percents of the store and the primary during each of the two promotions.
+    for (first, second) in [((100, 0), (100, 0)), ((0, 100), (0, 0)), ((0, 0), (0, 100))] {
+        let mut sites = Sites::new(1);
+        let (mut winner, mut loser) = (sites.open(1), sites.open(2));
+        sites.set_failure_percents(first.0, first.1);
+        assert!(!sites.take_over(&mut winner, DataLoss::Allowed).report.contains("WARNING"));
+        sites.set_failure_percents(second.0, second.1);
+        for loss in [DataLoss::Refused, DataLoss::Allowed] {
+            let Takeover { is_ready, report } = sites.take_over(&mut loser, loss);
+            assert_eq!(is_ready, loss == DataLoss::Allowed, "{report}");
+            assert!(report.contains("WARNING: another site (node 1)"), "{report}");
+        }
+    }
+}
+
+#[test]
+fn the_first_of_two_concurrent_fences_wins_and_the_other_site_lags() {
+    let mut sites = Sites::new(1);
+    let (mut winner, mut loser) = (sites.open(1), sites.open(2));
+    sites.primary.rival = Some(PeerId(1));
+    assert!(!sites.take_over(&mut loser, DataLoss::Refused).is_ready);
+    assert!(sites.take_over(&mut winner, DataLoss::Refused).is_ready);
+    let before = loser.lag().complete_until;
+    while loser.step(Time(u64::MAX), &mut sites.primary).unwrap() {}
+    assert_eq!(loser.lag().complete_until, before);
+}
+
+#[test]
+fn a_promotion_waits_for_an_election_and_fetches_the_writes_after_a_failed_fence() {
+    for pauses in [PAUSES_MAX, PAUSES_MAX + 1] {
+        let mut sites = Sites::new(1);
+        let (mut site, before) = (sites.open(1), sites.primary.harness.replica.status().applied);
+        sites.primary.election_pauses = pauses;
+        let report = sites.take_over(&mut site, DataLoss::Allowed).report;
+        assert_eq!(report.contains("nothing is lost"), pauses == PAUSES_MAX, "{report}");
+        assert!(site.position().index.0 >= before.0 + u64::from(pauses), "{report}");
+    }
+}
+
+#[test]
+fn a_site_fetches_nothing_below_disk_free_min() {
+    let mut sites = Sites::new(1);
+    sites.step().unwrap();
+    sites.primary.write();
+    let before = sites.published;
+    for (capacity, advances) in [(config().limits.disk_free_min, false), (u64::MAX, true)] {
+        sites.disk.set_capacity(capacity);
+        sites.step().unwrap();
+        assert_eq!(sites.published > before, advances);
+    }
+}
+
+#[test]
+fn a_site_reports_a_damaged_chunk_and_keeps_its_entries() {
+    let mut sites = Sites::new(1);
+    sites.step().unwrap();
+    for round in 0..40 {
+        sites.primary.write();
+        pass(&mut sites.primary.harness, 2);
+        if round == 1 {
+            // The names sort the newest chunk first. The second one is the chunk of round 0.
+            let mut objects = sites.store.access().unwrap();
+            let mut chunks =
+                objects.by_name.iter_mut().filter(|(name, _)| name.contains("entries"));
+            chunks.nth(1).unwrap().1.clear();
+        }
+        sites.step().unwrap();
+    }
+    let fault = sites.take_follower().unwrap().lag().trim_error.clone();
+    assert_eq!(fault.map(|fault| fault.kind), Some(FaultKind::Corruption));
 }

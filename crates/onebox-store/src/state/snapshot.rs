@@ -68,6 +68,15 @@ impl SnapshotSource {
         self.checkpoint.metadata().clone()
     }
 
+    /// Returns true if a row has this key.
+    ///
+    /// # Errors
+    /// Returns the fault if a row cannot be read.
+    pub fn contains(&self, key: &[u8]) -> Result<bool, Fault> {
+        let mut scan = self.checkpoint.scan(key, None);
+        Ok(scan.next()?.is_some_and(|row| row.key() == key))
+    }
+
     /// Returns the rows after a key: at least one, then as many as fit about `bytes_max` bytes. The
     /// second value is true if these are the last rows.
     ///

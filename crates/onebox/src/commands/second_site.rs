@@ -23,10 +23,9 @@ pub(crate) fn follow_flags() -> [Arg; 3] {
 
 pub(crate) fn promote_command() -> Command {
     let is_shared = |flag: &&Arg| ["data", "settings"].contains(&flag.get_id().as_str());
-    let loss = Arg::new("allow-data-loss")
-        .long("allow-data-loss")
-        .action(ArgAction::SetTrue)
-        .help("Continues if the primary is unreachable; its newest writes may be lost");
+    let loss = Arg::new("allow-data-loss").long("allow-data-loss").action(ArgAction::SetTrue).help(
+        "Continues if the primary is unreachable or fenced by another site; writes may be lost",
+    );
     Command::new("promote")
         .about("Fences the primary, and turns a stopped second site into a cluster with one node")
         .args(serve_command().get_arguments().filter(is_shared))

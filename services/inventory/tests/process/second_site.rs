@@ -161,4 +161,43 @@ fn a_promotion_without_the_primary_needs_a_flag_and_fences_through_the_archive()
     await_text(&old, "/health/ready", "is fenced");
     await_text(&old, &read(location).path, "is fenced");
     assert_contains(old.connect().request(&add_product()), "is fenced");
+
+    old.stop();
+    new.kill();
+    for (name, is_fenced) in [("first", true), ("second", false)] {
+        let (data, to) = (sites.path(name), sites.path("reset"));
+        let plan =
+            command(&[]).args(["cluster", "reset-time", "--data", &data, "--to", &to]).output();
+        let plan = String::from_utf8(plan.unwrap().stdout).unwrap();
+        assert_contains(&plan, "log time is");
+        assert_eq!(plan.contains("has fenced this cluster"), is_fenced, "{plan}");
+    }
+}
+
+#[test]
+fn a_site_follows_and_fences_three_nodes_whose_leader_is_killed() {
+    let _turn = turn();
+    let (sites, peer) = (Sites::new("site-election"), ["--peer-listen", "127.0.0.1:0"]);
+    let leader = sites.spawn("first", &peer, "100");
+    leader.create_cluster(&[]);
+    let at = leader.peer_address().to_string();
+    let others = ["b", "c"].map(|name| sites.start(name, &[peer, ["--peers", &at]].concat()));
+    await_condition("both partitions have three voters", || {
+        others.iter().all(|node| node.log().matches("is a voter of its cluster").count() >= 2)
+    });
+    sites.await_archive();
+    let mut writer = others[0].connect();
+    let (product, location) = add_product_and_location(&mut writer, "thing");
+    let second = sites.follow(&["--primary", &at]);
+    await_text(&second, "/health/ready", "behind; following the primary");
+
+    // Only the discovered nodes remain as a source.
+    fs::remove_file(sites.path("link")).unwrap();
+    leader.kill();
+    await_condition("a new leader serves", || writer.request(&read(location)).status == 200);
+    assert_eq!(stock_after(&second, location, &put(&mut writer, location, product, 1)), 1);
+    second.stop();
+    let report = sites.promote(&["--primary", &format!("{at},{}", others[1].peer_address())]);
+    assert_eq!(report.unwrap().matches("nothing is lost").count(), 2);
+    assert_contains(writer.request(&add_product()), "is fenced");
 }

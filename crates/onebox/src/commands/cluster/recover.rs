@@ -78,6 +78,12 @@ pub(super) fn run(
         RecoveryReason::MajorityLost => describe(&plan.partitions),
         RecoveryReason::LogTimeAhead => describe_time_reset(&plan.partitions),
     });
+    if plan.partitions.iter().any(|partition| partition.is_fenced) {
+        print(
+            "WARNING: a second site has fenced this cluster. The new cluster has no fence, and lacks \
+             the writes of that site. Continue only if that site is permanently stopped.\n",
+        );
+    }
     if !arguments.get_flag("yes") && !is_confirmed()? {
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
