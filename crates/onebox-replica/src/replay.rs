@@ -11,7 +11,7 @@ mod traced;
 use std::collections::BTreeSet;
 
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{Fault, FaultKind, TenantId};
+use onebox_service::{Fault, FaultKind, TenantId, Time};
 use onebox_store::LogIndex;
 
 use self::recorded::Recorded;
@@ -27,6 +27,8 @@ use crate::{Executor, StopReason, TimelineId};
 pub struct Scope<'s> {
     /// The name of the only tenant.
     pub tenant: Option<&'s str>,
+    /// Skips the samples before this log time.
+    pub since: Option<Time>,
     /// Runs only these requests of one entry, and adds them to [`Report::exported`].
     pub export: Option<(LogIndex, Selection)>,
 }
@@ -147,7 +149,8 @@ impl Replay<'_> {
     /// Checks the samples up to an offset in the current entry.
     fn check_samples(&mut self, executor: &mut Executor, offset: u32) -> Result<(), Fault> {
         while let Some((hash, sample)) = self.samples.next_until(self.index, offset)? {
-            if self.includes(TenantId(sample.tenant), Origin::Sample(hash), 0..0) {
+            let is_recent = self.scope.since.is_none_or(|since| sample.time >= since.0);
+            if is_recent && self.includes(TenantId(sample.tenant), Origin::Sample(hash), 0..0) {
                 self.check(executor, Origin::Sample(hash), &Recorded::of_sample(&sample))?;
             }
         }

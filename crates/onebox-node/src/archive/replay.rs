@@ -84,7 +84,8 @@ pub fn replay(
     };
     let options =
         RebuildOptions { events_only: start.is_none(), ..rebuild_options(settings, NodeId(1), 1)? };
-    let scope = Scope { tenant, export: export.map(|Export(at, selection)| (at.index, selection)) };
+    let scope =
+        Scope { tenant, since, export: export.map(|Export(at, selection)| (at.index, selection)) };
     let mut report = Report::default();
     let replay = |(partition, archive): (u32, _)| -> Result<(), Fault> {
         if export.is_some_and(|Export(at, _)| at.partition != partition) {

@@ -302,9 +302,14 @@ impl ArchiveJob {
         let refreshed = self.refresh();
         let has_more = has_more?;
         refreshed?;
-        self.worker.batch.upload(&self.config)?;
+        let sampled = self.worker.batch.upload(&self.config);
         let is_checkpoint_due = self.upload_until.is_some() && self.schedule_checkpoint();
-        Ok(StepResult { has_more: has_more || is_checkpoint_due, trim: self.find_trim() })
+        // A failed upload of samples is reported once nothing is left to trim.
+        let trim = match self.find_trim() {
+            Ok(None) => sampled.map(|()| None),
+            trim => trim,
+        };
+        Ok(StepResult { has_more: has_more || is_checkpoint_due, trim })
     }
 
     /// Returns true if more is waiting. After a failure, the next step searches the end again.

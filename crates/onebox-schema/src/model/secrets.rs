@@ -1,5 +1,5 @@
-//! Validates fields marked `secret`. Events and rows must not contain them, because onebox stores
-//! events and rows as they are. Oneofs must not contain them, because onebox clears the secret
+//! Validates fields marked `secret`. Events, refusals and rows must not contain them, because onebox
+//! stores these as they are. Oneofs must not contain them, because onebox clears the secret
 //! fields of a request or response before it stores the message, and cannot clear a oneof.
 
 use std::collections::BTreeSet;
@@ -12,10 +12,13 @@ use crate::declaration::Declaration;
 use crate::options::FieldOptions;
 use crate::{SchemaError, keep, options};
 
-/// Rejects secret fields in events and rows, at any depth, and in oneofs.
+/// Rejects secret fields in events, refusals and rows, at any depth, and in oneofs.
 pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     for event in &model.events {
         keep(check_stored(&event.message, "event"), errors);
+    }
+    for refusal in &model.refusals {
+        keep(check_stored(&refusal.message, "refusal"), errors);
     }
     for table in &model.tables {
         keep(check_stored(&table.row, "table row"), errors);
