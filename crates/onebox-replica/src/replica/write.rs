@@ -271,7 +271,8 @@ impl Replica {
         self.leader().is_some_and(|leader| {
             (leader.entries_in_flight() < self.limits.entries_in_flight_max
                 || self.can_pipeline(leader))
-                && leader.committed_unacknowledged() < self.limits.entries_unapplied_max
+                // A follower may need the flush for its snapshot, and applies nothing until then.
+&& (leader.committed_unacknowledged() < self.limits.entries_unapplied_max || self.executor.state.is_flush_blocked())
                 && !self.consensus.is_disk_behind()
         })
     }

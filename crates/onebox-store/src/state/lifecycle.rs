@@ -88,6 +88,12 @@ impl State {
         self.flush_requested = true;
     }
 
+    /// Returns whether a requested flush waits only for the end of the open entry.
+    #[must_use]
+    pub fn is_flush_blocked(&self) -> bool {
+        self.flush_requested && self.previous.is_none() && !self.open.is_empty()
+    }
+
     /// Returns whether a flush is running.
     #[must_use]
     pub fn flushing(&self) -> bool {
