@@ -399,7 +399,7 @@ impl BackgroundJobs {
         result.err().map(|fault| self.log_scrub_failed(fault))
     }
 
-    fn log_scrub_failed(&mut self, fault: Fault) -> Notice {
+    pub(crate) fn log_scrub_failed(&mut self, fault: Fault) -> Notice {
         self.log_scrub.found_corruption |= fault.kind == FaultKind::Corruption;
         Notice::LogScrubFailed(fault)
     }

@@ -211,7 +211,9 @@ impl Archiver {
 
     /// Returns true once a stopping leader has uploaded this entry, or has waited long enough.
     pub(crate) fn drain(&mut self, last: LogIndex, ticks: u64) -> bool {
-        self.next_at = self.next_at.min(ticks + 1);
+        if self.draining_since.is_none() || self.status.failures == 0 {
+            self.next_at = self.next_at.min(ticks + 1);
+        }
         let since = *self.draining_since.get_or_insert(ticks);
         let has_samples = !self.samples.is_empty() || self.is_uploading_samples;
         (self.status.end.index >= last && !has_samples) || ticks - since >= ARCHIVE_DRAIN_TICKS_MAX
@@ -270,6 +272,15 @@ pub struct ArchiveJob {
 pub struct ArchiveStep {
     worker: Worker,
     result: Result<StepResult, Fault>,
+}
+
+impl ArchiveStep {
+    /// Returns the fault if the entries for an upload are corrupt on this node.
+    pub(crate) fn corrupt_entries(&self) -> Option<Fault> {
+        let fault = self.result.as_ref().err()?;
+        let is_local = fault.file.starts_with("log/") || fault.file.starts_with("history/");
+        (is_local && fault.kind == FaultKind::Corruption).then(|| fault.clone())
+    }
 }
 
 #[derive(Debug)]

@@ -152,6 +152,9 @@ impl Replica {
                 }
             }
             JobDone::Archive(step) => {
+                // This leader then resigns, and its successor uploads the entries.
+                notices
+                    .extend(step.corrupt_entries().map(|fault| self.jobs.log_scrub_failed(fault)));
                 let archiver = self.archiver.as_mut().expect("the archiver has started the job");
                 let trim = archiver.finish_job(*step, self.consensus.reader(), notices, ticks);
                 self.effects.jobs.extend(trim);
