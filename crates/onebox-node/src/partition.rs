@@ -615,6 +615,11 @@ impl Host for EffectHost {
                 "the archive fails: retrying; entries stay on this disk, and writes continue while \
                  it has room (see docs/archive.md#when-the-store-fails)"
             ),
+            Notice::ArchiveIncomplete { end, last } => tracing::warn!(
+                archived = end.0,
+                last = last.0,
+                "stopping before the last entries are archived; keep this data directory"
+            ),
             Notice::ArchiveRecovered => tracing::info!("the archive works again"),
             Notice::ArchiveUnreadable(fault) => {
                 tracing::warn!(%fault, "cannot read old events from the archive")

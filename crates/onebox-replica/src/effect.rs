@@ -407,6 +407,13 @@ pub enum Notice {
         /// The number of consecutive failures.
         failures: u32,
     },
+    /// This leader stops before it has archived all entries.
+    ArchiveIncomplete {
+        /// The last archived entry.
+        end: LogIndex,
+        /// The last committed entry.
+        last: LogIndex,
+    },
     /// The archiver works again.
     ArchiveRecovered,
     /// Archived entries could not be read for a subscriber or a backup.

@@ -66,6 +66,9 @@ pub fn restore(
         }
         states.push(state);
     }
+    if states.iter().all(|state| state.position().time == Time(0)) {
+        return Err("the archive has no write up to this moment; choose a later one".to_owned());
+    }
     states.rotate_right(first as usize);
     new.forbid_resuming()?;
     let mut positions = Vec::new();

@@ -193,9 +193,14 @@ impl Replica {
             || state.checkpoint_applied() == state.applied()
         {
             let (last, is_leader) = (state.applied().index, self.is_leader());
-            let archiver = self.archiver.as_mut().filter(|_| is_leader);
-            if archiver.is_some_and(|archiver| !archiver.drain(last, self.ticks)) {
-                return;
+            if let Some(archiver) = self.archiver.as_mut().filter(|_| is_leader) {
+                if !archiver.drain(last, self.ticks) {
+                    return;
+                }
+                let end = archiver.status().end.index;
+                self.effects
+                    .notices
+                    .extend((end < last).then_some(Notice::ArchiveIncomplete { end, last }));
             }
             self.reject_position_reads("this node is stopping");
             self.effects.drained = true;

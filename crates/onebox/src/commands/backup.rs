@@ -134,7 +134,10 @@ pub(crate) fn restore(
         let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
         let options = RestoreOptions { target, events_only, is_for_reading: false };
         archive::restore(service, settings, arguments, data, options)?;
-        let source = format!("{from}\nThe node needs this archive to read older events\n");
+        let source = format!(
+            "{from}\nThe node needs this archive to read older events; for a test, omit the \
+             settings archive and peers\n"
+        );
         return print_next_steps(service, data, &source);
     }
     if target != Target::End || events_only || arguments.contains_id("timeline") {

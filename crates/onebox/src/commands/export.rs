@@ -37,7 +37,11 @@ pub(crate) fn command() -> Command {
                 .help("Tenant whose rows are written"),
         )
         .arg(at().conflicts_with_all(ARCHIVE_FLAGS))
-        .args([archive::target("until"), archive::from(), archive::timeline()])
+        .args([
+            archive::target("until").help("Reads this moment from the archive, see `restore --at`"),
+            archive::from(),
+            archive::timeline(),
+        ])
 }
 
 pub(crate) fn run(
@@ -84,5 +88,5 @@ fn write(
     });
     let (_, (entry, rows)) = read.map_err(|error| error.to_string())?;
     sqlite::write(out, &sqlite::tables(&Catalogue::new(service.schema()), &rows)?)?;
-    Ok(format!("{} rows as of entry {entry}", grouped(rows.len() as u64)))
+    Ok(format!("{} rows as of entry {entry}, of the tenant {tenant}", grouped(rows.len() as u64)))
 }

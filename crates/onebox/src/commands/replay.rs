@@ -42,7 +42,7 @@ pub(crate) fn command() -> Command {
                 "Prints a request as a spec; takes an id from the report or of an event",
             )
             .value_parser(Export::parse)
-            .conflicts_with_all(["since", "timeline"]),
+            .conflicts_with("since"),
         )
 }
 

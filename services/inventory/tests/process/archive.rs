@@ -66,6 +66,8 @@ fn a_restore_ends_between_two_writes() {
         assert_eq!(stock(&mut server.connect(), location), expected, "{moment}");
     }
     let (timeline, file) = (&position(&kept)[..8], shown(&folder.join("rows.db")));
+    let past = "2001-01-01T00:00:00Z";
+    check_failure(&["export", "--from", url, "--until", past, "--out", &file], "no write up to");
     let future = format!("{timeline}-0-ffff");
     check_failure(&["export", "--from", url, "--until", &future, "--out", &file], "not in the");
     run(&["export", "--from", url, "--until", position(&kept), "--out", &file]).unwrap();
