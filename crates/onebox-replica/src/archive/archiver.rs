@@ -23,7 +23,7 @@ use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
 use crate::samples::SampleBuffer;
 use crate::snapshot_transfer::{metadata_of, read_chunk};
 use crate::timeline::Fence;
-use crate::{EndedTimelines, PeerId, TimelineId};
+use crate::{EndedTimelines, Membership, PeerId, TimelineId};
 
 /// The archive of a replica.
 #[derive(Debug, Clone)]
@@ -142,8 +142,11 @@ impl Archiver {
         }
         // A row that cannot be read stops the replica when the scrub reads it.
         let ended = EndedTimelines::read(state).unwrap_or_default();
-        let inherited =
-            ended.iter().map(|ended| ended.last).find(|last| last.next() == reader.first());
+        let members = state.membership().and_then(Membership::decode).unwrap_or_default();
+        // After a recovery, the entries that the only member lacks are lost.
+        let is_alone = members.peers().len() == 1;
+        let is_inherited = |last: &LogIndex| is_alone || last.next() == reader.first();
+        let inherited = ended.iter().map(|ended| ended.last).filter(is_inherited).max();
         // A start reads the last entry of the checkpoint, and Raft the one before `first_kept`.
         let keep_from = flushed.min(LogIndex(reader.first_kept().0.saturating_sub(1)));
         let (config, reader) = (self.config.clone(), reader.fork());
@@ -261,7 +264,7 @@ pub struct ArchiveJob {
     worker: Worker,
     reader: LogReader,
     upload_until: Option<LogIndex>,
-    /// The last entry of an earlier timeline, if the disk begins after it because of a restore.
+    /// The last entry of an earlier timeline, if no peer can have the missing entries up to it.
     inherited: Option<LogIndex>,
     /// The first entry that the replica needs on its disk.
     keep_from: LogIndex,
