@@ -11,6 +11,7 @@ use prometheus_client::registry::Registry;
 
 use crate::pages::Page;
 use crate::specs::SpecRunner;
+use crate::traces::{Rejection, TraceContext};
 
 /// A boxed future that the node returns.
 pub type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -30,6 +31,15 @@ pub trait Backend: Send + Sync + 'static {
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
         call_each(self, calls)
     }
+
+    /// Returns the body of `GET /onebox/v1/traces`, without successful calls below this duration.
+    /// Returns `None` if the node keeps no traces.
+    fn traces(&self, _slow: Duration) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Keeps the trace of a call that the gateway has rejected.
+    fn trace_rejection(&self, _rejection: Rejection<'_>) {}
 
     /// Returns false if streams of calls must end, for example because the node stops.
     fn accepts_streams(&self) -> bool {
@@ -150,6 +160,8 @@ pub struct Call {
     pub deadline: Duration,
     /// The request in canonical protobuf encoding.
     pub body: Vec<u8>,
+    /// The trace of the client.
+    pub trace: Option<TraceContext>,
 }
 
 /// The state that a read must see.

@@ -33,7 +33,9 @@ use crate::problem::Problem;
 use crate::routes::{RouteMatch, Routes, Target};
 use crate::shares::Shares;
 use crate::specs::SpecRunner;
-use crate::{events, grpc, health_and_reflection, json, live, local, pages, platform, streams};
+use crate::{
+    events, grpc, health_and_reflection, json, live, local, pages, platform, streams, traces,
+};
 
 /// The prefix of the ids that the gateway assigns to requests that do not reach the node.
 pub(crate) const LOCAL_ID_PREFIX: &str = "local-";
@@ -200,12 +202,18 @@ impl Gateway {
         let guard = self.guard_response(&mut reply, parts.extensions.get().cloned());
         let code =
             reply.outcome.as_ref().map_or_else(|problem| problem.refusal.code.name(), |_| "OK");
-        self.metrics.count_request(reply.operation, code, started.elapsed());
+        let took = started.elapsed();
+        self.metrics.count_request(reply.operation, code, took);
         log(&reply, protocol, started);
-        match protocol {
+        let trace = traces::finish(self, &parts.headers, &reply, took);
+        let mut response = match protocol {
             Protocol::Grpc => grpc::response(reply, guard),
             Protocol::Json => self.http_response(reply, guard, parts.method == Method::HEAD),
+        };
+        if let Some(trace) = trace {
+            response.headers_mut().insert(traces::TRACERESPONSE.clone(), trace);
         }
+        response
     }
 
     /// Returns the route of a request for a stream, if the route supports streams, and the method of a
@@ -222,6 +230,7 @@ impl Gateway {
             }
             Target::Index
             | Target::Live
+            | Target::Traces
             | Target::Ready
             | Target::CreateTenant
             | Target::RequestOutcome
@@ -387,8 +396,8 @@ impl Gateway {
         let key = headers.key.filter(|_| !self.schema.info(method).read_only);
         let consistency =
             headers.consistency.map_or(Consistency::Linearizable, |(consistency, _)| consistency);
-        let RequestHeaders { tenant, caller, .. } = headers;
-        let call = Call { method, tenant, key, caller, consistency, deadline, body };
+        let RequestHeaders { tenant, caller, trace, .. } = headers;
+        let call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
         Ok(self.backend.call(call).await)
     }
 
@@ -397,7 +406,7 @@ impl Gateway {
         set_standard_headers(headers, self.next_local_id(), self.backend.position());
     }
 
-    fn next_local_id(&self) -> String {
+    pub(crate) fn next_local_id(&self) -> String {
         format!("{LOCAL_ID_PREFIX}{}", self.local_ids.fetch_add(1, Ordering::Relaxed))
     }
 

@@ -9,6 +9,7 @@ use onebox_service::identifiers::check_tenant_name;
 use crate::backend::Consistency;
 use crate::limits::{GatewaySettings, KEY_CHARS_MAX, SHOWN_BYTES_MAX, TOKEN_CHARS_MAX};
 use crate::problem::Problem;
+use crate::traces::TraceContext;
 
 const TENANT_DEFAULT: &str = "default";
 
@@ -55,6 +56,7 @@ pub(crate) struct RequestHeaders {
     pub(crate) timeout: Duration,
     /// The sender, as its token states.
     pub(crate) caller: Caller,
+    pub(crate) trace: Option<TraceContext>,
 }
 
 impl RequestHeaders {
@@ -96,7 +98,8 @@ impl RequestHeaders {
             }
         };
         let timeout = parse_timeout(headers, settings)?;
-        Ok(RequestHeaders { tenant, key, consistency, timeout, caller: Caller::default() })
+        let trace = TraceContext::of(headers);
+        Ok(RequestHeaders { tenant, key, consistency, timeout, caller: Caller::default(), trace })
     }
 
     /// Rejects a consistency header on an operation that does not read the service's state.

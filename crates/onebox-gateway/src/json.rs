@@ -21,7 +21,7 @@ use crate::limits::{EMPTY_OBJECT_BYTES_MAX, QUERY_PARAMETERS_MAX};
 use crate::platform;
 use crate::problem::Problem;
 use crate::routes::{RouteError, RouteMatch, Target};
-use crate::{call_stream, messages, specs, subscriptions};
+use crate::{call_stream, messages, specs, subscriptions, traces};
 
 /// A request with its route.
 pub(crate) struct RoutedRequest<'r> {
@@ -53,6 +53,7 @@ pub(crate) async fn handle(
             Ok(Reply { replaceable: true, ..gateway.local_reply(template, Ok(index)) })
         }
         Target::Live => Ok(gateway.local_reply(template, Ok(platform::live()))),
+        Target::Traces => traces::list(gateway, &request),
         Target::Ready => {
             Ok(gateway.local_reply(template, Ok(platform::ready(&gateway.backend.health()))))
         }
@@ -73,6 +74,7 @@ pub(crate) async fn handle(
         Target::Method { id, .. } => gateway.schema.info(id).name,
         Target::Index
         | Target::Live
+        | Target::Traces
         | Target::Ready
         | Target::CreateTenant
         | Target::RequestOutcome

@@ -50,6 +50,7 @@ mod streams;
 mod subscriptions;
 mod tenant_request;
 mod tls;
+mod traces;
 
 pub use backend::{
     Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Pending,
@@ -66,3 +67,4 @@ pub use serve::serve;
 pub use shared_port::SharedPort;
 pub use specs::{SpecEncoding, SpecMethod, SpecRunner};
 pub use tls::Tls;
+pub use traces::{Rejection, TraceContext, span_id};

@@ -217,6 +217,7 @@ async fn run(gateway: Arc<Gateway>, query: Query) {
             consistency: Consistency::Stale,
             deadline: RUN_TIME_MAX,
             body: query.body.clone(),
+            trace: None,
         };
         let answer = gateway.backend.call(call).await;
         drop(running);

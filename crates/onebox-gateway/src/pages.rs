@@ -68,11 +68,12 @@ pub(crate) fn allow_origins(router: Router, origins: &str) -> Router {
         .allow_origin(allowed)
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers::<[HeaderName; 4]>([
+        .expose_headers::<[HeaderName; 5]>([
             REQUEST_ID.clone(),
             POSITION.clone(),
             REPEATED.clone(),
             header::RETRY_AFTER,
+            crate::traces::TRACERESPONSE.clone(),
         ])
         .max_age(PERMISSION_AGE);
     router.layer(cors)

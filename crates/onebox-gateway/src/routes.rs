@@ -28,6 +28,8 @@ pub(crate) enum Target {
     Live,
     /// `GET /health/ready`
     Ready,
+    /// `GET /onebox/v1/traces`
+    Traces,
     /// `POST /onebox/v1/tenants`
     CreateTenant,
     /// `GET /onebox/v1/requests/{id}`
@@ -45,10 +47,11 @@ pub(crate) enum Target {
 }
 
 /// The platform routes of every node.
-const PLATFORM: [(Verb, &str, Target); 7] = [
+const PLATFORM: [(Verb, &str, Target); 8] = [
     (Verb::Get, "/", Target::Index),
     (Verb::Get, "/health/live", Target::Live),
     (Verb::Get, "/health/ready", Target::Ready),
+    (Verb::Get, crate::traces::PATH, Target::Traces),
     (Verb::Post, "/onebox/v1/tenants", Target::CreateTenant),
     (Verb::Get, "/onebox/v1/requests/{id}", Target::RequestOutcome),
     (Verb::Get, events::PATH, Target::Events),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use onebox_gateway::{
     Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Page, Pending,
-    RequestOutcome, SpecRunner,
+    Rejection, RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{self as replica, EndedTimelines};
@@ -33,6 +33,7 @@ use crate::handle::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest, ref
 use crate::metrics::NodeMetrics;
 use crate::outgoing_http::new_secret;
 use crate::partitions::Partitions;
+use crate::traces::RunningCalls;
 
 /// The interval between two queries for a request status while the partition has no leader.
 const STATUS_RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -97,6 +98,16 @@ impl Backend for NodeBackend {
 
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
         write_batch::send(&self.partitions, calls)
+    }
+
+    fn traces(&self, slow: Duration) -> Option<Vec<u8>> {
+        let handle = self.partitions.first();
+        Some(handle.tracer().report(handle.uptime(), slow).to_string().into_bytes())
+    }
+
+    fn trace_rejection(&self, rejection: Rejection<'_>) {
+        let handle = self.partitions.of_tenant(rejection.tenant);
+        handle.tracer().add_rejection(handle.partition, rejection);
     }
 
     fn accepts_streams(&self) -> bool {
@@ -223,25 +234,31 @@ impl Backend for NodeBackend {
 
 /// Sends a call to a partition.
 fn send(handle: &Arc<PartitionHandle>, call: Call) -> Pending<Answer> {
-    let Call { method, tenant, key, caller, body, consistency, deadline } = call;
+    let running = RunningCalls::begin(handle, std::slice::from_ref(&call));
+    let Call { method, tenant, key, caller, body, consistency, deadline, trace: _ } = call;
     if !handle.service().schema().info(method).read_only {
-        let owner = (tenant.clone(), caller.name.clone());
         let command = Command::Call { tenant, method, body, key, caller };
         let receiver = handle.call(command, deadline);
-        return Box::pin(answer(Arc::clone(handle), owner, receiver));
+        return Box::pin(traced_answer(Arc::clone(handle), running, receiver));
     }
     let consistency = match consistency {
         Consistency::Linearizable => replica::Consistency::Linearizable,
         Consistency::Stale => replica::Consistency::AtLeast(LogIndex(0)),
         Consistency::AtLeast(token) => match read_position(handle, &tenant, &token) {
             Ok(index) => replica::Consistency::AtLeast(index),
-            Err(refusal) => return Box::pin(std::future::ready(refused_locally(handle, refusal))),
+            Err(refusal) => {
+                return Box::pin(traced_answer(
+                    Arc::clone(handle),
+                    running,
+                    handle.refuse_read(refusal),
+                ));
+            }
         },
     };
     let deadline = handle.uptime().saturating_add(micros(deadline));
     let body = body.into();
-    let read = ReadRequest { tenant: tenant.clone(), method, body, consistency, deadline };
-    Box::pin(answer(Arc::clone(handle), (tenant, caller.name), handle.read(read)))
+    let read = ReadRequest { tenant, method, body, consistency, deadline };
+    Box::pin(traced_answer(Arc::clone(handle), running, handle.read(read)))
 }
 
 /// Returns the log index of a position token for the partition of a tenant.
@@ -567,6 +584,17 @@ async fn answer(
 ) -> Answer {
     let owner = RequestOwner { tenant: &tenant, caller: &caller };
     handle.answer(owner, receiver.await.expect("the client completes every call"))
+}
+
+/// Like [`answer`], for a call of the service.
+async fn traced_answer(
+    handle: Arc<PartitionHandle>,
+    mut running: RunningCalls,
+    receiver: oneshot::Receiver<Completed>,
+) -> Answer {
+    let completed = receiver.await.expect("the client completes every call");
+    running.finish(std::slice::from_ref(&completed));
+    handle.answer(running.first().0, completed)
 }
 
 /// Queries the status of a request until a leader replies.

@@ -33,6 +33,7 @@ use crate::peers::tls::{HostProof, Security};
 use crate::peers::wire::Hello;
 use crate::peers::{self, GATEWAY_NODE, Identity, PeerRegistry, Peers};
 use crate::settings::Settings;
+use crate::traces::Tracer;
 use crate::turn_scheduler::TurnScheduler;
 use crate::waiting_backend::WaitingBackend;
 use crate::{Exit, StartError, cluster};
@@ -79,6 +80,7 @@ async fn run(
     drop(close);
 
     let (partitions, peers) = search.connect(&hello)?;
+    Tracer::start(settings, &partitions, &tokio::runtime::Handle::current())?;
     let (running, stopped) = watch::channel(());
     let reads = EventReads::new(Arc::clone(&partitions), Arc::clone(&peers), stopped);
     let backend = Arc::new(NodeBackend {

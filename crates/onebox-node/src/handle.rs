@@ -15,6 +15,7 @@ mod batches;
 mod leader_status;
 mod peer_requests;
 mod slow_requests;
+mod timings;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -38,6 +39,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::oneshot;
 
 use self::batches::Batches;
+use self::timings::RequestKey;
 use crate::client_ids::ClientIds;
 use crate::clocks::{Clocks, micros};
 use crate::event_feed::EventFeed;
@@ -47,6 +49,8 @@ use crate::peers::wire::{
     ReplicaMessage, RequestBody, RequestIdMessage,
 };
 use crate::peers::{Peers, Responder, SendError, lock};
+use crate::traces::Tracer;
+use crate::traces::phases::{Execution, Measurements, Phases, Timing};
 use crate::turn_scheduler::{InputRejected, TurnScheduler};
 
 /// The `Retry-After` of an overloaded node.
@@ -134,6 +138,8 @@ pub(crate) struct PartitionHandle {
     leader_changes: AtomicU64,
     /// The time that the log thread needs for a frame, in seconds.
     pub(crate) sync_duration: Histogram,
+    pub(crate) measurements: Arc<Measurements>,
+    tracer: OnceLock<Arc<Tracer>>,
 }
 
 /// The requests in progress.
@@ -143,9 +149,20 @@ struct Requests {
     calls: HashMap<u64, oneshot::Sender<Completed>, FixedState>,
     batches: Batches,
     reads: HashMap<u64, oneshot::Sender<Completed>, FixedState>,
-    /// Messages that wait for a reply. For each, the node to which it was sent and the receiver of
-    /// the reply.
-    sent: HashMap<u64, (u64, ReplyTo), FixedState>,
+    /// Messages that wait for a reply.
+    sent: HashMap<u64, Sent, FixedState>,
+    clocks: Clocks,
+}
+
+/// A message that waits for a reply.
+struct Sent {
+    /// The node to which the message was sent.
+    node: u64,
+    reply_to: ReplyTo,
+    /// The uptime at which the message was sent.
+    at: u64,
+    /// The execution of the request on this node.
+    execution: Option<Execution>,
 }
 
 /// The response to a call or a read. The waiting task converts it to an [`Answer`], so that no lock
@@ -154,13 +171,14 @@ struct Requests {
 pub(crate) struct Completed {
     /// `None` for reads and for calls that were never sent. Their request id is formed from
     /// `number`.
-    id: Option<RequestId>,
+    pub(crate) id: Option<RequestId>,
     number: u64,
     /// The log index of the state that the response reflects.
     pub(crate) at: LogIndex,
     pub(crate) outcome: Result<Vec<u8>, Refusal>,
     repeated: bool,
     retry_after: Option<Duration>,
+    pub(crate) timing: Option<Timing>,
 }
 
 /// The receiver of a reply.
@@ -215,7 +233,8 @@ impl Requests {
     /// Records a message to a node. Returns its number.
     fn add_sent(&mut self, node: u64, reply_to: ReplyTo) -> u64 {
         let number = self.next_number();
-        self.sent.insert(number, (node, reply_to));
+        self.sent
+            .insert(number, Sent { node, reply_to, at: self.clocks.uptime(), execution: None });
         number
     }
 
@@ -236,9 +255,9 @@ impl Requests {
     }
 
     /// Removes the message to which `node` replies. Returns `None` for late and foreign replies.
-    fn remove_sent(&mut self, node: u64, number: u64) -> Option<ReplyTo> {
-        self.sent.get(&number).filter(|(to, _)| *to == node)?;
-        self.sent.remove(&number).map(|(_, reply_to)| reply_to)
+    fn remove_sent(&mut self, node: u64, number: u64) -> Option<Sent> {
+        self.sent.get(&number).filter(|sent| sent.node == node)?;
+        self.sent.remove(&number)
     }
 }
 
@@ -259,6 +278,7 @@ impl PartitionHandle {
             batches: Batches::default(),
             reads: HashMap::default(),
             sent: HashMap::default(),
+            clocks,
         };
         let health = Health { ready: false, reason: "starting".to_owned() };
         Arc::new(PartitionHandle {
@@ -285,6 +305,8 @@ impl PartitionHandle {
             events: EventFeed::default(),
             leader_changes: AtomicU64::new(0),
             sync_duration: latency_histogram(),
+            measurements: Arc::default(),
+            tracer: OnceLock::new(),
         })
     }
 
@@ -362,6 +384,16 @@ impl PartitionHandle {
         receiver
     }
 
+    /// Completes a read that is refused before it is sent.
+    pub(crate) fn refuse_read(&self, refusal: Refusal) -> oneshot::Receiver<Completed> {
+        let (sender, receiver) = oneshot::channel();
+        let mut requests = lock(&self.requests);
+        let number = requests.next_number();
+        requests.reads.insert(number, sender);
+        self.complete_read(&mut requests, number, Some(Reply::Refused(refusal)), LogIndex(0), None);
+        receiver
+    }
+
     /// Formats the response to a request for the gateway.
     pub(crate) fn answer(&self, owner: RequestOwner<'_>, completed: Completed) -> Answer {
         let request_id = self.request_id(owner, &completed);
@@ -392,7 +424,7 @@ impl PartitionHandle {
         answers
     }
 
-    fn request_id(&self, owner: RequestOwner<'_>, completed: &Completed) -> String {
+    pub(crate) fn request_id(&self, owner: RequestOwner<'_>, completed: &Completed) -> String {
         completed.id.map_or_else(
             || format!("{READ_ID_PREFIX}{:x}", completed.number),
             |id| self.client_ids.requests().write(owner, self.partition, id),
@@ -444,7 +476,7 @@ impl PartitionHandle {
             self.send_request(to, number, body)
         };
         if let Err(reply) = sent
-            && let Some((_, reply_to)) = requests.sent.remove(&number)
+            && let Some(Sent { reply_to, .. }) = requests.sent.remove(&number)
         {
             if let Reply::Retry(_) = reply {
                 requests.client.redirect(to, None);
@@ -476,6 +508,18 @@ impl PartitionHandle {
         effects: Vec<NetworkEffect<ReadRequest>>,
         at: LogIndex,
     ) {
+        self.perform_timed(requests, now, effects, at, &|_| None);
+    }
+
+    /// Like [`perform`](Self::perform). `timing_of` returns the timing of a completed request.
+    fn perform_timed(
+        &self,
+        requests: &mut Requests,
+        now: Now,
+        effects: Vec<NetworkEffect<ReadRequest>>,
+        at: LogIndex,
+        timing_of: &dyn Fn(RequestKey) -> Option<Timing>,
+    ) {
         let mut effects = effects;
         while !effects.is_empty() {
             let mut next = Vec::new();
@@ -488,10 +532,12 @@ impl PartitionHandle {
                         next.extend(self.send_read(requests, now, to, number, read))
                     }
                     NetworkEffect::Complete(id, result) => {
-                        self.complete_call(requests, id, result, at)
+                        let timing = result.id.map(RequestKey::of_write).and_then(timing_of);
+                        self.complete_call(requests, id, result, at, timing)
                     }
                     NetworkEffect::CompleteRead(number, reply) => {
-                        self.complete_read(requests, number, reply, at)
+                        let timing = timing_of(RequestKey::Read(number));
+                        self.complete_read(requests, number, reply, at, timing)
                     }
                 }
             }
@@ -580,6 +626,7 @@ impl PartitionHandle {
         call: CallId,
         result: CallResult,
         at: LogIndex,
+        timing: Option<Timing>,
     ) {
         let (outcome, repeated, retry_after) = match result.outcome {
             Outcome::Done { response, repeated } => (Ok(response), repeated, None),
@@ -590,7 +637,7 @@ impl PartitionHandle {
             Outcome::Overloaded => (Err(refusal_of(Reply::Overloaded)), false, Some(RETRY_AFTER)),
         };
         let (id, number, at) = (result.id, call.0, self.position_or_published(at));
-        let completed = Completed { id, number, at, outcome, repeated, retry_after };
+        let completed = Completed { id, number, at, outcome, repeated, retry_after, timing };
         match requests.calls.remove(&number) {
             // The gateway drops the receiver when a client disconnects.
             Some(sender) => drop(sender.send(completed)),
@@ -604,6 +651,7 @@ impl PartitionHandle {
         number: u64,
         reply: Option<Reply>,
         at: LogIndex,
+        timing: Option<Timing>,
     ) {
         let Some(sender) = requests.reads.remove(&number) else { return };
         let retry_after =
@@ -617,7 +665,8 @@ impl PartitionHandle {
         };
         let (at, repeated) = (self.position_or_published(at), false);
         // The gateway drops the receiver when a client disconnects.
-        let _ = sender.send(Completed { id: None, number, at, outcome, repeated, retry_after });
+        let _ =
+            sender.send(Completed { id: None, number, at, outcome, repeated, retry_after, timing });
     }
 
     // ---- replies ----
@@ -636,8 +685,12 @@ impl PartitionHandle {
     pub(crate) fn deliver_replies(&self) {
         let mut requests = lock(&self.requests);
         let (replies, now) = (std::mem::take(&mut *lock(&self.replies)), self.now());
+        // The replies were taken first, so their executions are complete.
+        for (token, execution) in self.measurements.take_executions() {
+            requests.set_execution(token, execution);
+        }
         for reply in replies {
-            self.deliver_reply(&mut requests, now, self.local_node, reply);
+            self.deliver_reply(&mut requests, now, self.local_node, reply, None);
         }
     }
 
@@ -657,15 +710,18 @@ impl PartitionHandle {
         to: Token,
         outcome: Result<Vec<u8>, Refusal>,
         at: LogIndex,
+        execution: Execution,
     ) {
         let reply = outcome
             .map_or_else(Reply::Refused, |response| Reply::Done { response, repeated: false });
-        self.handle_reply(self.local_node, to.0, reply, at);
+        let mut requests = lock(&self.requests);
+        requests.set_execution(to, execution);
+        self.deliver_reply(&mut requests, self.now(), self.local_node, (to, reply, at), None);
     }
 
     fn handle_reply(&self, from: u64, number: u64, reply: Reply, at: LogIndex) {
         let mut requests = lock(&self.requests);
-        self.deliver_reply(&mut requests, self.now(), from, (Token(number), reply, at));
+        self.deliver_reply(&mut requests, self.now(), from, (Token(number), reply, at), None);
     }
 
     fn deliver_reply(
@@ -674,8 +730,12 @@ impl PartitionHandle {
         now: Now,
         from: u64,
         (Token(number), reply, at): (Token, Reply, LogIndex),
+        remote_phases: Option<Phases>,
     ) {
-        let Some(reply_to) = requests.remove_sent(from, number) else { return };
+        let Some(sent) = requests.remove_sent(from, number) else { return };
+        let mut timing = self.timing(&sent, Some(at), now);
+        timing.phases = timing.phases.or(remote_phases);
+        let (key, reply_to) = (sent.key(), sent.reply_to);
         let reply = reply_to.validate(reply);
         let effects = match reply_to {
             ReplyTo::Attempt(id) => requests.attempt_reply(now, from, id, reply),
@@ -686,13 +746,17 @@ impl PartitionHandle {
                 }
                 return self.respond(reply_to, reply, at);
             }
-            ReplyTo::Peer(_) => return self.respond(reply_to, reply, at),
+            ReplyTo::Peer(responder) => {
+                let response =
+                    PeerResponse::reply(responder.number, reply, at, self.last_entry_time());
+                return responder.respond(PeerResponse { phases: timing.phases, ..response });
+            }
         };
-        self.perform(requests, now, effects, at);
+        self.perform_timed(requests, now, effects, at, &|of| (Some(of) == key).then_some(timing));
     }
 
     fn handle_request_status(&self, from: u64, number: u64, status: RequestStatus) {
-        match lock(&self.requests).remove_sent(from, number) {
+        match lock(&self.requests).remove_sent(from, number).map(|sent| sent.reply_to) {
             // The receiver is gone after its deadline.
             Some(ReplyTo::RequestStatus(sender)) => drop(sender.send(Ok(status))),
             Some(ReplyTo::Peer(responder)) => responder.respond(PeerResponse::request_status(
@@ -726,7 +790,7 @@ impl PartitionHandle {
         let numbers: Vec<u64> = lock(&self.requests)
             .sent
             .iter()
-            .filter(|(_, (to, _))| *to == node)
+            .filter(|(_, sent)| sent.node == node)
             .map(|(number, _)| *number)
             .collect();
         numbers
@@ -749,7 +813,7 @@ impl PartitionHandle {
         self.perform(&mut requests, now, effects, LogIndex(0));
         let sent = std::mem::take(&mut requests.sent);
         drop(requests);
-        for (_, reply_to) in sent.into_values() {
+        for Sent { reply_to, .. } in sent.into_values() {
             self.respond(reply_to, Reply::Retry("this node has stopped"), LogIndex(0));
         }
     }
@@ -783,6 +847,7 @@ impl PartitionHandle {
 
     /// Records the state that readers see.
     pub(crate) fn publish(&self, view: View) {
+        self.measurements.committed.add(view.position().index, self.uptime());
         self.set_published(view.position().index);
         let mut current = lock(&self.view);
         // A view keeps the checkpoint open.
@@ -962,9 +1027,7 @@ impl PartitionHandle {
             self.deliver_replies();
             if is_tick {
                 let mut requests = lock(&self.requests);
-                let now = self.now();
-                let effects = requests.client.tick(now);
-                self.perform(&mut requests, now, effects, LogIndex(0));
+                self.tick_client(&mut requests, self.now());
             }
             self.scheduler.schedule_turn();
         }

@@ -45,6 +45,7 @@ pub mod second_site;
 mod settings;
 mod slow_request_file;
 mod thread_times;
+mod traces;
 mod turn_scheduler;
 mod waiting_backend;
 mod watchdog;

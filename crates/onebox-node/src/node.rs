@@ -39,6 +39,7 @@ use crate::partitions::{Partitions, span_of};
 use crate::peers::tls::Security;
 use crate::peers::{self, Identity, PeerHandler, PeerRegistry, Peers};
 use crate::settings::Settings;
+use crate::traces::Tracer;
 use crate::turn_scheduler::TurnScheduler;
 
 /// A restart installs the fetched snapshots of all partitions. A partition with a complete snapshot
@@ -169,6 +170,7 @@ pub fn serve(
     let opened = opener.open_all(clocks, client_ids)?;
     let partitions =
         Partitions::new(opened.iter().map(|partition| Arc::clone(&partition.handle)).collect());
+    Tracer::start(settings, &partitions, runtime.handle())?;
     let disks: Vec<(PathBuf, Arc<dyn Disk>)> = opened
         .iter()
         .map(|partition| (partition.data.clone(), Arc::clone(&partition.disk)))

@@ -141,6 +141,7 @@ impl PartitionOpener<'_> {
             clocks,
             client_ids,
         );
+        opened.replica.set_observer(handle.measurements.observer(clocks));
         handle.set_published(opened.replica.view().position().index);
         let clock = clocks.read();
         handle.set_log_time_estimate(opened.replica.log_time(clock), clock.uptime);

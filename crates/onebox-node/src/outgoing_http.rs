@@ -160,7 +160,7 @@ impl OutgoingHttp {
     }
 
     /// Returns the status of the response, and its body if that is complete.
-    async fn send(
+    pub(crate) async fn send(
         &self,
         request: Builder,
         body: Bytes,
@@ -181,12 +181,12 @@ impl OutgoingHttp {
 }
 
 /// Returns true for the statuses of a server that is down or overloaded.
-fn is_temporary(status: StatusCode) -> bool {
+pub(crate) fn is_temporary(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 429 | 502..=504)
 }
 
 /// Splits a setting of the form `NAME=VALUE,NAME=VALUE`.
-fn pairs(setting: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(crate) fn pairs(setting: &str) -> impl Iterator<Item = (&str, &str)> {
     let items = setting.split(',').map(str::trim).filter(|item| !item.is_empty());
     items.map(|item| item.split_once('=').unwrap_or((item, "")))
 }

@@ -134,6 +134,7 @@ pub(crate) fn start(parts: PartitionParts) {
     });
     let span = span_of(handle.partition, handle.partitions);
     let sync_duration = handle.sync_duration.clone();
+    let measurements = Arc::clone(&handle.measurements);
     let effects = EffectHost {
         background,
         prefetch,
@@ -168,7 +169,11 @@ pub(crate) fn start(parts: PartitionParts) {
             threads.add_current();
             scheduler.run_log_thread(|frame| {
                 let started = Instant::now();
+                let last = frame.batch.entries.last().map(|entry| entry.index);
                 let written = write_frame(&mut writer, frame);
+                if let Some(last) = last {
+                    measurements.synced.add(last, clocks.uptime());
+                }
                 sync_duration.observe(started.elapsed().as_secs_f64());
                 written
             })

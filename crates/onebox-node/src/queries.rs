@@ -11,10 +11,11 @@ use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
 use onebox_replica::{Query, SlowRequest};
 use onebox_service::attempt::Reply;
 use onebox_service::execute::{self, Context};
-use onebox_service::{Budget, Code, Failure, Fault, Refusal, Service};
+use onebox_service::{Budget, Code, Failure, Fault, Refusal, RowCounts, Service};
 
 use crate::handle::PartitionHandle;
 use crate::partition::{Reports, spawn};
+use crate::traces::phases::Execution;
 
 /// Queries that wait for a reader. Further queries are rejected as overload.
 const QUEUED_QUERIES_MAX: usize = 4_096;
@@ -130,27 +131,30 @@ fn execute_query(
     on_fault: &impl Fn(Fault),
 ) {
     let (token, deadline, position) = (query.token, query.deadline, query.view.position());
-    if handle.uptime() > deadline {
+    let began_at = handle.uptime();
+    if began_at > deadline {
         // The deadline has passed, so the caller no longer waits. The query is skipped in favor of
         // queries whose callers still wait.
         let refusal = Refusal::platform(
             Code::DeadlineExceeded,
             "the deadline passed before the query started",
         );
-        return handle.on_query_result(token, Err(refusal), position.index);
+        return handle.on_reply(token, Reply::Refused(refusal), position.index);
     }
-    let outcome = run_query(query, service, budget, &reader.running, on_fault);
-    handle.on_query_result(token, outcome, position.index);
+    let (outcome, rows) = run_query(query, service, budget, &reader.running, on_fault);
+    let execution = Execution { began_at, ended_at: handle.uptime(), rows, is_logged: false };
+    handle.on_query_result(token, outcome, position.index, execution);
 }
 
-/// Runs a query on this thread. Returns its encoded response.
+/// Runs a query on this thread. Returns its encoded response, and the rows that it has read.
 pub(crate) fn run_query(
     Query { tenant, method, body, view, samples, .. }: Query,
     service: &dyn Service,
     budget: Budget,
     running: &RunningRequest,
     on_fault: &impl Fn(Fault),
-) -> Result<Vec<u8>, Refusal> {
+) -> (Result<Vec<u8>, Refusal>, RowCounts) {
+    let mut rows = RowCounts::default();
     let outcome = match onebox_replica::tenant(&view, &tenant) {
         Ok(Some(id)) => {
             running.begin(&tenant, service.schema().info(method).name, &body, None);
@@ -161,7 +165,8 @@ pub(crate) fn run_query(
                 budget,
                 caller: &onebox_service::ANONYMOUS,
             };
-            let outcome = execute::query(service, method, &body, &view, &context);
+            let outcome;
+            (outcome, rows) = execute::query_and_count(service, method, &body, &view, &context);
             running.end();
             if let Some(samples) = samples {
                 let read = Unlogged { method, body: &body, context: &context, result: &outcome };
@@ -173,7 +178,7 @@ pub(crate) fn run_query(
             .map_or_else(Failure::Fault, Failure::Refused)),
         Err(fault) => Err(Failure::Fault(fault)),
     };
-    outcome.map_err(|failure| match failure {
+    let outcome = outcome.map_err(|failure| match failure {
         Failure::Refused(refusal) => refusal,
         Failure::Bug(what) => {
             let method = service.schema().info(method).name;
@@ -185,5 +190,6 @@ pub(crate) fn run_query(
             on_fault(fault);
             refusal
         }
-    })
+    });
+    (outcome, rows)
 }

@@ -153,6 +153,12 @@ pub struct Settings {
     pub service_tokens: String,
     /// Milliseconds within which a webhook must respond.
     pub webhook_timeout_ms: u64,
+    /// Milliseconds from which the node keeps the trace of a successful request.
+    pub trace_slow_ms: u64,
+    /// The base URL of an OTLP/HTTP collector. Empty for no export.
+    pub otlp_endpoint: String,
+    /// The headers for the collector, as `NAME=VALUE`, separated by commas.
+    pub otlp_headers: String,
     /// TLS between nodes.
     pub peer_tls: PeerTls,
     /// The bounds of the gateway.
@@ -202,6 +208,9 @@ impl Default for Settings {
             services: String::new(),
             service_tokens: String::new(),
             webhook_timeout_ms: 15_000,
+            trace_slow_ms: 50,
+            otlp_endpoint: String::new(),
+            otlp_headers: String::new(),
             peer_tls: PeerTls::default(),
             gateway: GatewaySettings::default(),
         }
@@ -365,6 +374,9 @@ pub const SETTINGS: &[SettingDoc] = &[
     ),
     doc("service_tokens", "API keys for these services, like ledger=KEY, separated by commas"),
     doc("webhook_timeout_ms", "milliseconds within which a webhook must respond"),
+    doc("trace_slow_ms", "milliseconds from which the trace of a successful request is kept"),
+    doc("otlp_endpoint", "OTLP/HTTP collector for traces, like http://127.0.0.1:4318"),
+    doc("otlp_headers", "headers for the collector, like x-api-key=KEY, separated by commas"),
     doc(
         "peer_tls.authority",
         "PEM file with the certificate of the authority that signs the certificates of all nodes",

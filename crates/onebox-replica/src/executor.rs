@@ -58,6 +58,8 @@ pub struct Executor {
     pub(crate) running: Arc<RunningRequest>,
     pub(crate) reexecution: Reexecution,
     pub(crate) sampler: Sampler,
+    /// The rows of the last call whose feature ran.
+    pub(crate) call_rows: onebox_service::RowCounts,
     /// Replaces the seed of each call, for specs.
     fixed_seed: Option<u64>,
     /// The first difference between the entry that is being applied and its leader's result.
@@ -138,6 +140,7 @@ impl Executor {
             running: Arc::default(),
             reexecution: Reexecution::default(),
             sampler: Sampler::default(),
+            call_rows: Default::default(),
             fixed_seed: None,
             difference: None,
             timers_fired: DueTimer::end_of(Time(0)),
@@ -946,6 +949,7 @@ impl Executor {
         );
         self.running.end();
         self.rows_used += recorded.rows_used();
+        self.call_rows = recorded.row_counts();
         if result.is_err() || (recorded.is_empty() && key.is_none()) {
             let write = Unlogged { method, body, context: &context, result: &result };
             self.sampler.offer(&*self.service, write, &self.state, self.open.writer.len());

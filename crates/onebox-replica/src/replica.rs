@@ -41,6 +41,7 @@ use crate::divergence::Divergence;
 use crate::durability::{Durability, UncleanFile};
 use crate::effect::{Effects, StopReason};
 use crate::entries_transfer::EntriesSender;
+use crate::execution_observer::ExecutionObserver;
 use crate::executor::Executor;
 use crate::history_transfer::{HistoryReceiver, HistorySender};
 use crate::index_fill::IndexFill;
@@ -106,6 +107,7 @@ pub struct Replica {
     /// The tick at which a log frame was last persisted.
     persisted_at: u64,
     effects: Effects,
+    observer: Option<Box<dyn ExecutionObserver>>,
 }
 
 /// The role of a replica.
@@ -183,6 +185,11 @@ impl Replica {
         let samples = Arc::new(SampleBuffer::new(self.executor.service.schema(), config.samples));
         self.executor.sampler.buffer = (config.samples > 0).then(|| Arc::clone(&samples));
         self.archiver = Some(Archiver::new(config, samples));
+    }
+
+    /// Sets the observer of executions.
+    pub fn set_observer(&mut self, observer: Box<dyn ExecutionObserver>) {
+        self.observer = Some(observer);
     }
 
     /// Processes one input.

@@ -25,6 +25,15 @@ pub struct Budget {
     pub key_bytes_max: u32,
 }
 
+/// The rows and index entries that a request has used, even if it failed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RowCounts {
+    /// Reads by key, scans, and the steps of scans.
+    pub read: u32,
+    /// Writes and deletions.
+    pub written: u32,
+}
+
 /// A limited resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource {
@@ -79,9 +88,10 @@ impl Meter {
     }
 
     /// Returns the number of rows that were read, scanned and written.
-    pub(crate) fn rows(&self) -> u64 {
-        let resources = [Resource::RowsRead, Resource::ScanSteps, Resource::RowsWritten];
-        resources.iter().map(|resource| u64::from(self.used[*resource as usize].get())).sum()
+    pub(crate) fn rows(&self) -> RowCounts {
+        let used = |resource: Resource| self.used[resource as usize].get();
+        let read = used(Resource::RowsRead).saturating_add(used(Resource::ScanSteps));
+        RowCounts { read, written: used(Resource::RowsWritten) }
     }
 
     /// Returns a refusal if a key of this size is too long.

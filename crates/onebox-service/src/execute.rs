@@ -14,7 +14,7 @@ use crate::timer::Timer;
 use crate::tx::{Abort, Access, Ids};
 use crate::{
     ANONYMOUS, Budget, Caller, EventId, Fault, Keyspace, KeyspaceMut, MethodId, Reader, Refusal,
-    Rows, Service, TenantId, Time, Tx, timer,
+    RowCounts, Rows, Service, TenantId, Time, Tx, timer,
 };
 
 /// The environment of one request.
@@ -38,7 +38,7 @@ pub struct Context<'c> {
 pub struct RecordedEvents {
     bytes: Vec<u8>,
     events: Vec<(EventId, Range<usize>)>,
-    rows_used: u64,
+    rows_used: RowCounts,
     pub(crate) has_run_script: bool,
 }
 
@@ -47,7 +47,7 @@ impl RecordedEvents {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.events.clear();
-        self.rows_used = 0;
+        self.rows_used = RowCounts::default();
         self.has_run_script = false;
     }
 
@@ -59,6 +59,11 @@ impl RecordedEvents {
 
     /// Returns the number of rows that the request read, scanned and wrote, even if it failed.
     pub fn rows_used(&self) -> u64 {
+        u64::from(self.rows_used.read) + u64::from(self.rows_used.written)
+    }
+
+    /// Returns the parts of [`rows_used`](Self::rows_used).
+    pub fn row_counts(&self) -> RowCounts {
         self.rows_used
     }
 
@@ -173,10 +178,21 @@ pub fn query(
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
 ) -> Result<Vec<u8>, Failure> {
-    guarded(|| {
-        let reader = Reader::new(keyspace, context);
-        reader.access().charge_outcome(service.query(method, &reader, request))
-    })
+    query_and_count(service, method, request, keyspace, context).0
+}
+
+/// Like [`query`]. Also returns the number of rows that the query has read.
+pub fn query_and_count(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+) -> (Result<Vec<u8>, Failure>, RowCounts) {
+    let reader = Reader::new(keyspace, context);
+    let result =
+        guarded(|| reader.access().charge_outcome(service.query(method, &reader, request)));
+    (result, reader.access().rows_used())
 }
 
 /// Calls `read` with the read access that a query has.

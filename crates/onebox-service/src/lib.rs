@@ -39,7 +39,7 @@ pub mod tx;
 pub mod version;
 
 pub use added_index::AddedIndex;
-pub use budget::{Budget, Resource};
+pub use budget::{Budget, Resource, RowCounts};
 pub use caller::{ANONYMOUS, Caller};
 pub use execute::{Context, Failure};
 pub use fault::{Fault, FaultKind};

@@ -99,7 +99,7 @@ impl Access {
     }
 
     /// Returns the number of rows that were read, scanned and written.
-    pub(crate) fn rows_used(&self) -> u64 {
+    pub(crate) fn rows_used(&self) -> crate::RowCounts {
         self.meter.rows()
     }
 

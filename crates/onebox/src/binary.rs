@@ -152,6 +152,9 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
         Some(("messages", arguments)) => {
             exit_code(name, with_settings(&|settings| commands::messages::run(settings, arguments)))
         }
+        Some(("trace", arguments)) => {
+            exit_code(name, with_settings(&|settings| commands::trace::run(settings, arguments)))
+        }
         Some(("log", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::log::run(&service, settings, arguments)),
@@ -256,6 +259,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::events::command())
         .subcommand(commands::subscription::command())
         .subcommand(commands::messages::command())
+        .subcommand(commands::trace::command())
         .subcommand(commands::log::command())
         .subcommand(commands::keys::command())
         .subcommand(commands::timers::command())

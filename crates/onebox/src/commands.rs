@@ -38,5 +38,6 @@ pub(crate) mod stress;
 pub(crate) mod subscription;
 pub(crate) mod terminal;
 pub(crate) mod timers;
+pub(crate) mod trace;
 #[cfg(not(feature = "sqlite"))]
 pub(crate) mod without_sqlite;

@@ -14,6 +14,7 @@ use crate::headers::{RequestHeaders, shown};
 use crate::limiter::Permit;
 use crate::limits::{BATCH_SLOTS_MAX, CALL_OVERHEAD_BYTES, KEY_CHARS_MAX, READ_SLOTS, SLOT_BYTES};
 use crate::problem::Problem;
+use crate::traces;
 
 #[derive(Default)]
 pub(super) struct Batch {
@@ -55,6 +56,9 @@ impl Batch {
             }
             input.consume(length);
             bytes += length;
+        }
+        if let Some(Err(first)) = batch.messages.iter().find(|message| message.is_err()) {
+            traces::reject_streamed(gateway, &headers, first.refusal.code);
         }
         let mut memory = gateway.empty_response_permit();
         memory.grow_past_limit(bytes + batch.messages.len() * CALL_OVERHEAD_BYTES);
@@ -165,6 +169,7 @@ fn call_of(
         caller: headers.caller.clone(),
         consistency: consistency.map_or(Consistency::Linearizable, |(given, _)| given.clone()),
         deadline: headers.timeout,
+        trace: headers.trace,
         body: body.map_err(Problem::bad_request)?,
     })
 }

@@ -43,6 +43,7 @@ async fn the_index_lists_methods_and_routes() {
                     "GET /",
                     "GET /health/live",
                     "GET /health/ready",
+                    "GET /onebox/v1/traces",
                     "POST /onebox/v1/tenants",
                     "GET /onebox/v1/requests/{id}",
                     "GET /onebox/v1/events",

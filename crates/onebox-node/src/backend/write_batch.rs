@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use onebox_gateway::{BatchAnswer, Call, Pending};
-use onebox_replica::request_ids::RequestOwner;
 use onebox_service::attempt::Command;
 
 use crate::handle::PartitionHandle;
 use crate::partitions::Partitions;
+use crate::traces::RunningCalls;
 
 /// See [`onebox_gateway::Backend::write_batch`].
 pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
@@ -55,18 +55,15 @@ fn distribute(partitions: &Partitions, calls: Vec<Call>) -> Pending<Vec<BatchAns
 
 fn send_to(handle: &Arc<PartitionHandle>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
     let Some(first) = calls.first() else { return Box::pin(std::future::ready(Vec::new())) };
-    let (caller, timeout) = (first.caller.name.clone(), first.deadline);
-    let runs = calls.chunk_by(|call, next| call.tenant == next.tenant);
-    let tenants: Vec<_> = runs.map(|run| (run[0].tenant.clone(), run.len())).collect();
+    let (mut running, timeout) = (RunningCalls::begin(handle, &calls), first.deadline);
     let commands = calls.into_iter().map(|Call { tenant, method, body, key, caller, .. }| {
         Command::Call { tenant, method, body, key, caller }
     });
     let (receiver, handle) = (handle.call_batch(commands, timeout), Arc::clone(handle));
     Box::pin(async move {
         let completed = receiver.await.expect("the client completes every call");
-        let owners = tenants.iter().flat_map(|(tenant, count)| {
-            std::iter::repeat_n(RequestOwner { tenant, caller: &caller }, *count)
-        });
+        running.finish(&completed);
+        let owners = running.calls().map(|(owner, _)| owner);
         handle.answer_batch(owners, completed)
     })
 }

@@ -8,7 +8,7 @@ use onebox_service::attempt::Reply;
 use onebox_service::{Code, Time};
 use onebox_store::LogIndex;
 
-use super::{PartitionHandle, PartitionStatus, ReplyTo};
+use super::{PartitionHandle, PartitionStatus, ReplyTo, Sent};
 use crate::peers::wire::{
     self, AdminCommand, AdminCommandKind, ApiKeysMessage, PeerRequest, PeerResponse, ReadMessage,
     ReplyMessage, RequestBody, StatusMessage,
@@ -55,6 +55,7 @@ impl PartitionHandle {
                     at: self.published().0,
                     time: self.last_entry_time().0,
                     reply,
+                    phases: None,
                 });
             }
             Some(RequestBody::SlowRequest(request)) => {
@@ -74,6 +75,7 @@ impl PartitionHandle {
                     at: self.published().0,
                     time: self.last_entry_time().0,
                     reply: Some(ReplyMessage::ApiKeys(ApiKeysMessage { keys })),
+                    phases: None,
                 });
             }
             Some(RequestBody::Timers(command)) => self.submit_for_peer(responder, |token| {
@@ -109,7 +111,7 @@ impl PartitionHandle {
         let mut requests = lock(&self.requests);
         let number = requests.add_sent(self.local_node, ReplyTo::Peer(responder));
         if let Err(reply) = input(Token(number)).and_then(|input| self.submit(input))
-            && let Some((_, reply_to)) = requests.sent.remove(&number)
+            && let Some(Sent { reply_to, .. }) = requests.sent.remove(&number)
         {
             drop(requests);
             return self.respond(reply_to, reply, LogIndex(0));
@@ -185,12 +187,16 @@ impl PartitionHandle {
     /// Handles a response from another node.
     pub(crate) fn handle_response(&self, node: u64, response: PeerResponse) {
         lock(&self.requests).client.observe_log_time(Time(response.time));
-        let PeerResponse { number, at, reply, .. } = response;
+        let PeerResponse { number, at, reply, phases, .. } = response;
         if self.local_node == GATEWAY_NODE {
             self.published.fetch_max(at, Ordering::AcqRel);
         }
         match reply.map(|reply| reply.decode(self.schema())) {
-            Some(Ok(reply)) => self.handle_reply(node, number, reply, LogIndex(at)),
+            Some(Ok(reply)) => {
+                let (mut requests, reply) =
+                    (lock(&self.requests), (Token(number), reply, LogIndex(at)));
+                self.deliver_reply(&mut requests, self.now(), node, reply, phases);
+            }
             Some(Err(request_status)) => self.handle_request_status(node, number, request_status),
             None => {
                 let why = "the leader runs a newer build, whose reply is not understood";

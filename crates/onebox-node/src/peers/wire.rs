@@ -15,6 +15,7 @@ use onebox_service::{Caller, Code, Schema, Time};
 use onebox_store::LogIndex;
 
 use crate::gateway_node::wire::{EventRequest, LeaderStatusRequest};
+use crate::traces::phases::Phases;
 
 /// Packets in order.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -319,6 +320,8 @@ pub(crate) struct PeerResponse {
     pub(crate) time: u64,
     #[prost(oneof = "ReplyMessage", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub(crate) reply: Option<ReplyMessage>,
+    #[prost(message, optional, tag = "20")]
+    pub(crate) phases: Option<Phases>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -576,7 +579,7 @@ impl PeerResponse {
             Reply::Unknown(why) => ReplyMessage::Unknown(why),
             Reply::SessionGone => ReplyMessage::SessionGone(()),
         };
-        PeerResponse { number, at: at.0, time: time.0, reply: Some(reply) }
+        PeerResponse { number, at: at.0, time: time.0, reply: Some(reply), phases: None }
     }
 
     pub(crate) fn request_status(
@@ -598,6 +601,7 @@ impl PeerResponse {
             number,
             at: at.0,
             time: time.0,
+            phases: None,
             reply: Some(ReplyMessage::RequestStatus(request_status)),
         }
     }

@@ -157,7 +157,7 @@ impl Reads {
             };
             let log = |fault: Fault| tracing::error!(%fault, "a query cannot read a row");
             let outcome =
-                run_query(query, &*reads.service, reads.budget, &Default::default(), &log);
+                run_query(query, &*reads.service, reads.budget, &Default::default(), &log).0;
             Ok(answer(position, outcome))
         });
         query.await.map_err(unavailable)?

@@ -214,6 +214,7 @@ impl Replica {
             write_position: log.writer.write_position(),
             persisted_at: 0,
             effects: Effects::default(),
+            observer: None,
         };
         Ok(Opened { replica, writer: log.writer, torn_write: log.torn_write })
     }

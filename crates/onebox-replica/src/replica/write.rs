@@ -181,6 +181,9 @@ impl Replica {
     }
 
     fn execute(&mut self, clock: Clock, token: Token, attempt: &Attempt) -> Result<(), StopReason> {
+        if let Some(observer) = &mut self.observer {
+            observer.begin();
+        }
         let is_disk_low = self.is_disk_low();
         let ended =
             self.begin_entry(clock).and_then(|()| self.executor.execute(attempt, is_disk_low));
@@ -196,6 +199,10 @@ impl Replica {
             self.reply(token, Reply::Retry(STOPPED));
             StopReason::Fault(fault)
         })?;
+        if let Some(observer) = &mut self.observer {
+            let is_logged = matches!(ended, ExecutionOutcome::TookEffect(_));
+            observer.end(token, std::mem::take(&mut self.executor.call_rows), is_logged);
+        }
         match ended {
             ExecutionOutcome::TookEffect(reply) => self.reply_with_entry(token, reply),
             ExecutionOutcome::NoEffect(reply) => self.hold(HeldResponse::Reply(token, reply)),

@@ -76,6 +76,11 @@ pub(crate) fn connection_arguments() -> [Arg; 3] {
 /// Returns a client for the node that `--at` or the setting `listen` names.
 pub(crate) fn client_of(settings: &Settings, arguments: &ArgMatches) -> Result<HttpClient, String> {
     let at = arguments.get_one::<String>("at").cloned().unwrap_or(settings.listen.to_string());
+    client_at(settings, &at)
+}
+
+/// Returns a client for the node with this address or URL.
+pub(crate) fn client_at(settings: &Settings, at: &str) -> Result<HttpClient, String> {
     let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
     let at = at.trim_end_matches('/');
     let (scheme, host) = at.split_once("://").unwrap_or((default, at));

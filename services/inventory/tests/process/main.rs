@@ -50,6 +50,7 @@ mod startup;
 mod stress;
 mod subscriptions;
 mod test_folder;
+mod traces;
 mod web_clients;
 mod worker;
 

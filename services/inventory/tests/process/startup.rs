@@ -141,10 +141,13 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 37] = [
+const SETTINGS: [&str; 40] = [
     "services",
     "service_tokens",
     "webhook_timeout_ms",
+    "trace_slow_ms",
+    "otlp_endpoint",
+    "otlp_headers",
     "ack_policy",
     "durability",
     "gateway.responses_in_flight_bytes_max",
