@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_service::delivery::{DeliveryCommand, DeliveryResponse, EventsPage, ReadEvents};
+use onebox_service::usage::{Quota, QuotaChange, UsageReport};
 use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service};
 use prometheus_client::registry::Registry;
 
@@ -56,6 +57,24 @@ pub trait Backend: Send + Sync + 'static {
         partition: Option<u32>,
         deadline: Duration,
     ) -> Pending<Answer>;
+
+    /// Returns the usage of the tenants whose names follow `after`, or else of the busiest tenants.
+    fn usage(
+        &self,
+        _after: Option<String>,
+        _deadline: Duration,
+    ) -> Pending<Result<UsageReport, Refusal>> {
+        not_ready(self.health())
+    }
+
+    /// Changes the quota of a tenant, or the default in all partitions. Returns the quota in effect.
+    fn change_quota(
+        &self,
+        _change: QuotaChange,
+        _deadline: Duration,
+    ) -> Pending<Result<Quota, Refusal>> {
+        not_ready(self.health())
+    }
 
     /// Returns the outcome of an earlier request of the caller. `request_id` is text from a client:
     /// usually the [`Answer::request_id`] of that request. For any other text, and for the id of

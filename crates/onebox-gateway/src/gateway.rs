@@ -233,6 +233,8 @@ impl Gateway {
             | Target::Traces
             | Target::Ready
             | Target::CreateTenant
+            | Target::Usage
+            | Target::ChangeQuota
             | Target::RequestOutcome
             | Target::Calls
             | Target::Subscription(_)

@@ -58,6 +58,8 @@ pub(crate) async fn handle(
             Ok(gateway.local_reply(template, Ok(platform::ready(&gateway.backend.health()))))
         }
         Target::CreateTenant => platform::create_tenant(gateway, request).await,
+        Target::Usage => Box::pin(crate::usage::report(gateway, request)).await,
+        Target::ChangeQuota => Box::pin(crate::usage::change_quota(gateway, request)).await,
         Target::RequestOutcome => platform::request_outcome(gateway, request).await,
         Target::Events => events::page(gateway, request).await,
         Target::Calls => {
@@ -77,6 +79,8 @@ pub(crate) async fn handle(
         | Target::Traces
         | Target::Ready
         | Target::CreateTenant
+        | Target::Usage
+        | Target::ChangeQuota
         | Target::RequestOutcome
         | Target::Events
         | Target::Calls

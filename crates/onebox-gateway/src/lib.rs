@@ -51,6 +51,7 @@ mod subscriptions;
 mod tenant_request;
 mod tls;
 mod traces;
+mod usage;
 
 pub use backend::{
     Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Pending,

@@ -32,6 +32,10 @@ pub(crate) enum Target {
     Traces,
     /// `POST /onebox/v1/tenants`
     CreateTenant,
+    /// `GET /onebox/v1/usage`
+    Usage,
+    /// `POST /onebox/v1/quotas`
+    ChangeQuota,
     /// `GET /onebox/v1/requests/{id}`
     RequestOutcome,
     /// `GET /onebox/v1/events`
@@ -47,12 +51,14 @@ pub(crate) enum Target {
 }
 
 /// The platform routes of every node.
-const PLATFORM: [(Verb, &str, Target); 8] = [
+const PLATFORM: [(Verb, &str, Target); 10] = [
     (Verb::Get, "/", Target::Index),
     (Verb::Get, "/health/live", Target::Live),
     (Verb::Get, "/health/ready", Target::Ready),
     (Verb::Get, crate::traces::PATH, Target::Traces),
     (Verb::Post, "/onebox/v1/tenants", Target::CreateTenant),
+    (Verb::Get, "/onebox/v1/usage", Target::Usage),
+    (Verb::Post, "/onebox/v1/quotas", Target::ChangeQuota),
     (Verb::Get, "/onebox/v1/requests/{id}", Target::RequestOutcome),
     (Verb::Get, events::PATH, Target::Events),
     (Verb::Post, call_stream::PATH, Target::Calls),

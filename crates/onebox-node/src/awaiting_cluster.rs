@@ -289,6 +289,8 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::SetApiKey(_)
                 | RequestBody::ApiKeys(())
                 | RequestBody::Timers(_)
+                | RequestBody::Usage(_)
+                | RequestBody::ChangeQuota(_)
                 | RequestBody::LeaderStatus(_)
                 | RequestBody::Events(_)
                 | RequestBody::Status(()),

@@ -1,5 +1,6 @@
 //! The gateway's backend: sends each request to the partition of its tenant.
 
+mod usage;
 mod write_batch;
 
 use std::path::PathBuf;
@@ -17,6 +18,7 @@ use onebox_service::delivery::{
     DeliveryCommand, DeliveryResponse, EventsPage, Operation, SubscriptionAction,
     SubscriptionCommand,
 };
+use onebox_service::usage::{Quota, QuotaChange, UsageReport};
 use onebox_service::{Caller, Code, Refusal, Service, TenantId, Timestamp};
 use onebox_store::LogIndex;
 use prometheus_client::registry::Registry;
@@ -128,6 +130,26 @@ impl Backend for NodeBackend {
             name,
             partition,
             deadline,
+        ))
+    }
+
+    fn usage(
+        &self,
+        after: Option<String>,
+        deadline: Duration,
+    ) -> Pending<Result<UsageReport, Refusal>> {
+        Box::pin(usage::report(Arc::clone(&self.partitions), after, Instant::now() + deadline))
+    }
+
+    fn change_quota(
+        &self,
+        change: QuotaChange,
+        deadline: Duration,
+    ) -> Pending<Result<Quota, Refusal>> {
+        Box::pin(usage::change_quota(
+            Arc::clone(&self.partitions),
+            change,
+            Instant::now() + deadline,
         ))
     }
 

@@ -27,6 +27,7 @@ use onebox_client::{CallId, CallResult, NetworkClient, NetworkEffect, Now, Outco
 use onebox_gateway::{Answer, BatchAnswer, Health, latency_histogram};
 use onebox_replica::api_keys::ApiKey;
 use onebox_replica::peer::PeerBody;
+use onebox_replica::quotas::is_rate_exceeded;
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Read, Status, Token,
@@ -461,6 +462,17 @@ impl PartitionHandle {
         receiver
     }
 
+    /// Sends a command to the last known leader: `input` to the local replica, or `body` to a peer.
+    pub(crate) fn command_leader(
+        &self,
+        input: impl FnOnce(Token) -> Input,
+        body: RequestBody,
+    ) -> oneshot::Receiver<Reply> {
+        let (sender, receiver) = oneshot::channel();
+        self.send_to_leader(ReplyTo::Task(sender), |token| Ok(input(token)), body);
+        receiver
+    }
+
     fn send_to_leader(
         &self,
         reply_to: ReplyTo,
@@ -631,7 +643,8 @@ impl PartitionHandle {
         let (outcome, repeated, retry_after) = match result.outcome {
             Outcome::Done { response, repeated } => (Ok(response), repeated, None),
             Outcome::Refused(refusal) => {
-                let retry_after = (refusal.code == Code::Unavailable).then_some(RETRY_AFTER);
+                let is_temporary = refusal.code == Code::Unavailable || is_rate_exceeded(&refusal);
+                let retry_after = is_temporary.then_some(RETRY_AFTER);
                 (Err(refusal), false, retry_after)
             }
             Outcome::Overloaded => (Err(refusal_of(Reply::Overloaded)), false, Some(RETRY_AFTER)),
@@ -654,8 +667,9 @@ impl PartitionHandle {
         timing: Option<Timing>,
     ) {
         let Some(sender) = requests.reads.remove(&number) else { return };
-        let retry_after =
-            matches!(reply, Some(Reply::Overloaded | Reply::Retry(_))).then_some(RETRY_AFTER);
+        let is_temporary = matches!(reply, Some(Reply::Overloaded | Reply::Retry(_)))
+            || matches!(&reply, Some(Reply::Refused(refusal)) if is_rate_exceeded(refusal));
+        let retry_after = is_temporary.then_some(RETRY_AFTER);
         let outcome = match reply {
             Some(Reply::Done { response, .. }) => Ok(response),
             Some(reply) => Err(refusal_of(reply)),

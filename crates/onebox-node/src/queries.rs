@@ -1,10 +1,11 @@
 //! The readers: a pool of threads that execute queries on views, in parallel with the turns of the
-//! replica.
+//! replica. Tenants share the readers by the time that their queries take.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use crossbeam_channel::{Sender, bounded};
+use onebox_replica::fair_queue::{FairQueue, Size};
 use onebox_replica::replica::TICK_MICROS;
 use onebox_replica::samples::Unlogged;
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
@@ -15,6 +16,7 @@ use onebox_service::{Budget, Code, Failure, Fault, Refusal, RowCounts, Service};
 
 use crate::handle::PartitionHandle;
 use crate::partition::{Reports, spawn};
+use crate::peers::lock;
 use crate::traces::phases::Execution;
 
 /// Queries that wait for a reader. Further queries are rejected as overload.
@@ -26,7 +28,9 @@ const ENDLESS_QUERIES_MAX: usize = 4;
 
 /// The queue of the readers. When it is dropped, the threads finish the queue and end.
 pub(crate) struct Readers {
-    queue: Sender<Query>,
+    queue: Arc<Mutex<FairQueue<Query>>>,
+    /// Contains one message for each queued query.
+    wake: Sender<()>,
     handle: Arc<PartitionHandle>,
 }
 
@@ -89,16 +93,23 @@ impl Readers {
         on_fault: impl Fn(Fault) + Clone + Send + 'static,
         events: &Reports,
     ) -> (Readers, ReaderPool) {
-        let (queue, queries) = bounded(QUEUED_QUERIES_MAX);
+        let (wake, wakes) = bounded(QUEUED_QUERIES_MAX);
+        let queue = Arc::<Mutex<FairQueue<Query>>>::default();
         let start = {
+            let queue = Arc::clone(&queue);
             let (handle, service, events) =
                 (Arc::clone(handle), Arc::clone(service), Arc::clone(events));
             move |reader: Arc<Reader>| {
-                let (queries, handle, service, on_fault) =
-                    (queries.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
+                let queue = Arc::clone(&queue);
+                let (wakes, handle, service, on_fault) =
+                    (wakes.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
                 let run = move || {
-                    for query in queries {
+                    for () in wakes {
+                        let query = lock(&queue).pop().expect("each message has a query");
+                        let (tenant, started) = (query.tenant.clone(), handle.uptime());
                         execute_query(query, &handle, &*service, budget, &reader, &on_fault);
+                        let micros = handle.uptime() - started;
+                        lock(&queue).charge(&tenant, micros);
                         if reader.is_replaced.load(Ordering::Acquire) {
                             return;
                         }
@@ -110,15 +121,25 @@ impl Readers {
         let mut pool =
             ReaderPool { start: Box::new(start), readers: Vec::new(), endless: Vec::new() };
         (0..threads.max(1)).for_each(|_| pool.add_reader());
-        (Readers { queue, handle: Arc::clone(handle) }, pool)
+        (Readers { queue, wake, handle: Arc::clone(handle) }, pool)
     }
 
     /// Executes a query on a reader, or rejects it as overload.
     pub(crate) fn run(&self, query: Query) {
-        if let Err(rejected) = self.queue.try_send(query) {
-            let query = rejected.into_inner();
-            self.handle.on_reply(query.token, Reply::Overloaded, query.view.position().index);
+        let mut queue = lock(&self.queue);
+        // The gateway limits the bytes.
+        if !queue.has_room(&query, Size { items: QUEUED_QUERIES_MAX, bytes: usize::MAX }) {
+            drop(queue);
+            return self.handle.on_reply(
+                query.token,
+                Reply::Overloaded,
+                query.view.position().index,
+            );
         }
+        queue.push(query);
+        drop(queue);
+        // The channel is as large as the queue. The call fails only after all readers have ended.
+        let _ = self.wake.try_send(());
     }
 }
 

@@ -310,8 +310,10 @@ impl BackgroundJobs {
             return None;
         }
         self.prefetching = true;
-        let mut commands = queue.commands(limits.turn_requests_max, PREFETCH_REQUESTS_MAX);
-        commands.retain(|command| !executor.is_slow(command));
+        let upcoming = queue.upcoming(limits.turn_requests_max + PREFETCH_REQUESTS_MAX);
+        let commands =
+            upcoming.iter().skip(limits.turn_requests_max).map(|(_, attempt)| &attempt.command);
+        let commands = commands.filter(|command| !executor.is_slow(command)).cloned().collect();
         Some(Job::Prefetch(PrefetchJob {
             service: Arc::clone(&executor.service),
             view: view.clone(),

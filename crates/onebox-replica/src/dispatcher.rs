@@ -121,10 +121,8 @@ pub struct Dispatcher {
     config: DispatcherConfig,
     service: &'static str,
     followed: &'static [(&'static str, &'static str)],
-    has_default_tenant: bool,
-    tenants: BTreeMap<TenantId, String>,
-    /// The id of the newest tenant when `tenants` was read.
-    last_tenant: Option<TenantId>,
+    /// The newest tenant that follows the other services.
+    last_tenant: TenantId,
     /// The key at which the search for active rows continues. `None` for the first key.
     search_from: Option<Vec<u8>>,
     /// The tasks of each kind have their own limit, so that hanging webhooks delay no messages.
@@ -207,9 +205,7 @@ impl Dispatcher {
             config,
             service: service.schema().name,
             followed: service.followed_events(),
-            has_default_tenant,
-            tenants: BTreeMap::new(),
-            last_tenant: None,
+            last_tenant: if has_default_tenant { TenantId::PLATFORM } else { TenantId::DEFAULT },
             search_from: None,
             queues: BTreeMap::new(),
         }
@@ -236,7 +232,7 @@ impl Dispatcher {
             while tasks.len() - waiting.len() < ACTIONS_IN_PROGRESS_MAX
                 && let Some((_, id)) = waiting.first().filter(|(due, _)| *due <= now).cloned()
             {
-                let tenant = self.tenants.get(&id.tenant).map_or("default", String::as_str);
+                let tenant = &requests::tenant_name(state, id.tenant)?;
                 let context = TaskContext {
                     now,
                     state,
@@ -272,16 +268,11 @@ impl Dispatcher {
         queue.waiting.insert((now + sleep, id));
     }
 
-    /// Reads the names of new tenants, and lets each tenant follow the other services.
+    /// Lets each new tenant follow the other services.
     fn find_tenants(&mut self, now: u64, state: &dyn Keyspace) -> Result<(), Fault> {
-        let last = Some(requests::last_tenant(state)?);
-        if last == self.last_tenant {
-            return Ok(());
-        }
-        self.tenants = requests::tenant_names(state)?;
-        self.last_tenant = last;
-        let default = self.has_default_tenant.then_some(TenantId::DEFAULT);
-        for tenant in self.tenants.keys().copied().chain(default).collect::<Vec<_>>() {
+        let last = requests::last_tenant(state)?;
+        let known = std::mem::replace(&mut self.last_tenant, last);
+        for tenant in (known.0 + 1..=last.0).map(TenantId) {
             for (source, _) in self.followed {
                 let name = (*source).to_owned();
                 self.add_task(now, TaskId { kind: TaskKind::Follow, tenant, name });

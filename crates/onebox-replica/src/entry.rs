@@ -71,6 +71,9 @@ pub enum RecordKind {
     ResetTime = 15,
     /// Ends all writes of a timeline, because a second site continues it.
     Fence = 16,
+    /// Replaces the own limits of a tenant. `request` is an encoded
+    /// [`Quota`](onebox_service::usage::Quota).
+    SetQuota = 17,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which is never encrypted.
@@ -247,7 +250,7 @@ pub struct EntryHeader {
 }
 
 /// The entry format version of this build. It changes when the same entry would write other rows.
-pub const APPLY_VERSION: u32 = 1;
+pub const APPLY_VERSION: u32 = 2;
 
 /// Encodes the records of the open entry.
 #[derive(Debug, Default)]
@@ -577,6 +580,7 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         14 => Ok(RecordKind::Received),
         15 => Ok(RecordKind::ResetTime),
         16 => Ok(RecordKind::Fence),
+        17 => Ok(RecordKind::SetQuota),
         other => Err(format!("unknown record kind {other}")),
     }
 }

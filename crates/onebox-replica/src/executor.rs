@@ -10,6 +10,7 @@
 mod by_record;
 mod delivery;
 mod time_reset;
+mod usage;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, Sess
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
+use onebox_service::usage::Quota;
 use onebox_service::{
     ANONYMOUS, Caller, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, Service,
     TenantId, Time, version,
@@ -27,6 +29,7 @@ use onebox_store::LogIndex;
 use onebox_store::state::{Chain, Savepoint, State};
 use prost::Message;
 
+use crate::activity::Activity;
 use crate::api_keys::{self, ApiKey};
 use crate::delivery::RowChanges;
 use crate::effect::StopReason;
@@ -54,6 +57,9 @@ pub struct Executor {
     pub(crate) requests: RequestTable,
     open: OpenEntry,
     rows_used: u64,
+    /// The cost of bytes and script steps.
+    other_cost: u64,
+    pub(crate) activity: Activity,
     pub(crate) slow_requests: SlowRequests,
     pub(crate) running: Arc<RunningRequest>,
     pub(crate) reexecution: Reexecution,
@@ -86,6 +92,8 @@ struct OpenEntry {
     seed: u64,
     /// The bytes of [`State::write_hashes`] that the records contain.
     hashed: usize,
+    /// The part of [`State::growth`] that the rows of tenants contain.
+    counted: i64,
     /// The active version of the service's apply functions when the entry began.
     service_version: u32,
     /// The savepoint before the first request. `None` if no entry has begun.
@@ -136,6 +144,8 @@ impl Executor {
             requests: RequestTable::new(limits),
             open: OpenEntry::default(),
             rows_used: 0,
+            other_cost: 0,
+            activity: Activity::default(),
             slow_requests: SlowRequests::default(),
             running: Arc::default(),
             reexecution: Reexecution::default(),
@@ -237,6 +247,7 @@ impl Executor {
         self.assert_entry_has_begun();
         let step = index.step(self.limits.index_fill_rows_max, self.limits.index_fill_bytes_max);
         let rows = index.fill(&mut self.state, tenant, step)?;
+        self.count_bytes(tenant)?;
         let (request, key) = (step.encode_to_vec(), self.hash_key(tenant)?);
         let record = platform_record(RecordKind::FillIndex, &self.without_session());
         let record = NewRecord { tenant, request: &request, ..record };
@@ -594,6 +605,7 @@ impl Executor {
         self.state.seal_entry(Chain(chain));
         self.open.start = None;
         self.open.hashed = 0;
+        self.open.counted = 0;
     }
 
     /// Undoes everything in the open entry.
@@ -604,6 +616,7 @@ impl Executor {
         self.open.writer.clear();
         self.sampler.undo();
         self.open.hashed = 0;
+        self.open.counted = 0;
         self.forget_fired_timers();
         self.requests.clear_cache();
     }
@@ -815,8 +828,18 @@ impl Executor {
                     .map_err(|_| cannot_apply(index, "an API key is invalid"))?;
                 api_keys::set(&mut self.state, &key).map_err(StopReason::Fault)?;
             }
+            RecordKind::SetQuota => {
+                has_session = false;
+                let quota = Quota::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "a quota is invalid"))?;
+                self.requests
+                    .tenants
+                    .set_quota(&mut self.state, record.tenant, quota)
+                    .map_err(StopReason::Fault)?;
+            }
             RecordKind::TouchSession | RecordKind::Withdraw => {}
         }
+        self.count_bytes(record.tenant).map_err(StopReason::Fault)?;
         let key = self.hash_key(record.tenant).map_err(StopReason::Fault)?;
         let rows_hash = self.take_rows_hash(key.as_ref());
         self.compare(rows_hash == record.rows_hash, || {
@@ -919,7 +942,7 @@ impl Executor {
         let logged_request = self.service.redact_request(method, body);
         let fingerprint = key.map_or(0, |_| fingerprint(caller, method_name, &logged_request));
         if let Some(key) = key
-            && let Some(outcome) = self.check_key(tenant, key, fingerprint)?
+            && let Some(outcome) = self.check_key((tenant, tenant_name), key, fingerprint)?
         {
             return Ok(outcome);
         }
@@ -928,6 +951,9 @@ impl Executor {
         }
         if let Some(refusal) = self.check_admission(attempt, disk_is_low) {
             return Ok(refusal);
+        }
+        if let Some(refusal) = self.check_rate(tenant, tenant_name)? {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         }
         let context = Context {
             tenant,
@@ -950,11 +976,18 @@ impl Executor {
         self.running.end();
         self.rows_used += recorded.rows_used();
         self.call_rows = recorded.row_counts();
+        self.other_cost += recorded.other_cost();
         if result.is_err() || (recorded.is_empty() && key.is_none()) {
             let write = Unlogged { method, body, context: &context, result: &result };
             self.sampler.offer(&*self.service, write, &self.state, self.open.writer.len());
         }
         let outcome = match result {
+            // This refusal is not sampled, because a replay has no quotas. It is not stored under
+            // the idempotency key, because a retry should succeed once the tenant has room.
+            Ok(_) if let Some(refusal) = self.check_bytes(tenant, tenant_name)? => {
+                self.state.rollback_to(savepoint);
+                ExecutionOutcome::NoEffect(Reply::Refused(refusal))
+            }
             Ok(mut response) => {
                 // A service copies a message only to remove its secret fields.
                 let has_secrets = matches!(logged_request, Cow::Owned(_));
@@ -1033,7 +1066,7 @@ impl Executor {
     /// Returns the outcome if the idempotency key decides it.
     fn check_key(
         &mut self,
-        tenant: TenantId,
+        (tenant, name): (TenantId, &str),
         key: &str,
         fingerprint: u128,
     ) -> Result<Option<ExecutionOutcome>, Fault> {
@@ -1053,10 +1086,14 @@ impl Executor {
                 "this Idempotency-Key was used for a different request; use a new key for each \
                  request",
             )),
-            KnownKey::TableFull => Some(refuse(
-                Code::ResourceExhausted,
-                "the tenant has too many idempotency keys; retry when some have expired",
-            )),
+            KnownKey::TableFull(max) => {
+                self.activity.count_rejection(name);
+                let message = format!(
+                    "tenant {name:?} has too many idempotency keys: its quota is {max}; retry \
+                     when some have expired"
+                );
+                Some(refuse(Code::ResourceExhausted, message))
+            }
         })
     }
 
@@ -1204,6 +1241,7 @@ impl Executor {
             key = Some(new);
             record.hash_key = key;
         }
+        self.count_bytes(tenant)?;
         record.first_event = self.count_events(tenant, recorded.iter().len() as u32)?;
         if !record.idempotency_key.is_empty() {
             let times = (self.open.time, self.retention());

@@ -1,6 +1,7 @@
 //! The inputs of a replica. Its state changes only through them.
 
 use onebox_service::attempt::{Attempt, RequestId};
+use onebox_service::usage::{QuotaChange, UsageQuery};
 use onebox_service::{Fault, MethodId, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::log::Appended;
@@ -79,6 +80,10 @@ pub enum Input {
     SetApiKey(Token, Box<ApiKey>),
     /// Lists, retries or cancels timers.
     TimerCommand(Token, Box<TimerCommand>),
+    /// Changes a quota. Only the leader accepts it.
+    ChangeQuota(Token, Box<QuotaChange>),
+    /// Queries the usage of tenants. Only the leader accepts it.
+    Usage(Token, UsageQuery),
     /// The node is shutting down: transfer leadership, reject new writes, finish accepted ones, and
     /// flush.
     Drain,

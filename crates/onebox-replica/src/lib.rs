@@ -8,6 +8,7 @@
 //! Reading order: [`input`], [`effect`], [`turn`], [`replica`], then the components of a replica.
 
 mod ack_policy;
+mod activity;
 mod admission;
 pub mod api_keys;
 pub mod archive;
@@ -27,6 +28,7 @@ mod entries_transfer;
 pub mod entry;
 mod execution_observer;
 mod executor;
+pub mod fair_queue;
 pub mod formation;
 mod history_transfer;
 mod index_fill;
@@ -39,6 +41,7 @@ pub mod membership;
 pub mod peer;
 mod peers;
 pub mod prefetch;
+pub mod quotas;
 mod reads;
 mod reexecution;
 pub mod refusal_message;

@@ -151,9 +151,24 @@ pub const SLOW_REQUESTS_PER_METHOD_MAX: usize = 2;
 /// Expired idempotency keys, sessions and rows of responses that one entry removes. Limits the
 /// pause that expiry causes.
 pub const EXPIRED_PER_ENTRY_MAX: usize = 256;
-/// The number of cached gaps in the sequence numbers of a session. To check an older sequence
-/// number, the replica reads the session's rows.
-pub const SEQUENCE_GAPS_MAX: usize = 64;
+/// The cost of a request without its rows, bytes and script steps. The unit of cost is one row for
+/// writes, and one microsecond for queries.
+pub const REQUEST_COST: u64 = 8;
+/// The credit that a tenant receives per round of a fair queue: about ten small requests.
+pub const QUANTUM: i64 = 256;
+/// The highest debt of a tenant in a fair queue. It exceeds the cost of a whole default budget.
+pub const DEBT_MAX: i64 = 1_000 * QUANTUM;
+/// The cost after which a turn ends while several tenants are awake. A new request waits for the
+/// current turn, and its response waits for a further one.
+pub const SHARED_TURN_COST_MAX: u64 = 2_048;
+/// The last eighth of a fair queue is reserved for quiet tenants.
+pub const QUEUE_RESERVE_DIVISOR: usize = 8;
+/// A tenant is quiet while it occupies at most this part of a fair queue.
+pub const QUIET_TENANT_DIVISOR: usize = 1_024;
+/// Seconds without a request after which a replica removes the counters of a tenant.
+pub const TENANT_IDLE_SECONDS_MAX: u64 = 60;
+/// Tenants whose row and quota are cached, besides the tenants of the open entry.
+pub const CACHED_TENANTS_MAX: usize = 1_024;
 /// Newly acknowledged responses at which a session's rows are trimmed. Trimming at every request
 /// would double its writes.
 pub const SESSION_TRIM_STEP: u64 = 64;

@@ -9,6 +9,7 @@
 //! - `replica/cluster.rs` handles peers, membership, leadership transfer and snapshots.
 //! - `replica/maintenance.rs` runs background jobs and completes a shutdown.
 //! - `replica/fence.rs` stops the work of a cluster that a second site has replaced.
+//! - `replica/tenants.rs` changes quotas and reports the usage of tenants.
 //! - `replica/open.rs` opens a replica.
 
 mod cluster;
@@ -16,6 +17,7 @@ mod fence;
 mod maintenance;
 mod open;
 mod read;
+mod tenants;
 mod write;
 
 use std::sync::Arc;
@@ -200,6 +202,7 @@ impl Replica {
         if self.reject_if_fenced(&input) {
             return;
         }
+        self.executor.activity.set_uptime(clock.uptime);
         match input {
             Input::Attempt(token, attempt) => self.admit(token, attempt),
             Input::Read(read) => self.admit_read(read),
@@ -233,6 +236,8 @@ impl Replica {
                 self.execute_command(clock, token, |executor| executor.set_api_key(&key))
             }
             Input::TimerCommand(token, command) => self.command_timer(clock, token, &command),
+            Input::ChangeQuota(token, change) => self.change_quota(clock, token, &change),
+            Input::Usage(token, query) => self.report_usage(token, &query),
             Input::Drain => {
                 self.draining = true;
                 self.resign_if_unfit();
@@ -255,6 +260,7 @@ impl Replica {
         self.commit()?;
         if let Role::Leader(leader) = &mut self.role {
             leader.set_uptime(clock.uptime);
+            self.executor.activity.set_uptime(clock.uptime);
             self.fence_if_requested(clock).map_err(StopReason::Fault)?;
             self.fill_index(clock).map_err(StopReason::Fault)?;
             self.fire_timers(clock)?;
@@ -318,6 +324,8 @@ impl Replica {
             | Input::ResumeOutgoing(token)
             | Input::Fence(token, _)
             | Input::SetApiKey(token, _)
+            | Input::ChangeQuota(token, _)
+            | Input::Usage(token, _)
             | Input::TimerCommand(token, _) => self.reply(token, Reply::Retry(STOPPED)),
             Input::Persisted { .. }
             | Input::JobDone(_)

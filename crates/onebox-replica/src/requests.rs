@@ -9,7 +9,7 @@
 //! called. The row is deleted when the client has acknowledged all responses in it. FORMAT.md has
 //! the layouts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::{RequestId, RequestStatus, SessionId};
@@ -19,9 +19,9 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, Time};
 
 use crate::limits::{
-    EXPIRED_PER_ENTRY_MAX, Limits, SEQUENCE_GAPS_MAX, SESSION_TRIM_STEP, SESSIONS_SKIPPED,
-    TIME_RESET_KEYS_MAX,
+    EXPIRED_PER_ENTRY_MAX, Limits, SESSION_TRIM_STEP, SESSIONS_SKIPPED, TIME_RESET_KEYS_MAX,
 };
+use crate::quotas;
 use crate::rows::{
     IdempotencyRow, RetainedResponse, SessionRow, TenantRow, delete, index, key, put, read_number,
     unpack,
@@ -62,8 +62,8 @@ pub(crate) enum KnownKey {
     Refused(Vec<u8>),
     /// The key was used for a different request.
     DifferentRequest,
-    /// The key is new, but the tenant has too many keys.
-    TableFull,
+    /// The key is new, but the tenant has this maximum of keys.
+    TableFull(u64),
 }
 
 /// The method name that is retained for a withdrawn request. No service can have this method.
@@ -112,21 +112,27 @@ pub(crate) struct RequestTable {
 #[derive(Debug)]
 struct CachedSession {
     row: SessionRow,
-    /// No request above this sequence number has taken effect. This is an upper bound, so it
-    /// remains valid after an undo.
-    highest: u64,
-    /// Lower sequence numbers of requests that have not taken effect. They exist because requests
-    /// can arrive out of order. The set is not complete, see [`CachedSession::limit_gaps`].
-    gaps: BTreeSet<u64>,
+    /// The unacknowledged requests that took effect. The fair queue reorders the requests of a
+    /// session, so a new request can have any sequence number in the session's window.
+    answered: SequenceSet,
 }
 
-impl CachedSession {
-    /// Keeps the newest gaps. Their requests are probably on the way. Older gaps mostly belong to
-    /// refused requests.
-    fn limit_gaps(&mut self) {
-        while self.gaps.len() > SEQUENCE_GAPS_MAX {
-            self.gaps.pop_first();
-        }
+/// A sparse bitmap of sequence numbers.
+#[derive(Debug, Default)]
+struct SequenceSet(BTreeMap<u64, u64>);
+
+impl SequenceSet {
+    fn insert(&mut self, sequence: u64) {
+        *self.0.entry(sequence / 64).or_default() |= 1 << (sequence % 64);
+    }
+
+    fn contains(&self, sequence: u64) -> bool {
+        self.0.get(&(sequence / 64)).is_some_and(|word| word & (1 << (sequence % 64)) != 0)
+    }
+
+    /// Frees the words that contain only lower numbers.
+    fn trim_below(&mut self, sequence: u64) {
+        self.0 = self.0.split_off(&(sequence / 64));
     }
 }
 
@@ -231,7 +237,7 @@ impl RequestTable {
             return Ok(KnownRequest::WindowFull);
         }
         let row = session.row;
-        if id.sequence.0 > session.highest || session.gaps.contains(&id.sequence.0) {
+        if !session.answered.contains(id.sequence.0) {
             return Ok(KnownRequest::New);
         }
         if let Some(additions) = self.additions.get(&id.session.0)
@@ -291,14 +297,15 @@ impl RequestTable {
                 false => KnownKey::DifferentRequest,
             });
         }
-        let max = self.limits.idempotency_keys_max;
+        let quota = quotas::maximum(self.tenants.quota(space, tenant)?.keys);
+        let max = quota.min(self.limits.idempotency_keys_max);
         let is_full = match self.tenants.get(space, tenant)? {
             Some(row) if row.idempotency_keys >= max => {
                 row.idempotency_keys - expiring_keys(space, (tenant, &row), now)? >= max
             }
             Some(_) | None => false,
         };
-        Ok(if is_full { KnownKey::TableFull } else { KnownKey::New })
+        Ok(if is_full { KnownKey::TableFull(max) } else { KnownKey::New })
     }
 
     // ---- writes ----
@@ -336,7 +343,7 @@ impl RequestTable {
         write_counter(space, Counter::LastSession, session.0)?;
         write_counter(space, Counter::OpenSessions, open + 1)?;
         self.next_session_expiry = self.next_session_expiry.min(expires);
-        let cached = CachedSession { row, highest: 0, gaps: BTreeSet::new() };
+        let cached = CachedSession { row, answered: SequenceSet::default() };
         self.sessions.insert(session.0, cached);
         Ok(())
     }
@@ -377,12 +384,7 @@ impl RequestTable {
         }
         RetainedResponse::append(&mut added.row, sequence, method, response);
         if let Some(cached) = self.sessions.get_mut(&session) {
-            let first_new = cached.row.acknowledged_below.max(cached.highest + 1);
-            let first_cached = first_new.max(sequence.saturating_sub(SEQUENCE_GAPS_MAX as u64));
-            cached.gaps.extend(first_cached..sequence);
-            cached.gaps.remove(&sequence);
-            cached.limit_gaps();
-            cached.highest = cached.highest.max(sequence);
+            cached.answered.insert(sequence);
         }
     }
 
@@ -450,7 +452,7 @@ impl RequestTable {
             && session.row != row
         {
             session.row = row;
-            session.gaps = session.gaps.split_off(&row.acknowledged_below);
+            session.answered.trim_below(row.acknowledged_below);
             put(space, TenantId::PLATFORM, index::SESSION, &id, &row.encode())?;
         }
         Ok(())
@@ -594,30 +596,19 @@ impl RequestTable {
             };
             let row = SessionRow::decode(&value);
             let added = self.additions.get(&id).into_iter().flat_map(|added| &added.responses);
-            let mut answered: Vec<u64> =
-                added.flat_map(|(_, added)| RetainedResponse::sequences(&added.row)).collect();
-            scan_response_rows(space, (id, &row), |_, responses| {
-                answered.extend(RetainedResponse::sequences(responses));
+            let mut answered = SequenceSet::default();
+            let mut add = |row: &[u8]| {
+                RetainedResponse::sequences(row).for_each(|sequence| answered.insert(sequence))
+            };
+            added.for_each(|(_, added)| add(&added.row));
+            scan_response_rows(space, (id, &row), u64::MAX, |_, responses| {
+                add(responses);
                 ControlFlow::Continue(())
             })?;
-            answered.sort_unstable();
-            let highest = answered.last().copied().unwrap_or(0);
-            let gaps = gaps_between(row.acknowledged_below, &answered);
-            vacant.insert(CachedSession { row, highest, gaps }).limit_gaps();
+            vacant.insert(CachedSession { row, answered });
         }
         Ok(self.sessions.get_mut(&id))
     }
-}
-
-/// Returns the numbers from `first` on that are missing in a sorted list.
-fn gaps_between(first: u64, answered: &[u64]) -> BTreeSet<u64> {
-    let mut next = first;
-    let gap_before = |sequence: &u64| {
-        let gap = next..*sequence;
-        next = next.max(sequence + 1);
-        gap
-    };
-    answered.iter().flat_map(gap_before).collect()
 }
 
 /// Returns the id of a tenant, or `None` if this partition has no tenant of this name.
@@ -636,15 +627,24 @@ pub(crate) fn last_tenant(space: &dyn Keyspace) -> Result<TenantId, Fault> {
     Ok(TenantId(read_counter(space, Counter::LastTenant)?).max(TenantId::DEFAULT))
 }
 
-/// Returns the names of all tenants except `default`.
-pub(crate) fn tenant_names(space: &dyn Keyspace) -> Result<BTreeMap<TenantId, String>, Fault> {
-    let mut head = Vec::new();
-    keyspace::pack_head(TenantId::PLATFORM, keyspace::PLATFORM_TABLE, index::TENANT, &mut head);
-    let mut names = BTreeMap::new();
-    space.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |key, id| {
-        let id = u64::from_be_bytes(id.try_into().expect("numbers have 8 bytes"));
-        names.insert(TenantId(id), unpack(&key[head.len()..]));
-        ControlFlow::Continue(())
+/// Returns the name of a tenant that exists.
+pub(crate) fn tenant_name(space: &dyn Keyspace, tenant: TenantId) -> Result<String, Fault> {
+    let name = space.get(&key(TenantId::PLATFORM, index::TENANT_NAME, &tenant.0))?;
+    Ok(String::from_utf8_lossy(name.as_deref().unwrap_or(b"default")).into_owned())
+}
+
+/// Returns up to `count` names of tenants that follow `after`, except `default`.
+pub(crate) fn tenant_names(
+    space: &dyn Keyspace,
+    after: &str,
+    count: usize,
+) -> Result<Vec<String>, Fault> {
+    let head = key(TenantId::PLATFORM, index::TENANT, &());
+    let from = keyspace::end_of_prefix(key(TenantId::PLATFORM, index::TENANT, &after));
+    let mut names = Vec::new();
+    space.scan(&from, &keyspace::end_of_prefix(head.clone()), &mut |key, _| {
+        names.push(unpack(&key[head.len()..]));
+        if names.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     Ok(names)
 }
@@ -656,6 +656,7 @@ pub(crate) fn apply_tenant(
     tenant: TenantId,
 ) -> Result<(), Fault> {
     put(space, TenantId::PLATFORM, index::TENANT, &name, &tenant.0.to_be_bytes())?;
+    put(space, TenantId::PLATFORM, index::TENANT_NAME, &tenant.0, name.as_bytes())?;
     write_counter(space, Counter::LastTenant, tenant.0)
 }
 
@@ -719,7 +720,7 @@ fn find_response(
     if found.is_some() {
         return Ok(found);
     }
-    scan_response_rows(space, (id.session.0, session), |_, row| {
+    scan_response_rows(space, (id.session.0, session), u64::MAX, |_, row| {
         found = RetainedResponse::find(row, id.sequence.0);
         if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
@@ -761,14 +762,14 @@ fn first_response_rows(
 }
 
 /// Returns the rows in which all responses are acknowledged, and the lowest first sequence number
-/// of the other rows.
+/// of the other rows up to `acknowledged_below`.
 fn acknowledged_rows(
     space: &dyn Keyspace,
     session: (u64, &SessionRow),
     acknowledged_below: u64,
 ) -> Result<(Vec<ResponsesKey>, Option<u64>), Fault> {
     let (mut acknowledged, mut first_kept) = (Vec::new(), None);
-    scan_response_rows(space, session, |row, responses| {
+    scan_response_rows(space, session, acknowledged_below, |row, responses| {
         if RetainedResponse::highest_sequence(responses) < acknowledged_below {
             acknowledged.push(row);
         } else {
@@ -780,14 +781,19 @@ fn acknowledged_rows(
 }
 
 /// Calls `each` with the key and the value of each row of responses of a session: first those of
-/// its main tenant, then the others, each in the order of their first sequence numbers.
+/// its main tenant, then the others, each in the order of their first sequence numbers. Skips the
+/// rows whose first sequence number exceeds `first_max`.
 fn scan_response_rows(
     space: &dyn Keyspace,
     session: (u64, &SessionRow),
+    first_max: u64,
     mut each: impl FnMut(ResponsesKey, &[u8]) -> ControlFlow<()>,
 ) -> Result<(), Fault> {
     let mut flow = ControlFlow::Continue(());
     scan_main_responses(space, session, |row, responses| {
+        if row.1 > first_max {
+            return ControlFlow::Break(());
+        }
         flow = each(row, responses);
         flow
     })?;
@@ -796,6 +802,9 @@ fn scan_response_rows(
     }
     let mut fault = None;
     scan_other_responses(space, session, |(tenant, first)| {
+        if first > first_max {
+            return ControlFlow::Break(());
+        }
         match space.get(&key(tenant, index::RESPONSES, &(session.0, first))) {
             Ok(Some(responses)) => each((tenant, first), &responses),
             Ok(None) => ControlFlow::Continue(()),

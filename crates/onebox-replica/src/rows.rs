@@ -16,6 +16,7 @@ pub(crate) mod index {
     pub(crate) const RESPONSES: u32 = 2;
     pub(crate) const KEY: u32 = 3;
     pub(crate) const KEY_EXPIRY: u32 = 4;
+    pub(crate) const QUOTA: u32 = 32;
     // Of the platform's own tenant:
     pub(crate) const TENANT: u32 = 16;
     pub(crate) const SESSION: u32 = 17;
@@ -28,6 +29,7 @@ pub(crate) mod index {
     // 24, 25 and 30 belong to the module `timeline`.
     pub(crate) const API_KEY: u32 = 26;
     pub(crate) const API_KEYS_VERSION: u32 = 27;
+    pub(crate) const TENANT_NAME: u32 = 33;
 }
 
 /// Returns the key of a row.
@@ -80,6 +82,8 @@ pub(crate) struct TenantRow {
     pub(crate) idempotency_keys: u64,
     /// No idempotency key expires before this time. [`TenantRow::NEVER`] if there are no keys.
     pub(crate) next_key_expiry: Time,
+    /// The size of the rows that count towards the quota.
+    pub(crate) bytes: u64,
 }
 
 impl TenantRow {
@@ -87,16 +91,17 @@ impl TenantRow {
 
     pub(crate) fn new(hash_key: HashKey) -> TenantRow {
         let next_key_expiry = TenantRow::NEVER;
-        TenantRow { hash_key, last_event: 0, idempotency_keys: 0, next_key_expiry }
+        TenantRow { hash_key, last_event: 0, idempotency_keys: 0, next_key_expiry, bytes: 0 }
     }
 
-    pub(crate) fn encode(&self) -> [u8; HashKey::BYTES + 24] {
-        let mut out = [0; HashKey::BYTES + 24];
+    pub(crate) fn encode(&self) -> [u8; HashKey::BYTES + 32] {
+        let mut out = [0; HashKey::BYTES + 32];
         let (hash_key, numbers) = out.split_at_mut(HashKey::BYTES);
         hash_key.copy_from_slice(self.hash_key.as_bytes());
         numbers[..8].copy_from_slice(&self.last_event.to_le_bytes());
         numbers[8..16].copy_from_slice(&self.idempotency_keys.to_le_bytes());
-        numbers[16..].copy_from_slice(&self.next_key_expiry.0.to_le_bytes());
+        numbers[16..24].copy_from_slice(&self.next_key_expiry.0.to_le_bytes());
+        numbers[24..].copy_from_slice(&self.bytes.to_le_bytes());
         out
     }
 
@@ -108,6 +113,7 @@ impl TenantRow {
             last_event: take_u64(&mut rest),
             idempotency_keys: take_u64(&mut rest),
             next_key_expiry: Time(take_u64(&mut rest)),
+            bytes: take_u64(&mut rest),
         }
     }
 }

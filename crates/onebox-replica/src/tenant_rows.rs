@@ -1,29 +1,64 @@
-//! The row of each tenant: the number of its last event, its hash key, and the number of its
-//! idempotency keys.
+//! The row of each tenant: the number of its last event, its hash key, its bytes, and the number of
+//! its idempotency keys. Also caches the quotas.
 //!
 //! Invariant: each row is written at most once per entry. Until then the changes are only in this
 //! cache, which is cleared after an undo.
 
 use std::collections::BTreeMap;
 
+use onebox_service::usage::Quota;
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time};
+use prost::Message;
 
+use crate::limits::CACHED_TENANTS_MAX;
+use crate::quotas;
 use crate::row_hashes::HashKey;
 use crate::rows::{self, TenantRow, index};
 
-/// The rows of all tenants that had records since the last undo.
+/// The rows of tenants with recent requests.
 #[derive(Debug, Default)]
 pub(crate) struct TenantRows {
-    /// The rows in the state. The number of tenants is limited.
+    /// The rows in the state. Contains the previous row of each changed tenant.
     stored: BTreeMap<TenantId, Option<TenantRow>>,
     /// The rows that the open entry changes.
     changed: BTreeMap<TenantId, TenantRow>,
+    /// The quotas in effect.
+    quotas: BTreeMap<TenantId, Quota>,
 }
 
 impl TenantRows {
     pub(crate) fn clear(&mut self) {
         self.stored.clear();
         self.changed.clear();
+        self.quotas.clear();
+    }
+
+    /// Returns the quota in effect. All of its limits are present.
+    pub(crate) fn quota(&mut self, space: &dyn Keyspace, tenant: TenantId) -> Result<Quota, Fault> {
+        if let Some(quota) = self.quotas.get(&tenant) {
+            return Ok(*quota);
+        }
+        let inherited = match tenant {
+            TenantId::PLATFORM => Quota::UNLIMITED,
+            _ => self.quota(space, TenantId::PLATFORM)?,
+        };
+        let quota = quotas::own(space, tenant)?.or(inherited);
+        if self.quotas.len() >= CACHED_TENANTS_MAX {
+            self.quotas.clear();
+        }
+        self.quotas.insert(tenant, quota);
+        Ok(quota)
+    }
+
+    /// Writes the own limits of a tenant.
+    pub(crate) fn set_quota(
+        &mut self,
+        space: &mut dyn KeyspaceMut,
+        tenant: TenantId,
+        quota: Quota,
+    ) -> Result<(), Fault> {
+        self.quotas.clear();
+        rows::put(space, tenant, index::QUOTA, &(), &quota.encode_to_vec())
     }
 
     /// Returns the row of a tenant, with the changes of the open entry. `None` if the tenant has no
@@ -41,6 +76,7 @@ impl TenantRows {
         }
         let value = space.get(&rows::key(tenant, index::TENANT_ROW, &()))?;
         let row = value.map(|value| TenantRow::decode(&value));
+        self.limit_cache();
         self.stored.insert(tenant, row);
         Ok(row)
     }
@@ -90,6 +126,13 @@ impl TenantRows {
                 rows::put(space, platform, index::NEXT_KEY_EXPIRY, &(new.0, tenant.0), &[])?;
             }
         }
+        self.limit_cache();
         Ok(earliest)
+    }
+
+    fn limit_cache(&mut self) {
+        if self.stored.len() >= CACHED_TENANTS_MAX + self.changed.len() {
+            self.stored.retain(|tenant, _| self.changed.contains_key(tenant));
+        }
     }
 }

@@ -156,6 +156,11 @@ impl Engine {
         }
     }
 
+    /// Returns the steps of the last run.
+    pub(crate) fn steps_taken(&self) -> usize {
+        self.steps.taken.get().min(STEPS_MAX)
+    }
+
     fn call(&mut self, source: &str, input: &DynamicMessage) -> mlua::Result<Value> {
         let variables = self.lua.create_table()?;
         variables.set("input", convert::to_lua(&self.lua, input)?)?;

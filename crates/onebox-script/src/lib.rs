@@ -89,7 +89,12 @@ impl Scripts for Tx<'_> {
         input: impl FnOnce(&mut Self) -> H,
     ) -> Result<Option<H::Output>, ScriptError> {
         let Some(source) = script::source(self, H::NAME) else { return Ok(None) };
-        run(&source, &input(self))
+        let output = run(&source, &input(self));
+        script::count_steps(
+            self,
+            ENGINE.with_borrow(|engine| engine.as_ref().map_or(0, Engine::steps_taken)),
+        );
+        output
     }
 
     fn install_script<H: Hook>(&mut self, source: &str) -> Result<(), ScriptError> {

@@ -94,6 +94,10 @@ impl Meter {
         RowCounts { read, written: used(Resource::RowsWritten) }
     }
 
+    pub(crate) fn bytes(&self) -> u64 {
+        self.used[Resource::Bytes as usize].get().into()
+    }
+
     /// Returns a refusal if a key of this size is too long.
     pub(crate) fn check_key(&self, bytes: usize) -> Result<(), Refusal> {
         let max = self.budget.key_bytes_max;

@@ -17,6 +17,11 @@ use crate::{
     RowCounts, Rows, Service, TenantId, Time, Tx, timer,
 };
 
+/// The bytes that cost as much as one row.
+pub const BYTES_PER_COST: u64 = 256;
+/// The steps of a script that cost as much as one row.
+const SCRIPT_STEPS_PER_COST: u64 = 8;
+
 /// The environment of one request.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'c> {
@@ -39,6 +44,8 @@ pub struct RecordedEvents {
     bytes: Vec<u8>,
     events: Vec<(EventId, Range<usize>)>,
     rows_used: RowCounts,
+    bytes_used: u64,
+    pub(crate) script_steps: u64,
     pub(crate) has_run_script: bool,
 }
 
@@ -48,6 +55,8 @@ impl RecordedEvents {
         self.bytes.clear();
         self.events.clear();
         self.rows_used = RowCounts::default();
+        self.bytes_used = 0;
+        self.script_steps = 0;
         self.has_run_script = false;
     }
 
@@ -65,6 +74,11 @@ impl RecordedEvents {
     /// Returns the parts of [`rows_used`](Self::rows_used).
     pub fn row_counts(&self) -> RowCounts {
         self.rows_used
+    }
+
+    /// Returns the cost of the request's bytes and script steps. The unit is one row.
+    pub fn other_cost(&self) -> u64 {
+        self.bytes_used / BYTES_PER_COST + self.script_steps / SCRIPT_STEPS_PER_COST
     }
 
     /// Iterates over the id and the encoding of each event.
@@ -162,8 +176,7 @@ fn run(
             ))),
         }
     });
-    let rows_used = tx.access().rows_used();
-    recorded.rows_used = rows_used;
+    (recorded.rows_used, recorded.bytes_used) = (tx.access().rows_used(), tx.access().bytes_used());
     result
 }
 

@@ -36,6 +36,7 @@ pub mod table;
 pub mod timer;
 pub mod timestamp;
 pub mod tx;
+pub mod usage;
 pub mod version;
 
 pub use added_index::AddedIndex;

@@ -9,7 +9,7 @@ use crate::keyspace::{PLATFORM_TABLE, pack_onto};
 use crate::{Apply, Read, Rows, Schema, Tx};
 
 /// The index of the platform table that contains the scripts of a tenant.
-const SCRIPT: u32 = 6;
+pub(crate) const SCRIPT: u32 = 6;
 
 /// A place in a feature at which a script of the tenant can decide. The type that implements this
 /// trait is the message that the script receives. Generated code implements it for messages with the option `(onebox.hook)`.
@@ -55,6 +55,11 @@ pub fn source(tx: &mut Tx<'_>, hook: &str) -> Option<String> {
     let source = tx.get(PLATFORM_TABLE, SCRIPT, &|out| pack_onto(&hook, out))?;
     tx.recorded.has_run_script = true;
     Some(String::from_utf8_lossy(&source).into_owned())
+}
+
+/// Adds the steps of a script to the cost of its request.
+pub fn count_steps(tx: &mut Tx<'_>, steps: usize) {
+    tx.recorded.script_steps += steps as u64;
 }
 
 impl ScriptInstalled {

@@ -28,7 +28,7 @@ pub const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
 
 /// Index numbers in the platform table. Those of timers are in the rows of each tenant, those of
 /// due times in the rows of the platform.
-const TIMER: u32 = 5;
+pub(crate) const TIMER: u32 = 5;
 const DUE: u32 = 28;
 
 /// The prefix of type names in `google.protobuf.Any`.

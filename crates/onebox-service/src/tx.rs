@@ -103,6 +103,10 @@ impl Access {
         self.meter.rows()
     }
 
+    pub(crate) fn bytes_used(&self) -> u64 {
+        self.meter.bytes()
+    }
+
     /// Charges the size of a response or a refusal.
     pub(crate) fn charge_outcome(&self, outcome: Outcome<Vec<u8>>) -> Result<Vec<u8>, Failure> {
         let bytes = match &outcome {

@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::{Input, MembershipChange, PeerId};
+use onebox_service::usage::{Quota, QuotaChange};
 
 use crate::faults::Fault;
 use crate::machine::{Build, Machine, ReplicaId};
 use crate::simulation::{Event, Phase, Simulation};
 use crate::trace::TraceEventKind;
+use crate::workload::TENANTS;
 
 /// Microseconds after the start of a node until all peers have received the version of its build.
 const BUILD_KNOWN: u64 = 3_000_000;
@@ -28,7 +30,28 @@ impl Simulation {
             } else {
                 self.add_followed_events(partition);
                 self.operate_webhook(partition);
+                self.change_quota(partition);
             }
+        }
+    }
+
+    /// In one run of four, sometimes gives the second tenant a tight quota, or removes the quota.
+    fn change_quota(&mut self, partition: usize) {
+        if self.options.seed.is_multiple_of(4)
+            && self.phase == Phase::Faults
+            && !self.options.is_without_faults()
+            && let Some(leader) = self.leader(partition)
+            && self.random.one_in(8)
+        {
+            let mut limit = |max| self.random.one_in(3).then(|| self.random.below(max));
+            let quota = Quota {
+                requests_per_second: limit(20),
+                bytes: limit(2_000),
+                keys: limit(20),
+                subscriptions: None,
+            };
+            let change = QuotaChange { tenant: Some(TENANTS[1].to_owned()), quota, reset: true };
+            self.admin_request(leader, |token| Input::ChangeQuota(token, Box::new(change)));
         }
     }
 

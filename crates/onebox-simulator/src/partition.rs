@@ -12,9 +12,9 @@ use onebox_store::LogIndex;
 use onebox_store::state::View;
 
 use crate::checker::Checker;
-use crate::invariants::Violation;
 use crate::invariants::archive_has_committed_entries::ArchivedEntries;
 use crate::invariants::messages_execute_once::ForeignReceipts;
+use crate::invariants::{Violation, bytes_are_counted};
 use crate::workload::{Operation, TENANTS, Workload};
 
 pub(crate) struct Partition {
@@ -87,6 +87,7 @@ impl Partition {
                 Err(Failure::Refused(refusal)) => Err(refusal.message),
             };
             checked.map_err(|message| ("the workload's checks", message))?;
+            bytes_are_counted::check(view, context.tenant)?;
         }
         Ok(())
     }

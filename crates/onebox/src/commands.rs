@@ -36,6 +36,7 @@ pub(crate) mod spec_service;
 mod sqlite;
 pub(crate) mod stress;
 pub(crate) mod subscription;
+pub(crate) mod tenant;
 pub(crate) mod terminal;
 pub(crate) mod timers;
 pub(crate) mod trace;

@@ -45,6 +45,8 @@ async fn the_index_lists_methods_and_routes() {
                     "GET /health/ready",
                     "GET /onebox/v1/traces",
                     "POST /onebox/v1/tenants",
+                    "GET /onebox/v1/usage",
+                    "POST /onebox/v1/quotas",
                     "GET /onebox/v1/requests/{id}",
                     "GET /onebox/v1/events",
                     "POST /onebox/v1/calls",

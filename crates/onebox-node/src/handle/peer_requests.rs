@@ -81,6 +81,12 @@ impl PartitionHandle {
             Some(RequestBody::Timers(command)) => self.submit_for_peer(responder, |token| {
                 Ok(Input::TimerCommand(token, Box::new(command)))
             }),
+            Some(RequestBody::Usage(query)) => {
+                self.submit_for_peer(responder, |token| Ok(Input::Usage(token, query)))
+            }
+            Some(RequestBody::ChangeQuota(change)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::ChangeQuota(token, Box::new(change)))
+            }),
             Some(RequestBody::CreateCluster(_)) => {
                 let cluster = self.peers.get().map_or("", |peers| peers.cluster());
                 let node = self.local_node;

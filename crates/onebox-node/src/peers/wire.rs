@@ -11,6 +11,7 @@ use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
 };
+use onebox_service::usage::{QuotaChange, UsageQuery};
 use onebox_service::{Caller, Code, Schema, Time};
 use onebox_store::LogIndex;
 
@@ -112,7 +113,7 @@ pub(crate) struct PeerRequest {
     pub(crate) number: u64,
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
-    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub(crate) body: Option<RequestBody>,
 }
 
@@ -149,6 +150,10 @@ pub(crate) enum RequestBody {
     LeaderStatus(LeaderStatusRequest),
     #[prost(message, tag = "14")]
     Events(EventRequest),
+    #[prost(message, tag = "15")]
+    Usage(UsageQuery),
+    #[prost(message, tag = "16")]
+    ChangeQuota(QuotaChange),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

@@ -16,20 +16,21 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 
 use super::{CommandError, Scope, refuse, shortened};
-use crate::limits::{PARKED_EVENTS_MAX, SUBSCRIPTIONS_MAX};
+use crate::limits::PARKED_EVENTS_MAX;
 
 /// Executes an action on the subscription of `scope`.
 pub(crate) fn execute(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
     action: SubscriptionAction,
+    subscriptions_max: usize,
 ) -> Result<DeliveryResponse, CommandError> {
     let Scope { tenant, name, .. } = scope;
     let Some(row) = Subscription::get(space, tenant, &name)? else {
         let SubscriptionAction::Create(new) = action else {
             return refuse(Code::NotFound, format!("the tenant has no subscription {name:?}"));
         };
-        return create(space, scope, new).map(response);
+        return create(space, scope, new, subscriptions_max).map(response);
     };
     let mut parked = Vec::new();
     let row = match action {
@@ -92,10 +93,11 @@ fn create(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
     new: Subscription,
+    max: usize,
 ) -> Result<Subscription, CommandError> {
-    if Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?.len() == SUBSCRIPTIONS_MAX {
+    if Subscription::all(space, scope.tenant, max)?.len() == max {
         let message =
-            format!("the tenant has the maximum of {SUBSCRIPTIONS_MAX} subscriptions; delete one");
+            format!("the tenant has reached its quota of {max} subscriptions; delete one");
         return refuse(Code::ResourceExhausted, message);
     }
     Ok(end_lease(space, scope, Subscription { name: scope.name.to_owned(), ..new })?)

@@ -25,7 +25,7 @@ use crate::delivery::{
 };
 use crate::entry::{NewRecord, RecordKind};
 use crate::limits::SUBSCRIPTIONS_MAX;
-use crate::requests;
+use crate::{quotas, requests};
 
 /// A message or a followed event.
 struct Incoming<'i> {
@@ -105,7 +105,9 @@ impl Executor {
                 ..DeliveryResponse::default()
             }),
             Some(Operation::Subscription(SubscriptionCommand { action: Some(action) })) => {
-                subscriptions::execute(space, scope, action)
+                let quota = self.requests.tenants.quota(space, scope.tenant)?.subscriptions;
+                let max = quotas::maximum(quota).min(SUBSCRIPTIONS_MAX as u64);
+                subscriptions::execute(space, scope, action, max as usize)
             }
             Some(Operation::Progress(ProgressCommand { action: Some(action) })) => match action {
                 ProgressAction::Delivered(delivered) => {
@@ -305,6 +307,7 @@ impl Executor {
         self.running.end();
         // A feature may use time without rows. The minimum limits the number of features in a turn.
         self.rows_used += recorded.rows_used().max(self.limits.turn_rows_max / BATCH_MAX as u64);
+        self.other_cost += recorded.other_cost();
         match result? {
             _ if !incoming.has_reply => Ok(Vec::new()),
             response if response.len() > MESSAGE_BYTES_MAX => {

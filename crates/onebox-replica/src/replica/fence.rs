@@ -20,6 +20,7 @@ impl Replica {
         | Input::ActivateVersion(token)
         | Input::ResumeOutgoing(token)
         | Input::SetApiKey(token, _)
+        | Input::ChangeQuota(token, _)
         | Input::TimerCommand(token, _)) = *input
         else {
             return false;

@@ -5,8 +5,8 @@ use onebox_service::attempt::{Attempt, Command, Reply, RequestId, RequestStatus,
 use onebox_service::{Code, Fault, Time};
 use onebox_store::state::View;
 
-use super::{Replica, Role, STOPPED};
-use crate::effect::{Query, StopReason};
+use super::{Replica, Role};
+use crate::effect::Query;
 use crate::executor::ExecutionOutcome;
 use crate::input::{Clock, Consistency, Read, Token};
 use crate::reads::HeldResponse;
@@ -31,6 +31,11 @@ impl Replica {
         if let Some(reply) = self.executor.slow_requests.reply_to(&read.tenant, method, &read.body)
         {
             return self.reply(read.token, reply);
+        }
+        match self.check_read_rate(&read.tenant) {
+            Ok(None) => {}
+            Ok(Some(refusal)) => return self.reply(read.token, Reply::Refused(refusal)),
+            Err(fault) => return self.stop_at_request(read.token, fault),
         }
         match read.consistency {
             Consistency::AtLeast(index) => {
@@ -93,10 +98,7 @@ impl Replica {
         }
         match self.request_status(clock, id) {
             Ok(status) => self.hold(HeldResponse::RequestStatus(token, status)),
-            Err(fault) => {
-                self.reply(token, Reply::Retry(STOPPED));
-                self.stop(StopReason::Fault(fault));
-            }
+            Err(fault) => self.stop_at_request(token, fault),
         }
     }
 

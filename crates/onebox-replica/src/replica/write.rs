@@ -12,6 +12,7 @@
 
 use onebox_service::attempt::{Attempt, Command, Reply};
 use onebox_service::buggify::{self, buggify};
+use onebox_service::execute::BYTES_PER_COST;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Time, added_index};
 use onebox_store::log::Appended;
@@ -24,9 +25,10 @@ use crate::consensus::{CommittedEntry, CommittedPayload};
 use crate::divergence::Divergence;
 use crate::effect::{AppliedEntry, Effects, Notice, StopReason};
 use crate::executor::{ExecutionOutcome, FiredTimer};
+use crate::fair_queue::{Queued, Size};
 use crate::input::{Clock, Token};
 use crate::leader::{Leader, SealedEntry};
-use crate::limits::CLOCK_JUMP_MAX;
+use crate::limits::{CLOCK_JUMP_MAX, REQUEST_COST, SHARED_TURN_COST_MAX};
 use crate::reads::HeldResponse;
 use crate::slow_requests::SlowRequest;
 use crate::timeline;
@@ -54,9 +56,14 @@ impl Replica {
             );
             return self.reply(token, Reply::refused(Code::ResourceExhausted, reason));
         }
-        if let Role::Leader(leader) = &mut self.role
-            && let Err(token) = leader.queue.push(token, attempt, &self.limits)
-        {
+        let Role::Leader(leader) = &mut self.role else { return };
+        let max =
+            Size { items: self.limits.queue_requests_max, bytes: self.limits.queue_bytes_max };
+        let queued = (token, attempt);
+        if leader.queue.has_room(&queued, max) && !buggify("the queue seems full", 256) {
+            leader.queue.push(queued);
+        } else {
+            self.executor.activity.count_rejection(queued.tenant());
             self.reply(token, Reply::Overloaded);
         }
     }
@@ -74,8 +81,12 @@ impl Replica {
     pub(super) fn execute_queue(&mut self, clock: Clock) -> Result<(), StopReason> {
         let resigns = self.resigns_for_disk_space();
         let rows_max = self.executor.rows_used() + self.limits.turn_rows_max;
+        let mut turn_cost = 0;
         for _ in 0..self.limits.turn_requests_max {
-            if self.executor.rows_used() > rows_max {
+            if self.executor.rows_used() > rows_max
+                || (turn_cost > SHARED_TURN_COST_MAX
+                    && self.executor.activity.has_several_tenants())
+            {
                 break;
             }
             if self.must_pause_execution() {
@@ -97,11 +108,23 @@ impl Replica {
             if resigns {
                 self.reply(token, Reply::NotLeader(None));
             } else {
+                let cost_before = self.executor.cost();
                 self.execute(clock, token, &attempt)?;
+                turn_cost += self.charge(&(token, attempt), self.executor.cost() - cost_before);
             }
         }
         self.effects.needs_turn = self.leader().is_some_and(|leader| !leader.queue.is_empty());
         Ok(())
+    }
+
+    /// Charges an executed attempt to its tenant. Returns the whole cost.
+    fn charge(&mut self, attempt: &impl Queued, execution_cost: u64) -> u64 {
+        let cost = REQUEST_COST + attempt.bytes() as u64 / BYTES_PER_COST + execution_cost;
+        self.executor.activity.count_cost(attempt.tenant(), cost);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.queue.charge(attempt.tenant(), cost);
+        }
+        cost
     }
 
     /// Executes the requests of timers that are due, a bounded number per turn. Timers come before

@@ -94,7 +94,11 @@ fn a_batch_has_limits() {
 }
 
 /// Returns the epoch after an action.
-fn act(harness: &mut Harness, name: &str, action: SubscriptionAction) -> Result<u64, Code> {
+pub(crate) fn act(
+    harness: &mut Harness,
+    name: &str,
+    action: SubscriptionAction,
+) -> Result<u64, Code> {
     Ok(execute(harness, &DeliveryCommand::subscription(name, action))?.subscriptions[0].epoch)
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn replay(config: &ArchiveConfig, build: Replay) -> Report {
 }
 
 /// Archives the requests of `send`, which receives a session.
-fn record(samples: u32, send: impl FnOnce(&mut Harness, u64)) -> ArchiveConfig {
+pub(crate) fn record(samples: u32, send: impl FnOnce(&mut Harness, u64)) -> ArchiveConfig {
     let (mut harness, config) = (Harness::new(Limits::default()), archive(samples));
     harness.replica.set_archive(config.clone());
     let session = harness.session();

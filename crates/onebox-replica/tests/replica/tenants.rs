@@ -18,7 +18,7 @@ const MINUTE: u64 = 60 * SECOND;
 const TENANTS: [&str; 3] = ["default", "second", "third"];
 
 /// Returns a replica with three tenants, and a session.
-fn with_tenants(limits: Limits) -> (Harness, u64) {
+pub(crate) fn with_tenants(limits: Limits) -> (Harness, u64) {
     let mut harness = Harness::new(limits);
     let creator = harness.session();
     for (sequence, name) in (1..).zip(&TENANTS[1..]) {

@@ -22,6 +22,7 @@ pub(crate) struct Write {
     pub(crate) before: Option<Slot>,
     pub(crate) after: Slot,
     pub(crate) totals_before: RowTotals,
+    pub(crate) growth: i64,
 }
 
 /// The writes since the last sealed entry.
@@ -33,6 +34,8 @@ pub(crate) struct OpenEntry {
     pub(crate) writes: Vec<Write>,
     /// The hashes of all writes, 16 bytes each.
     pub(crate) hashes: Vec<u8>,
+    /// See [`State::growth`](super::State::growth).
+    pub(crate) growth: i64,
 }
 
 impl OpenEntry {
@@ -48,6 +51,7 @@ impl OpenEntry {
     pub(crate) fn pop(&mut self) -> Option<Write> {
         let write = self.writes.pop()?;
         self.hashes.truncate(self.hashes.len() - 16);
+        self.growth -= write.growth;
         Some(write)
     }
 }

@@ -8,7 +8,8 @@ use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
 use onebox_service::keyspace::EachRow;
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut};
+use onebox_service::mutant::mutant;
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, usage};
 
 use super::digest::{Chain, removal_hash, row_hash};
 use super::memtable::{Memtable, RowNumber, Slot};
@@ -97,6 +98,11 @@ impl State {
         &self.open.hashes
     }
 
+    /// Returns the bytes by which the open entry has enlarged the [counted](usage::is_counted) rows.
+    pub fn growth(&self) -> i64 {
+        self.open.growth
+    }
+
     /// Ends the open entry, which may be empty. The entry is now in flight until it is committed or
     /// undone. `chain` is the hash chain after the entry, which the caller computes from
     /// [`State::write_hashes`].
@@ -115,6 +121,7 @@ impl State {
         });
         self.chain = chain;
         open.hashes.clear();
+        open.growth = 0;
         open.number += 1;
         self.rotate_if_due();
     }
@@ -234,7 +241,13 @@ impl State {
     fn record_write(&mut self, row: RowNumber, replaced: Option<Slot>, below: &Slot, after: Slot) {
         let key = self.active.key(row);
         let totals_before = self.totals;
-        if let Some(value) = replaced.as_ref().unwrap_or(below) {
+        let before = replaced.as_ref().unwrap_or(below);
+        let size = |slot: &Slot| slot.as_ref().map_or(0, |value| (key.len() + value.len()) as i64);
+        let is_counted =
+            usage::is_counted(key) && (after.is_some() || !mutant("deleted rows stay counted"));
+        let growth = if is_counted { size(&after) - size(before) } else { 0 };
+        self.open.growth += growth;
+        if let Some(value) = before {
             self.totals.remove(row_hash(key, value, &mut self.scratch));
         }
         let hash = match &after {
@@ -247,7 +260,7 @@ impl State {
         };
         self.open.add_hash(hash);
         if !self.replaying {
-            self.open.writes.push(Write { row, before: replaced, after, totals_before });
+            self.open.writes.push(Write { row, before: replaced, after, totals_before, growth });
         }
     }
 }

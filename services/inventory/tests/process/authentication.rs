@@ -51,6 +51,9 @@ fn api_keys_decide_what_a_client_may_do() {
     assert_eq!(status_of(&mut connection, other_tenant, &clerk), 403);
     let new_tenant = || Request::post("/onebox/v1/tenants", &json!({ "name": "acme" }));
     assert_eq!(status_of(&mut connection, new_tenant(), &clerk), 403);
+    assert_eq!(status_of(&mut connection, Request::get("/onebox/v1/usage"), &clerk), 403);
+    let lift_quota = Request::post("/onebox/v1/quotas", &json!({ "reset": true }));
+    assert_eq!(status_of(&mut connection, lift_quota, &clerk), 403);
     assert_eq!(status_of(&mut connection, Request::get("/metrics"), &clerk), 403);
 
     let admin = keys(&["create", "operator", "--role", "admin", "--days", "1"]);

@@ -15,13 +15,13 @@ use crate::test_folder::TestFolder;
 use crate::turn;
 
 /// A stream whose request body stays open.
-struct Stream {
+pub(crate) struct Stream {
     socket: BufReader<TcpStream>,
     lines: std::vec::IntoIter<Value>,
 }
 
 impl Stream {
-    fn open(server: &Server, headers: &str) -> Stream {
+    pub(crate) fn open(server: &Server, headers: &str) -> Stream {
         let mut socket = TcpStream::connect(server.address()).expect("the server listens");
         socket.set_read_timeout(Some(Duration::from_secs(90))).expect("the timeout is valid");
         let head = format!(
@@ -36,7 +36,7 @@ impl Stream {
     }
 
     /// Sends a chunk on another thread, because the server may stop reading.
-    fn send(&self, text: &str) {
+    pub(crate) fn send(&self, text: &str) {
         let mut socket = self.socket.get_ref().try_clone().expect("the socket is open");
         let chunk = format!("{:x}\r\n{text}\r\n", text.len());
         thread::spawn(move || socket.write_all(chunk.as_bytes()));

@@ -49,6 +49,7 @@ mod shutdown;
 mod startup;
 mod stress;
 mod subscriptions;
+mod tenants;
 mod test_folder;
 mod traces;
 mod web_clients;

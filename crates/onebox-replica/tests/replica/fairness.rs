@@ -1,0 +1,104 @@
+//! Tenants share the leader by cost, and each tenant keeps the order of its requests.
+
+use onebox_replica::Limits;
+use onebox_replica::fair_queue::{FairQueue, Queued, Size};
+use onebox_replica::limits::{DEBT_MAX, QUANTUM, SHARED_TURN_COST_MAX};
+use onebox_service::TenantId;
+use onebox_service::attempt::Reply;
+
+use crate::harness::{call, of_tenant, response_of, set, was_repeated, with_key};
+use crate::service::{NEW_ID, Request, USE_BUDGET};
+use crate::tenants::with_tenants;
+
+struct Item(&'static str);
+
+impl Queued for Item {
+    fn tenant(&self) -> &str {
+        self.0
+    }
+    fn bytes(&self) -> usize {
+        100
+    }
+}
+
+#[test]
+fn a_debt_outlasts_the_items_of_its_tenant_and_is_limited() {
+    for (cost, rounds) in [(10 * QUANTUM, 10), (i64::MAX, DEBT_MAX / QUANTUM + 1)] {
+        let mut queue = FairQueue::default();
+        queue.charge("costly", cost as u64);
+        assert!(queue.pop().is_none());
+        queue.push(Item("costly"));
+        (0..2_000).for_each(|_| queue.push(Item("cheap")));
+        let mut served = 0;
+        while let Some(Item("cheap")) = queue.pop() {
+            queue.charge("cheap", QUANTUM as u64);
+            served += 1;
+        }
+        assert_eq!(served, rounds);
+    }
+}
+
+#[test]
+fn one_tenant_cannot_fill_the_queue() {
+    for max in [Size { items: 16, bytes: usize::MAX }, Size { items: usize::MAX, bytes: 1_600 }] {
+        let mut queue = FairQueue::default();
+        for _ in 0..2 {
+            let accepted = ["a", "b", "c", "d"].map(|tenant| {
+                (0..20)
+                    .filter_map(|_| {
+                        queue.has_room(&Item(tenant), max).then(|| queue.push(Item(tenant)))
+                    })
+                    .count()
+            });
+            assert_eq!(accepted, [14, 1, 1, 0]);
+            while queue.pop().is_some() {}
+        }
+    }
+}
+
+#[test]
+fn names_and_keys_count_towards_the_bytes_of_the_queue() {
+    let (mut harness, session) =
+        with_tenants(Limits { queue_bytes_max: 1_000, ..Limits::default() });
+    for enlarge in [of_tenant, with_key] {
+        let attempt = enlarge(&"n".repeat(1_000), set(session, 1, "", b""));
+        assert_eq!(harness.execute(attempt), Reply::Overloaded);
+    }
+}
+
+#[test]
+fn a_backlog_is_overtaken_and_executes_once_and_in_order() {
+    let (mut harness, session) = with_tenants(Limits::default());
+    let new_id = |sequence| call(session, sequence, NEW_ID, &Request::default());
+    harness.events.clear();
+    let backlog: Vec<_> =
+        (1..=500).chain(1..=500).map(|sequence| harness.send(new_id(sequence))).collect();
+    harness.send(of_tenant("second", new_id(501)));
+    harness.run_until_idle();
+    let waited = harness.events.iter().position(|(tenant, ..)| *tenant == TenantId(2)).unwrap();
+    assert!(waited < 40, "{waited} requests were executed first");
+    let ids = backlog.iter().map(|token| response_of(harness.reply(*token).unwrap()).number);
+    assert!(ids.eq((1..=500).chain(1..=500)));
+    let mut harness = harness.restarted(Limits::default());
+    assert_eq!(was_repeated(&harness.execute(new_id(250))), Ok(true));
+}
+
+#[test]
+fn rows_and_bytes_decide_the_shares_and_the_length_of_a_turn() {
+    let cheap = Request { events: 1, ..Request::default() };
+    let rows = Request { reads: 90, ..cheap.clone() };
+    for costly in [rows, Request { response_bytes: 90 * 256, ..cheap.clone() }] {
+        let (mut harness, session) = with_tenants(Limits::default());
+        harness.events.clear();
+        for sequence in 1..=200 {
+            harness.send(call(session, sequence, USE_BUDGET, &costly));
+            harness.send(of_tenant("second", call(session, 200 + sequence, USE_BUDGET, &cheap)));
+        }
+        harness.turn();
+        harness.sync_frame();
+        let counts = harness.event_counts();
+        let costs = [100 * counts[&TenantId(1)], 10 * counts[&TenantId(2)]];
+        let is_half = |cost: &u64| cost.abs_diff(SHARED_TURN_COST_MAX / 2) < QUANTUM as u64;
+        assert!(costs.iter().all(is_half), "{costs:?}");
+    }
+}
