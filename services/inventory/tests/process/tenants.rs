@@ -60,9 +60,9 @@ fn quotas_reach_every_partition_and_survive_the_leader() {
 }
 
 /// The quiet tenants of the drill. The next tenant is the hot one.
-const QUIET: u64 = 20;
+const QUIET: u64 = 40;
 /// The requests per second of a quiet tenant.
-const SHARE: u32 = 50;
+const SHARE: u32 = 25;
 
 /// Settings: `DRILL_BINARY`, `DRILL_SECONDS` of each measurement, and `DRILL_TENANTS`.
 #[test]
@@ -122,12 +122,17 @@ fn start(data: &Path) -> Server {
 
 /// Creates tenants that have location 1 and product 2.
 fn create_tenants(server: &Server, count: u64) {
-    let (mut connection, mut calls) = (server.connect(), String::new());
+    const THREADS: usize = 32;
+    let create = |first| {
+        let mut connection = server.connect();
+        for tenant in (0..count).skip(first).step_by(THREADS) {
+            let body = json!({ "name": format!("t{tenant}") });
+            connection.succeed(&Request::post("/onebox/v1/tenants", &body));
+        }
+    };
+    thread::scope(|scope| (0..THREADS).for_each(|first| drop(scope.spawn(move || create(first)))));
+    let mut calls = String::new();
     for tenant in 0..count {
-        connection.succeed(&Request::post(
-            "/onebox/v1/tenants",
-            &json!({ "name": format!("t{tenant}") }),
-        ));
         calls += &call(tenant, "AddLocations", &json!({ "locations": [{ "name": "Hall" }] }));
         calls += &call(tenant, "AddProducts", &json!({ "skus": ["GPU"] }));
     }
