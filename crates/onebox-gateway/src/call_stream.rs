@@ -23,7 +23,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use self::batch::Batch;
+use self::batch::{Batch, Kind};
 use self::input::Input;
 pub(crate) use self::window::Window;
 use crate::body::RequestBody;
@@ -143,15 +143,15 @@ impl CallStream {
 
     /// Starts calls until the request body ends. Cancelling the future loses no started batch.
     async fn start_batches(&mut self, started: &mpsc::Sender<Started>) -> Result<(), Box<Problem>> {
-        let mut is_reading = false;
+        let mut last = Kind::Writes;
         while self.input.fill().await? {
             let Ok(place) = started.reserve().await else { break };
             while self.unsent_bytes.is_exhausted() || self.gateway.response_bytes.pauses_streams() {
                 sleep(STREAM_PAUSE).await;
             }
             let batch = Batch::take(&self.gateway, &self.headers, &mut self.input, self.protocol)?;
-            if let Some(read_only) = batch.read_only()
-                && std::mem::replace(&mut is_reading, read_only) != read_only
+            if let Some(kind) = batch.kind()
+                && !std::mem::replace(&mut last, kind).overlaps_with(kind)
             {
                 // All slots are free when all earlier calls have completed.
                 drop(window::acquire(&self.slots, WINDOW_SLOTS_MAX).await);
@@ -167,9 +167,10 @@ impl CallStream {
     }
 
     fn window_of(&self, batch: &Batch) -> &Arc<Window> {
-        match batch.read_only() {
-            Some(true) => &self.gateway.read_window,
-            Some(false) | None => &self.gateway.stream_window,
+        match batch.kind() {
+            // A slow `prepare` must not shrink the window of other tenants.
+            Some(Kind::Reads | Kind::Prepared) => &self.gateway.read_window,
+            Some(Kind::Writes) | None => &self.gateway.stream_window,
         }
     }
 

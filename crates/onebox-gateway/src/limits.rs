@@ -181,8 +181,13 @@ pub struct GatewaySettings {
     /// The audience that JWTs must name. Required with `jwt_keys`: the keys may also sign tokens
     /// for other services.
     pub jwt_audience: String,
-    /// The issuer that JWTs must name. Empty for any.
+    /// The issuer that JWTs must name. Empty for any. Without `jwt_keys`, the node fetches the
+    /// keys from this OpenID Connect provider.
     pub jwt_issuer: String,
+    /// The public client with which the console logs in at `jwt_issuer`. Empty for none.
+    pub oidc_client_id: String,
+    /// The scopes that the console requests. Default `openid`.
+    pub oidc_scope: String,
     /// The origins whose web pages may call the service: `*`, `none`, `local`, or a list. With
     /// `local`, the node also rejects requests that name another host. Empty for `local` on
     /// loopback, and otherwise `none`.
@@ -210,6 +215,8 @@ impl Default for GatewaySettings {
             jwt_keys: String::new(),
             jwt_audience: String::new(),
             jwt_issuer: String::new(),
+            oidc_client_id: String::new(),
+            oidc_scope: "openid".to_owned(),
             cors_origins: String::new(),
         }
     }
@@ -257,10 +264,13 @@ impl GatewaySettings {
         if self.tls_certificate.is_empty() != self.tls_key.is_empty() {
             return Err("tls_certificate and tls_key must be set together".to_owned());
         }
-        if !self.jwt_keys.is_empty() && self.jwt_audience.is_empty() {
+        if !self.oidc_client_id.is_empty() && self.jwt_issuer.is_empty() {
+            return Err("oidc_client_id needs jwt_issuer: the URL of the provider".to_owned());
+        }
+        if !(self.jwt_keys.is_empty() && self.jwt_issuer.is_empty()) && self.jwt_audience.is_empty()
+        {
             return Err(
-                "jwt_keys needs jwt_audience: the claim aud of the tokens for this service"
-                    .to_owned(),
+                "JWTs need jwt_audience: the claim aud of the tokens for this service".to_owned()
             );
         }
         if !["", "none", "required"].contains(&&self.authentication[..]) {

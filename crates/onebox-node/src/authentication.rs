@@ -8,11 +8,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
-use onebox_gateway::{Access, GatewaySettings};
+use onebox_gateway::{Access, GatewaySettings, Page};
 use onebox_replica::api_keys::ApiKey;
 use onebox_service::{ANONYMOUS, Caller, Code, Refusal};
 use serde::Deserialize;
 
+use crate::oidc::{self, Provider};
 use crate::peers::lock;
 
 /// The beginning of every API key.
@@ -26,6 +27,7 @@ const VERIFIED_TOKENS_MAX: usize = 4_096;
 pub(crate) struct Authentication {
     mode: Mode,
     jwt: Option<Jwt>,
+    login_pages: [Page; 2],
 }
 
 /// Whether requests need a token.
@@ -41,8 +43,13 @@ enum Mode {
 /// The keys for JWTs, and what a JWT must state.
 struct Jwt {
     validation: Validation,
-    keys: Arc<Mutex<Arc<JwkSet>>>,
+    keys: KeySource,
     verified: Mutex<VerifiedTokens>,
+}
+
+enum KeySource {
+    File(Arc<Mutex<Arc<JwkSet>>>),
+    Provider(Provider),
 }
 
 /// The JWTs that were valid in one second. A signature takes longer to verify than most requests
@@ -92,11 +99,16 @@ impl Authentication {
             _ => Mode::Required,
         };
         let file = settings.jwt_keys.clone();
-        if file.is_empty() {
-            return Ok(Authentication { mode, jwt: None });
-        }
-        let keys = Arc::new(Mutex::new(Arc::new(read_keys(&file)?)));
-        read_regularly(file, Arc::downgrade(&keys));
+        let login_pages = oidc::login_pages(settings);
+        let keys = if !file.is_empty() {
+            let keys = Arc::new(Mutex::new(Arc::new(read_keys(&file)?)));
+            read_regularly(file, Arc::downgrade(&keys));
+            KeySource::File(keys)
+        } else if !settings.jwt_issuer.is_empty() {
+            KeySource::Provider(Provider::start(&settings.jwt_issuer)?)
+        } else {
+            return Ok(Authentication { mode, jwt: None, login_pages });
+        };
         let mut validation = Validation::default();
         validation.set_audience(&[&settings.jwt_audience]);
         validation.set_required_spec_claims(&["exp", "aud"]);
@@ -105,7 +117,13 @@ impl Authentication {
             validation.set_issuer(&[&settings.jwt_issuer]);
             validation.required_spec_claims.insert("iss".to_owned());
         }
-        Ok(Authentication { mode, jwt: Some(Jwt { validation, keys, verified: Mutex::default() }) })
+        let jwt = Some(Jwt { validation, keys, verified: Mutex::default() });
+        Ok(Authentication { mode, jwt, login_pages })
+    }
+
+    /// Returns the public pages that the console needs for a login.
+    pub(crate) fn login_pages(&self) -> &[Page] {
+        &self.login_pages
     }
 
     /// Returns what a token allows.
@@ -179,19 +197,23 @@ fn read_keys(file: &str) -> Result<JwkSet, String> {
     let fail = |error: &dyn std::fmt::Display| {
         format!("gateway.jwt_keys: cannot read the JWK set in {file}: {error}")
     };
+    parse_keys(&fs::read(file).map_err(|error| fail(&error))?).map_err(|error| fail(&error))
+}
+
+/// Returns the supported keys of a JWK set.
+pub(crate) fn parse_keys(json: &[u8]) -> Result<JwkSet, String> {
     /// A set with keys that onebox may not support. Issuers add such keys at any time.
     #[derive(Deserialize)]
     struct Keys {
         keys: Vec<serde_json::Value>,
     }
-    let text = fs::read_to_string(file).map_err(|error| fail(&error))?;
-    let Keys { keys } = serde_json::from_str(&text).map_err(|error| fail(&error))?;
+    let Keys { keys } = serde_json::from_slice(json).map_err(|error| error.to_string())?;
     // An issuer that has withdrawn all keys has an empty set.
     let is_empty = keys.is_empty();
     let keys: Vec<Jwk> =
         keys.into_iter().filter_map(|key| serde_json::from_value(key).ok()).collect();
     if keys.is_empty() && !is_empty {
-        Err(fail(&"it has no key that is supported"))
+        Err("it has no key that is supported".to_owned())
     } else {
         Ok(JwkSet { keys })
     }
@@ -226,12 +248,15 @@ impl Jwt {
         let fail =
             |error: &dyn std::fmt::Display| refuse(&format!("the token is invalid: {error}"));
         let header = decode_header(token).map_err(|error| fail(&error))?;
-        let keys = Arc::clone(&lock(&self.keys));
+        let keys = match &self.keys {
+            KeySource::File(keys) => Arc::clone(&lock(keys)),
+            KeySource::Provider(provider) => provider.keys_for(header.kid.as_deref())?,
+        };
         let key = match &header.kid {
             Some(id) => keys.find(id),
             None => keys.keys.first(),
         };
-        let key = key.ok_or_else(|| fail(&"its key is not in gateway.jwt_keys"))?;
+        let key = key.ok_or_else(|| fail(&"its key is not in the JWK set of the issuer"))?;
         let algorithm = key.common.key_algorithm.and_then(|name| name.to_string().parse().ok());
         // The key states its algorithm. A token must not choose another one.
         let mut validation = self.validation.clone();

@@ -1,5 +1,6 @@
 //! The gateway's backend: sends each request to the partition of its tenant.
 
+pub(crate) mod prepared_call;
 mod usage;
 mod write_batch;
 
@@ -47,6 +48,7 @@ pub(crate) struct NodeBackend {
     pub(crate) specs: Option<Arc<dyn SpecRunner>>,
     /// The pages besides the routes of the service.
     pub(crate) pages: Vec<Page>,
+    pub(crate) prepare_threads: Arc<prepared_call::PrepareThreads>,
     pub(crate) replicas: Replicas,
     pub(crate) authentication: Authentication,
 }
@@ -65,7 +67,7 @@ impl Backend for NodeBackend {
     }
 
     fn pages(&self) -> Vec<Page> {
-        self.pages.clone()
+        [&self.pages[..], self.authentication.login_pages()].concat()
     }
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
@@ -90,6 +92,9 @@ impl Backend for NodeBackend {
     }
 
     fn call(&self, call: Call) -> Pending<Answer> {
+        if let Some(steps) = self.service().preparation(call.method) {
+            return prepared_call::start(self, steps, call);
+        }
         let handle = self.partitions.of_tenant(&call.tenant);
         let home = self.partitions.home_of(&call.tenant).partition;
         if handle.partitions == 1 || handle.partition != home {

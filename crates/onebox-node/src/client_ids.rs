@@ -2,7 +2,7 @@
 
 use onebox_replica::TimelineId;
 use onebox_replica::request_ids::RequestIds;
-use onebox_service::TenantId;
+use onebox_service::{Signer, TenantId};
 use onebox_store::LogIndex;
 use onebox_store::names::NodeId;
 
@@ -37,6 +37,10 @@ impl ClientIds {
     /// The ids of the cluster that the node `creator` created.
     pub(crate) fn new(creator: NodeId, key: ClusterKey) -> ClientIds {
         ClientIds { timeline: timeline_of(creator), key }
+    }
+
+    pub(crate) fn signer(self, tenant: &str) -> Signer {
+        self.key.signer(tenant)
     }
 
     pub(crate) fn write(self, partition: u32, index: LogIndex) -> String {

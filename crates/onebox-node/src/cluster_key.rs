@@ -11,6 +11,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use onebox_replica::request_ids::RequestIds;
+use onebox_service::Signer;
 
 use crate::identity::{entropy, write_secret_durably};
 
@@ -78,6 +79,10 @@ impl ClusterKey {
 
     pub(crate) fn to_bytes(self) -> Vec<u8> {
         self.0.to_vec()
+    }
+
+    pub(crate) fn signer(self, tenant: &str) -> Signer {
+        Signer::new(&self.0, tenant)
     }
 
     pub(crate) fn request_ids(self) -> RequestIds {

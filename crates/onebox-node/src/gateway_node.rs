@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::event_reads::EventReads;
+use crate::backend::prepared_call::PrepareThreads;
 use crate::backend::{NodeBackend, Replicas};
 use crate::client_ids::ClientIds;
 use crate::clients::{ClientPort, listen};
@@ -87,6 +88,7 @@ async fn run(
         partitions: Arc::clone(&partitions),
         specs: None,
         pages,
+        prepare_threads: PrepareThreads::new(settings.prepare_threads),
         replicas: Replicas::Remote(reads),
         authentication,
     });

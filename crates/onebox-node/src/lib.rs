@@ -34,6 +34,7 @@ mod metrics;
 mod node;
 mod offline;
 mod offline_replica;
+mod oidc;
 mod opening;
 pub mod outgoing_http;
 mod partition;

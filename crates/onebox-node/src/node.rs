@@ -20,6 +20,7 @@ use tracing::Instrument;
 use crate::admin_socket;
 use crate::authentication::Authentication;
 use crate::awaiting_cluster::AwaitingCluster;
+use crate::backend::prepared_call::PrepareThreads;
 use crate::backend::{NodeBackend, Replicas};
 use crate::client_ids::ClientIds;
 use crate::clients::{ClientPort, listen};
@@ -202,6 +203,7 @@ pub fn serve(
         partitions: Arc::clone(&partitions),
         specs,
         pages,
+        prepare_threads: PrepareThreads::new(settings.prepare_threads),
         replicas: Replicas::Local { event_format, data },
         authentication,
     });

@@ -189,7 +189,8 @@ pub(crate) fn run_query(
             let outcome;
             (outcome, rows) = execute::query_and_count(service, method, &body, &view, &context);
             running.end();
-            if let Some(samples) = samples {
+            // A replay would take the step `read` of a feature for the feature.
+            if let Some(samples) = samples.filter(|_| service.schema().info(method).read_only) {
                 let read = Unlogged { method, body: &body, context: &context, result: &outcome };
                 samples.offer_read(service, read, view.position().index);
             }

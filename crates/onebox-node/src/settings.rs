@@ -113,6 +113,8 @@ pub struct Settings {
     pub network_threads: usize,
     /// Threads that execute queries.
     pub query_threads: usize,
+    /// Threads that run the step `prepare` of features.
+    pub prepare_threads: usize,
     /// Bytes of a log segment.
     pub segment_bytes: u64,
     /// Bytes of the checkpoint's page cache.
@@ -188,6 +190,7 @@ impl Default for Settings {
             log_level: "info".to_owned(),
             network_threads: 0,
             query_threads: 2,
+            prepare_threads: 2,
             segment_bytes: 64 << 20,
             cache_bytes: 256 << 20,
             flush_bytes: 64 << 20,
@@ -300,6 +303,7 @@ pub const SETTINGS: &[SettingDoc] = &[
     doc("log_level", "error, warn, info or debug; also per module: info,onebox_gateway=debug"),
     doc("network_threads", "threads that serve the network; 0 for half the processors"),
     doc("query_threads", "threads that execute read-only requests"),
+    doc("prepare_threads", "threads that prepare requests, for example by hashing passwords"),
     doc("segment_bytes", "size of a log segment"),
     doc("cache_bytes", "cache for blocks of the checkpoint and for their indexes"),
     doc("flush_bytes", "bytes of changed rows that start a flush to the checkpoint"),
@@ -346,8 +350,13 @@ pub const SETTINGS: &[SettingDoc] = &[
         "gateway.jwt_keys",
         "file with the public keys of JWTs, as a JWK set; read again when it changes",
     ),
-    doc("gateway.jwt_audience", "audience that JWTs must name; needed with jwt_keys"),
-    doc("gateway.jwt_issuer", "issuer that JWTs must name; empty for any"),
+    doc("gateway.jwt_audience", "audience that JWTs must name; needed for JWTs"),
+    doc(
+        "gateway.jwt_issuer",
+        "issuer that JWTs must name; without jwt_keys, the URL of an OpenID Connect provider",
+    ),
+    doc("gateway.oidc_client_id", "public client with which the console logs in at jwt_issuer"),
+    doc("gateway.oidc_scope", "scopes that the console requests, separated by spaces"),
     doc(
         "gateway.cors_origins",
         "origins whose web pages may call the service, separated by commas; * for all, none for none; \

@@ -940,7 +940,12 @@ impl Executor {
         };
         let method_name = self.service.schema().info(method).name;
         let logged_request = self.service.redact_request(method, body);
-        let fingerprint = key.map_or(0, |_| fingerprint(caller, method_name, &logged_request));
+        let fingerprint = key.map_or(0, |_| match self.service.preparation(method) {
+            Some(steps) => {
+                fingerprint(caller, method_name, &steps.public_part(&*self.service, body))
+            }
+            None => fingerprint(caller, method_name, &logged_request),
+        });
         if let Some(key) = key
             && let Some(outcome) = self.check_key((tenant, tenant_name), key, fingerprint)?
         {

@@ -171,7 +171,9 @@ impl Replay<'_> {
         };
         let skip = if self.diverged.contains(&recorded.tenant) {
             Some(Skip::RowsDiffer)
-        } else if has_secrets(service, method, recorded.body) {
+        } else if has_secrets(service, method, recorded.body)
+            && service.preparation(method).is_none_or(|steps| !steps.has_output(recorded.body))
+        {
             Some(Skip::Secrets)
         } else {
             recorded.was_interrupted().then_some(Skip::Interrupted)

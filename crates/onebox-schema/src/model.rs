@@ -15,6 +15,7 @@ mod hooks;
 mod imports;
 mod messages;
 pub(crate) mod names;
+mod prepared;
 mod refusals;
 mod replies;
 mod routes;
@@ -229,6 +230,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     };
     imports::check_stored(&model, &mut errors);
     secrets::check(&model, &mut errors);
+    prepared::check(&model, &mut errors);
     rules::check(&model, &mut errors);
     names::check(&model, &files, &mut errors);
     if errors.is_empty() { Ok(model) } else { Err(errors) }

@@ -91,12 +91,20 @@ pub(crate) struct FieldOptions {
     pub(crate) max_items: u32,
     #[prost(uint32, tag = "9")]
     pub(crate) since_version: u32,
+    #[prost(bool, tag = "10")]
+    pub(crate) prepared: bool,
 }
 
 impl FieldOptions {
     /// Returns true if the field has any rule.
     pub(crate) fn has_rules(&self) -> bool {
-        let rules = FieldOptions { new_id: false, secret: false, since_version: 0, ..self.clone() };
+        let rules = FieldOptions {
+            new_id: false,
+            secret: false,
+            prepared: false,
+            since_version: 0,
+            ..self.clone()
+        };
         rules != FieldOptions::default()
     }
 }

@@ -276,7 +276,7 @@ fn with_event_name(service: &dyn Service, event: EventId, failure: Failure) -> F
 }
 
 /// Calls `run` and converts a panic into a failure.
-fn guarded<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+pub(crate) fn guarded<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|payload| Err(failure_of(payload)))
 }
 

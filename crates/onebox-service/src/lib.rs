@@ -28,6 +28,7 @@ pub mod keyspace;
 pub mod message;
 pub mod mutant;
 pub mod prefetch;
+pub mod prepare;
 pub mod refusal;
 pub mod script;
 pub mod service;
@@ -48,6 +49,7 @@ pub use feature::{Apply, Event, Feature, Method, Query};
 pub use identifiers::{EventId, MethodId, TenantId, Time};
 pub use keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use message::{Address, ReplyRequest, Sendable, To};
+pub use prepare::{Entropy, Preparation, Prepare, Signer};
 pub use refusal::{Code, Outcome, Refusal, RefusalMessage, WRONG_PARTITION, refuse};
 pub use script::{Hook, ScriptInstalled};
 pub use service::{

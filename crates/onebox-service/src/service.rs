@@ -8,6 +8,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use crate::added_index::AddedIndex;
+use crate::prepare::Preparation;
 use crate::version::FIRST_VERSION;
 use crate::{Caller, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Spec, Tx};
 
@@ -30,6 +31,11 @@ pub trait Service: Send + Sync + 'static {
         &[]
     }
 
+    /// Returns the steps around the feature of `method`, if its request has a `prepared` field.
+    fn preparation(&self, _method: MethodId) -> Option<Preparation> {
+        None
+    }
+
     /// Runs the feature of `method` with an encoded request and returns the encoded response.
     ///
     /// # Errors
@@ -37,7 +43,7 @@ pub trait Service: Send + Sync + 'static {
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>>;
 
     /// Runs the query of the read-only `method` with an encoded request and returns the encoded
-    /// response.
+    /// response. For a feature with a preparation, runs [`Prepare::read`](crate::Prepare::read).
     ///
     /// # Errors
     /// Returns the refusal.

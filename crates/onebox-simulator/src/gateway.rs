@@ -2,19 +2,21 @@
 //! records the results.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use onebox_client::{CallId, NetworkClient, NetworkEffect, Now, Outcome, ReadTarget};
 use onebox_replica::Consistency;
 use onebox_replica::dispatcher;
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId};
 use onebox_service::delivery::DeliveryResponse;
-use onebox_service::{ANONYMOUS, Caller, Code, Time};
+use onebox_service::{ANONYMOUS, Caller, Code, Service, Time};
 use onebox_store::LogIndex;
 use prost::Message;
 
 use crate::deliveries::Origin;
 use crate::machine::START;
 use crate::plan::Plan;
+use crate::prepared_calls::PreparedCalls;
 use crate::random::Random;
 use crate::simulation::ReplicaReply;
 use crate::workload::{Call, CallResult, Operation, TENANTS};
@@ -34,6 +36,7 @@ pub(crate) struct Gateway {
     /// The partition to which this gateway sends requests.
     pub(crate) partition: usize,
     client: NetworkClient<ReadRequest>,
+    prepared: PreparedCalls,
     pub(crate) random: Random,
     /// Decides the consistency of reads, and whether this gateway is notified of new leaders.
     reads_random: Random,
@@ -73,6 +76,8 @@ pub(crate) struct Completion {
     pub(crate) operation: usize,
     pub(crate) id: Option<RequestId>,
     pub(crate) result: CallResult,
+    /// The response after the step `finish`. The log has the response in `result`.
+    pub(crate) finished: Option<Vec<u8>>,
     /// The lowest log index that the state behind the response may have.
     pub(crate) required: LogIndex,
     /// The log index of the state behind the response.
@@ -87,12 +92,18 @@ pub(crate) struct ReadRequest {
 }
 
 impl Gateway {
-    pub(crate) fn new(seed: u64, number: usize, plan: &Plan) -> Gateway {
+    pub(crate) fn new(
+        seed: u64,
+        number: usize,
+        plan: &Plan,
+        service: &Arc<dyn Service>,
+    ) -> Gateway {
         let nodes =
             (0..plan.machines).map(|machine| ((machine + number) % plan.machines) as u64).collect();
         Gateway {
             partition: number % plan.partitions,
             client: NetworkClient::new(nodes),
+            prepared: PreparedCalls::new(service, Random::stream(seed, "entropy", number as u64)),
             random: Random::stream(seed, "gateway", number as u64),
             reads_random: Random::stream(seed, "reads", number as u64),
             operations: BTreeMap::new(),
@@ -155,7 +166,14 @@ impl Gateway {
                 key,
                 caller: Caller { name: caller_of(index).to_owned(), ..ANONYMOUS.clone() },
             };
-            self.client.call(client_time(now), CallId(self.last_request), command, now + timeout)
+            let (number, deadline) = (self.last_request, now + timeout);
+            match self.prepared.begin(number, &command, deadline) {
+                Some(call) => {
+                    let read = ReadRequest { tenant, call, consistency: Consistency::Linearizable };
+                    self.client.read(client_time(now), number, read, ReadTarget::Leader, deadline)
+                }
+                None => self.client.call(client_time(now), CallId(number), command, deadline),
+            }
         };
         self.actions(effects)
     }
@@ -215,7 +233,21 @@ impl Gateway {
         reply: ReplicaReply,
     ) -> Vec<GatewayAction> {
         let reply = self.receive(reply);
-        let effects = self.client.read_reply(client_time(now), from, number, reply);
+        let mut effects = Vec::new();
+        for effect in self.client.read_reply(client_time(now), from, number, reply) {
+            if let NetworkEffect::CompleteRead(number, Some(Reply::Done { response, .. })) = &effect
+                && let Some((command, deadline)) = self.prepared.prepare(*number, response)
+            {
+                effects.extend(self.client.call(
+                    client_time(now),
+                    CallId(*number),
+                    command,
+                    deadline,
+                ));
+            } else {
+                effects.push(effect);
+            }
+        }
         self.actions(effects)
     }
 
@@ -305,7 +337,9 @@ impl Gateway {
             self.last_seen = self.last_seen.max(self.response_position);
         }
         let position = self.response_position;
-        Some(GatewayAction::Complete(Completion { operation, id, result, required, position }))
+        let finished = self.prepared.finish(number, &result);
+        let completion = Completion { operation, id, result, finished, required, position };
+        Some(GatewayAction::Complete(completion))
     }
 }
 

@@ -29,6 +29,7 @@ pub mod panics;
 mod partition;
 mod phases;
 mod plan;
+mod prepared_calls;
 mod processes;
 pub mod random;
 mod rebuild;

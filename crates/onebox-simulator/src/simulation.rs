@@ -312,11 +312,11 @@ impl Simulation {
                 })
                 .collect(),
             trace: Trace::new(options.trace),
-            service,
+            service: Arc::clone(&service),
             previous_service,
             activating: false,
             gateways: (0..plan.gateways)
-                .map(|number| Gateway::new(options.seed, number, &plan))
+                .map(|number| Gateway::new(options.seed, number, &plan, &service))
                 .collect(),
             plan,
             options: options.clone(),

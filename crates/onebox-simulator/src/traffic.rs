@@ -489,7 +489,7 @@ impl Simulation {
         partition: usize,
         completion: Completion,
     ) -> Result<(), Violation> {
-        let Completion { operation, id, result, required, position } = completion;
+        let Completion { operation, id, result, finished, required, position } = completion;
         let Partition {
             workloads,
             operations,
@@ -556,6 +556,7 @@ impl Simulation {
             true => CallResult::Unknown,
             false => result,
         };
+        let result = finished.map_or(result, CallResult::Done);
         // The result of a repetition is recorded only if the first result was unknown.
         let reveals =
             matches!((&*earlier, &result), (Some((_, CallResult::Unknown)), CallResult::Done(_)));

@@ -76,6 +76,10 @@ fn retried(runner: &mut Runner, spec: &Spec, got: &Then) -> Result<SpecRun, Box<
 /// Returns the expected result of a retry: the same response without secret fields, and no events.
 fn repeated(runner: &Runner, spec: &Spec, got: &Then) -> Then {
     match got {
+        // The step `finish` sets the secret fields again.
+        Then::Returns { response, .. } if runner.service.preparation(spec.method).is_some() => {
+            Then::Returns { response: response.clone(), events: Vec::new() }
+        }
         Then::Returns { response, events } if !events.is_empty() => Then::Returns {
             response: runner.service.redact_response(spec.method, response).into_owned(),
             events: Vec::new(),

@@ -53,6 +53,9 @@ impl Service for OlderVersion {
     fn schema(&self) -> &'static Schema {
         self.service.schema()
     }
+    fn preparation(&self, method: MethodId) -> Option<onebox_service::Preparation> {
+        self.service.preparation(method)
+    }
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         self.service.execute(method, tx, request)
     }

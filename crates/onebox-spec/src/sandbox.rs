@@ -16,8 +16,8 @@ use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::{
-    ANONYMOUS, Budget, Code, EncodedEvent, Failure, Fault, Keyspace, KeyspaceMut, MethodId,
-    Refusal, Service, TenantId, Time,
+    ANONYMOUS, Budget, Code, EncodedEvent, Entropy, Failure, Fault, Keyspace, KeyspaceMut,
+    MethodId, Outcome, Refusal, Service, Signer, TenantId, Time,
 };
 use onebox_store::memory::MemoryDisk;
 use onebox_store::names::NodeId;
@@ -368,10 +368,12 @@ impl Sandbox {
                 info.name
             )));
         }
+        let body = self.prepare(tenant, method, body, Entropy::new(&(at as u64).to_le_bytes()));
         let call = Command::Call {
             tenant: tenant.name.clone(),
             method,
-            body: body.to_vec(),
+            body: body
+                .map_err(|refusal| InvalidSpec(format!("given[{at}]: {}", refusal.message)))?,
             key: None,
             caller: ANONYMOUS.clone(),
         };
@@ -468,10 +470,54 @@ impl Sandbox {
         if info.read_only {
             return Ok(self.query(spec, tenant, self.executor.state())?);
         }
+        let Some(steps) = self.service.preparation(spec.method) else {
+            return self.execute_feature(spec, tenant, &spec.request);
+        };
+        let failed = |refusal: Refusal| InvalidSpec(refusal.message);
+        let request = self
+            .prepare(tenant, spec.method, &spec.request, Entropy::of_specs())
+            .map_err(failed)?;
+        let mut result = self.execute_feature(spec, tenant, &request)?;
+        if let RequestResult::Done { response, .. } = &mut result {
+            *response = steps
+                .finish(&*self.service, &request, response, &Signer::of_specs())
+                .map_err(failed)?;
+        }
+        Ok(result)
+    }
+
+    /// Runs the steps `read` and `prepare` of a method that has them. Unlike a caller, a spec can
+    /// state their output, for example an outdated one.
+    fn prepare(
+        &self,
+        tenant: &SpecTenant,
+        method: MethodId,
+        request: &[u8],
+        entropy: Entropy,
+    ) -> Outcome<Vec<u8>> {
+        let service = &*self.service;
+        let Some(steps) = service.preparation(method) else { return Ok(request.to_vec()) };
+        if steps.has_output(request) {
+            return Ok(service.redact_request(method, request).into_owned());
+        }
+        let (now, budget) = (self.executor.entry_time(), self.limits.query_budget);
+        let context = Context { tenant: tenant.id, now, seed: SEED, budget, caller: &ANONYMOUS };
+        let public = steps.public_part(service, request);
+        let input = execute::query(service, method, &public, self.executor.state(), &context)
+            .map_err(|failure| Refusal::platform(Code::Internal, failure_text(failure)))?;
+        steps.prepare(service, request, &input, entropy, &Signer::of_specs())
+    }
+
+    fn execute_feature(
+        &mut self,
+        spec: &Spec,
+        tenant: &SpecTenant,
+        request: &[u8],
+    ) -> Result<RequestResult, InvalidSpec> {
         let call = Command::Call {
             tenant: tenant.name.clone(),
             method: spec.method,
-            body: spec.request.clone(),
+            body: request.to_vec(),
             key: None,
             caller: spec.sender(),
         };

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::fmt::{Display, Write};
 
 pub use onebox_service::added_index::AddedIndex;
+pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
 pub use onebox_service::{
     Apply, BadRequest, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook, IndexInfo,
     Method, MethodId, MethodInfo, Outcome, Query, Read, Reader, Refusal, RefusalInfo,
@@ -57,6 +58,14 @@ pub fn run_feature<F: Feature>(tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u
 pub fn run_query<Q: Query>(reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
     let ask = decode_request::<Q>(request)?;
     Ok(Q::run(reader, ask)?.encode_to_vec())
+}
+
+/// Runs the step `read` of the feature `P` on an encoded request.
+///
+/// # Errors
+/// Returns INVALID_ARGUMENT if the bytes cannot be decoded.
+pub fn run_read<P: Prepare>(reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+    Ok(P::read(reader, decode_request::<P>(request)?).encode_to_vec())
 }
 
 fn decode_request<M: Method>(request: &[u8]) -> Outcome<M::Request> {

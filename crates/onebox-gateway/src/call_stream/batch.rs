@@ -16,12 +16,27 @@ use crate::limits::{BATCH_SLOTS_MAX, CALL_OVERHEAD_BYTES, KEY_CHARS_MAX, READ_SL
 use crate::problem::Problem;
 use crate::traces;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Reads,
+    Writes,
+    /// One call that reads before it writes. It runs alone, to keep its place in the stream.
+    Prepared,
+}
+
+impl Kind {
+    /// Returns true if calls of the two kinds may be in flight together.
+    pub(super) fn overlaps_with(self, next: Kind) -> bool {
+        self == next && next != Kind::Prepared
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Batch {
     /// For each message: the method of its call, or the reason for its rejection.
     messages: Vec<Result<MethodId, Box<Problem>>>,
     calls: Vec<Call>,
-    read_only: Option<bool>,
+    kind: Option<Kind>,
     slots: u32,
     /// Counts the memory of the batch as response bytes, until the responses replace it.
     _memory: Option<Permit>,
@@ -65,15 +80,21 @@ impl Batch {
         Ok(Batch { _memory: Some(memory), ..batch })
     }
 
-    /// Returns false, and adds nothing, if the call would mix reads and writes.
+    /// Returns false, and adds nothing, if the call needs another batch.
     fn add(&mut self, gateway: &Gateway, call: Result<Call, Box<Problem>>, bytes: usize) -> bool {
         let mut slots = bytes.div_ceil(SLOT_BYTES) as u32;
         match call {
             Ok(call) => {
                 let read_only = gateway.schema.info(call.method).read_only;
-                if *self.read_only.get_or_insert(read_only) != read_only {
+                let kind = match gateway.service.preparation(call.method) {
+                    Some(_) => Kind::Prepared,
+                    None if read_only => Kind::Reads,
+                    None => Kind::Writes,
+                };
+                if self.kind.is_some_and(|earlier| !earlier.overlaps_with(kind)) {
                     return false;
                 }
+                self.kind = Some(kind);
                 if read_only {
                     slots = slots.max(READ_SLOTS);
                 }
@@ -86,9 +107,9 @@ impl Batch {
         true
     }
 
-    /// Returns whether the calls are reads, or `None` without a valid call.
-    pub(super) fn read_only(&self) -> Option<bool> {
-        self.read_only
+    /// Returns the kind of the calls, or `None` without a valid call.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        self.kind
     }
 
     /// The slots that the batch needs in a window.
@@ -99,9 +120,9 @@ impl Batch {
     /// Passes the calls to the node.
     pub(super) fn start(&mut self, gateway: &Gateway) -> Pending<Vec<BatchAnswer>> {
         let calls = std::mem::take(&mut self.calls);
-        match self.read_only {
-            Some(false) => gateway.backend.write_batch(calls),
-            Some(true) | None => call_each(&*gateway.backend, calls),
+        match self.kind {
+            Some(Kind::Writes) => gateway.backend.write_batch(calls),
+            Some(Kind::Reads | Kind::Prepared) | None => call_each(&*gateway.backend, calls),
         }
     }
 
@@ -113,7 +134,7 @@ impl Batch {
         protocol: Protocol,
     ) -> Vec<u8> {
         let (mut answers, mut encoder) = (answers.into_iter(), Encoder::new(gateway, protocol));
-        let is_replaced = self.read_only == Some(true) && gateway.response_bytes.is_exhausted();
+        let is_replaced = self.kind == Some(Kind::Reads) && gateway.response_bytes.is_exhausted();
         let encode = |message: Result<MethodId, Box<Problem>>| match message {
             Ok(_) if is_replaced => {
                 ("(rejected)", encoder.error(&Problem::overloaded("response bytes"), "", ""))

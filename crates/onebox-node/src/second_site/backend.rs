@@ -215,7 +215,7 @@ impl Backend for SiteBackend {
     }
 
     fn pages(&self) -> Vec<Page> {
-        self.pages.clone()
+        [&self.pages[..], self.authentication.login_pages()].concat()
     }
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {

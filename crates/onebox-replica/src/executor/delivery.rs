@@ -291,6 +291,11 @@ impl Executor {
         recorded: &mut RecordedEvents,
     ) -> Result<Vec<u8>, Failure> {
         let refused = |code, message| Failure::Refused(Refusal::platform(code, message));
+        if self.service.preparation(method).is_some() {
+            let message =
+                format!("{} has a prepared field, and cannot be a message", incoming.name);
+            return Err(refused(Code::InvalidArgument, message));
+        }
         // No gateway has checked the rules of the fields.
         let body = self.service.request_from_binary(method, incoming.body);
         let body = body.map_err(|bad| refused(Code::InvalidArgument, bad.to_string()))?;

@@ -138,6 +138,10 @@ impl<'r> Recorded<'r> {
     /// Checks roles and the rules of fields like the gateway, because this build may be stricter.
     fn admit(&self, service: &dyn Service, method: MethodId) -> Outcome<Vec<u8>> {
         service.schema().info(method).check_caller(&self.caller)?;
+        if service.preparation(method).is_some() {
+            // The rules would reject the secret fields, which are empty after `prepare`.
+            return Ok(self.body.to_vec());
+        }
         let body = service.request_from_binary(method, self.body);
         body.map_err(|bad| Refusal::platform(Code::InvalidArgument, bad.to_string()))
     }

@@ -39,6 +39,7 @@ fn sendable_methods(model: &Model) -> impl Iterator<Item = &Method> {
     model.methods.iter().filter(|method| {
         !method.read_only
             && method.follows.is_none()
+            && method.prepared().is_none()
             && !contains_secret(&method.descriptor.input())
     })
 }

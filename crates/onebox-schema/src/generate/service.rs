@@ -5,13 +5,14 @@ use std::fmt::Write;
 
 use prost_reflect::MessageDescriptor;
 
-use crate::model::{Index, KeyField, Method, Model, Table, Verb, contains_secret};
+use crate::model::{Index, KeyField, Method, Model, Table, Verb, contains_secret, names};
 
 /// Returns the generated code of the service.
 pub(crate) fn text(model: &Model, draft: u32) -> String {
     let mut text = String::new();
     for (position, method) in model.methods.iter().enumerate() {
         text.push_str(&method_text(model, position, method));
+        text.extend(prepared_method_text(model, method));
     }
     text.push_str(&service_text(model));
     text.push_str(&schema_text(model, draft));
@@ -58,6 +59,9 @@ fn service_text(model: &Model) -> String {
     });
     let query = arms(model, |method, name| match method.read_only {
         true => format!("onebox_private::run_query::<{name}>(reader, request)"),
+        false if method.prepared().is_some() => {
+            format!("onebox_private::run_read::<{name}>(reader, request)")
+        }
         false => format!("onebox_private::not_read_only({name:?})"),
     });
     let specs = specs_text(model);
@@ -94,12 +98,13 @@ fn service_text(model: &Model) -> String {
         );
     }
     let followed = followed_events_text(model);
+    let preparation = preparation_text(model);
     let versions = versions_text(model.versions);
     format!(
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
          impl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
-         {versions}{followed}\
+         {versions}{followed}{preparation}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
          request: &[u8]) \
          -> onebox_private::Outcome<::std::vec::Vec<u8>> {{\nmatch method.0 {{\n{execute}}}\n}}\n\
@@ -149,6 +154,32 @@ fn specs_text(model: &Model) -> String {
         )
     };
     model.methods.iter().map(of).collect()
+}
+
+fn prepared_method_text(model: &Model, method: &Method) -> Option<String> {
+    let (field, output) = method.prepared()?;
+    Some(format!(
+        "impl onebox_private::PreparedMethod for {name} {{\ntype Output = {output};\n\
+         fn output(request: &mut Self::Request) -> &mut Option<{output}> {{ &mut request.{field} \
+         }}\n}}\n",
+        name = method.descriptor.name(),
+        output = model.rust_path(output.full_name()),
+        field = names::field(field.name()),
+    ))
+}
+
+fn preparation_text(model: &Model) -> String {
+    if model.methods.iter().all(|method| method.prepared().is_none()) {
+        return String::new();
+    }
+    let arms = arms(model, |method, name| match method.prepared() {
+        Some(_) => format!("Some(onebox_private::Preparation::of(&{name}))"),
+        None => "None".to_owned(),
+    });
+    format!(
+        "fn preparation(&self, method: onebox_private::MethodId) -> \
+         Option<onebox_private::Preparation> {{\nmatch method.0 {{\n{arms}}}\n}}\n"
+    )
 }
 
 fn followed_events_text(model: &Model) -> String {

@@ -743,6 +743,29 @@ fn refusals() {
 }
 
 #[test]
+fn prepared_fields() {
+    let is_valid = |fields: &str, method: &str| {
+        let fields = fields.replace('!', "[(onebox.field).prepared = true];");
+        let text = format!(
+            "service S {{ rpc Do(Login) returns (Done) {{ {method} }} }} message Done {{}} \
+             message Login {{ {fields} }}"
+        );
+        super::compile_text(&text, None).is_ok()
+    };
+    assert!(is_valid("Done a = 1 !", ""));
+    assert!(!is_valid("Done a = 1 !", "option (onebox.method).read_only = true;"));
+    for fields in [
+        "string a = 1 !",
+        "repeated Done a = 1 !",
+        "Done a = 1 ! Done b = 2 !",
+        "Done a = 1 ! repeated Login batch = 2;",
+        "message Inner { Done a = 1 ! }",
+    ] {
+        assert!(!is_valid(fields, ""), "{fields}");
+    }
+}
+
+#[test]
 fn secrets() {
     let secret = "string password = 1 [(onebox.field) = { secret: true }];";
     check(&format!("message Login {{\n {secret} }}"), expect!["compiles"]);

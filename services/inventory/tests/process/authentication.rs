@@ -15,7 +15,7 @@ fn keys(data: &Path, arguments: &[&str]) -> String {
     output_of(command(&[]).arg("keys").args(arguments).arg("--at").arg(data))
 }
 
-fn output_of(command: &mut Command) -> String {
+pub(crate) fn output_of(command: &mut Command) -> String {
     let output = command.output().expect("the command can be started");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("the output is text").trim().to_owned()
@@ -84,6 +84,7 @@ fn required_role(path: &str) -> Option<&'static str> {
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     match path {
         "/" | "/docs" | "/openapi.json" => None,
+        "/onebox/v1/login" | "/console/login.js" => None,
         _ if begins(&["/health/", "/web"]) => None,
         _ if begins(&["/v1/", "/inventory.", "/onebox/v1/requests/"]) => Some(""),
         "/onebox/v1/calls" | "/onebox.v1.Calls/Stream" => Some(""),

@@ -30,6 +30,7 @@ mod invalid_requests;
 mod join;
 mod kill;
 mod load;
+mod logins;
 mod memory_quorum;
 mod messages;
 mod network;

@@ -5,15 +5,17 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Instant;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::authentication::output_of;
 use crate::client::{Request, text};
 use crate::server::{Server, await_condition};
 use crate::test_folder::TestFolder;
 
 #[test]
-fn a_token_of_an_identity_provider_is_accepted() {
+fn tokens_of_a_provider_are_accepted_through_outages_and_rotations() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let installed = root.join("../../target/oidc-provider");
     if !installed.join("node_modules").exists() {
@@ -40,32 +42,52 @@ fn a_token_of_an_identity_provider_is_accepted() {
         output.expect("curl can be started").stdout
     };
 
-    let folder = TestFolder::new("oidc");
-    let keys = folder.join("jwks.json");
-    fs::write(&keys, curl(&[&format!("{issuer}/jwks")])).expect("the keys can be written");
+    let control = |action: &str| -> u64 {
+        serde_json::from_slice(&curl(&[&format!("{issuer}/test/{action}")]))
+            .expect("it returns the number of fetches")
+    };
+    let new_token = || {
+        let url = format!("{issuer}/token");
+        let grant = ["--user", "shop:secret", "--data", "grant_type=client_credentials", &url];
+        let response: Value = serde_json::from_slice(&curl(&grant)).expect("the response is JSON");
+        text(&response["access_token"]).to_owned()
+    };
+    let (folder, old, began) = (TestFolder::new("oidc"), new_token(), Instant::now());
+    control("down");
     let server = Server::start(
         &folder.join("data"),
         &[
             ("ONEBOX_GATEWAY_AUTHENTICATION", "required"),
-            ("ONEBOX_GATEWAY_JWT_KEYS", &keys.display().to_string()),
             ("ONEBOX_GATEWAY_JWT_AUDIENCE", "inventory"),
             ("ONEBOX_GATEWAY_JWT_ISSUER", &issuer),
+            ("ONEBOX_GATEWAY_OIDC_CLIENT_ID", "console"),
         ],
     );
-    let token_url = format!("{issuer}/token");
-    let grant = ["--user", "shop:secret", "--data", "grant_type=client_credentials", &token_url];
-    let response: Value = serde_json::from_slice(&curl(&grant)).expect("the response is JSON");
-    let token = text(&response["access_token"]);
     let status_with = |token: &str| {
-        let request = Request::post("/v1/products", &json!({ "skus": ["GPU"] }))
-            .with("Authorization", format!("Bearer {token}"));
-        server.connect().request(&request).status
+        let request = Request::get("/v1/locations/0/stock");
+        server.connect().request(&request.with("Authorization", format!("Bearer {token}"))).status
     };
-    await_condition("the node accepts the token", || status_with(token) == 200);
-    let (signed, signature) = token.rsplit_once('.').expect("a JWT has three parts");
+    assert_eq!(status_with(&old), 503);
+    control("up");
+    await_condition("the node accepts the token", || status_with(&old) == 200);
+    let (signed, signature) = old.rsplit_once('.').expect("a JWT has three parts");
     let other = if signature.starts_with('A') { 'B' } else { 'A' };
-    let forged = format!("{signed}.{other}{}", &signature[1..]);
-    assert_eq!(status_with(&forged), 401);
+    assert_eq!(status_with(&format!("{signed}.{other}{}", &signature[1..])), 401);
+
+    let origin = format!("http://{}", server.address());
+    let login = root.join("tests/process/oidc_login.mjs");
+    assert_eq!(status_with(&output_of(Command::new("node").arg(login).arg(origin))), 200);
+
+    control("down");
+    control("rotate");
+    let failures = || server.log().matches("cannot fetch the keys").count();
+    let (new, before) = (new_token(), failures());
+    await_condition("a fetch fails", || status_with(&new) == 503 && failures() > before);
+    assert_eq!(status_with(&old), 200);
+    control("up");
+    await_condition("the node accepts the new key", || status_with(&new) == 200);
+    await_condition("the node rejects the old key", || status_with(&old) == 401);
+    assert!(control("count") <= 1 + began.elapsed().as_secs() / 2, "fetches are 2 s apart");
     server.stop();
     drop(provider.stdin.take());
     provider.wait().expect("the provider ends with its standard input");
