@@ -10,6 +10,7 @@ use onebox_service::usage::{Quota, QuotaChange, UsageReport};
 use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service};
 use prometheus_client::registry::Registry;
 
+use crate::admin::AdminRequest;
 use crate::pages::Page;
 use crate::specs::SpecRunner;
 use crate::traces::{Rejection, TraceContext};
@@ -98,6 +99,11 @@ pub trait Backend: Send + Sync + 'static {
         _command: DeliveryCommand,
         _deadline: Duration,
     ) -> Pending<Result<DeliveryResponse, Refusal>> {
+        not_ready(self.health())
+    }
+
+    /// Executes a request of the admin API, and returns JSON.
+    fn admin(&self, _request: AdminRequest) -> Pending<Result<Vec<u8>, Refusal>> {
         not_ready(self.health())
     }
 

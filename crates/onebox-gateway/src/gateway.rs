@@ -239,6 +239,7 @@ impl Gateway {
             | Target::Calls
             | Target::Subscription(_)
             | Target::Message(_)
+            | Target::Admin
             | Target::Spec(_) => None,
         }
     }

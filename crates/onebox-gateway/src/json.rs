@@ -70,6 +70,7 @@ pub(crate) async fn handle(
             Box::pin(subscriptions::handle(gateway, request, route)).await
         }
         Target::Message(route) => Box::pin(messages::handle(gateway, request, route)).await,
+        Target::Admin => Box::pin(crate::admin::handle(gateway, request)).await,
         Target::Spec(method) => specs::handle_http(gateway, request, method).await,
     };
     let operation = match target {
@@ -86,6 +87,7 @@ pub(crate) async fn handle(
         | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)
+        | Target::Admin
         | Target::Spec(_) => template,
     };
     result.unwrap_or_else(|problem| gateway.local_reply(operation, Err(problem)))

@@ -22,6 +22,7 @@
 //! and `tls` (connections), `shared_port` (several services), `local` (requests from other
 //! machines), `shares` (limits per tenant), `metrics`, `events`, `subscriptions` and `messages`.
 
+mod admin;
 mod backend;
 mod body;
 mod call_stream;
@@ -53,6 +54,7 @@ mod tls;
 mod traces;
 mod usage;
 
+pub use admin::AdminRequest;
 pub use backend::{
     Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Pending,
     RequestOutcome,
@@ -62,7 +64,7 @@ pub use limits::GatewaySettings;
 pub use messages::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 pub use metrics::{Metrics, latency_histogram};
 pub use onebox_service::identifiers::check_tenant_name;
-pub use pages::Page;
+pub use pages::{CONSOLE_POLICY, Page};
 pub use problem::refusal_to_json;
 pub use serve::serve;
 pub use shared_port::SharedPort;

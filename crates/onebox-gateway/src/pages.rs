@@ -22,6 +22,14 @@ const NONE: &str = "none";
 /// The setting `cors_origins` that only allows pages and requests of this machine.
 pub(crate) const LOCAL: &str = "local";
 
+/// The `Content-Security-Policy` of the console: only its own scripts run, no string becomes markup,
+/// and no other page can embed it. Connections also go to the identity provider and, in the demo, to
+/// the nodes.
+pub const CONSOLE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
+    img-src data:; connect-src 'self' https: http://127.0.0.1:* http://localhost:*; \
+    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
 /// A page that a node serves with GET.
 #[derive(Clone)]
 pub struct Page {
@@ -48,6 +56,10 @@ pub(crate) fn mount(router: Router, pages: Vec<Page>) -> Router {
                 let mut response = Response::new(Body::from(bytes));
                 let headers = response.headers_mut();
                 headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+                if path == "/console" {
+                    let policy = HeaderValue::from_static(CONSOLE_POLICY);
+                    headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+                }
                 response
             }
         };

@@ -46,6 +46,8 @@ pub(crate) enum Target {
     Subscription(SubscriptionRoute),
     /// A route of messages and followed services.
     Message(MessageRoute),
+    /// A route of the admin API.
+    Admin,
     /// `GET /onebox/v1/specs` and `POST /onebox/v1/specs:run`
     Spec(SpecMethod),
 }
@@ -98,6 +100,7 @@ pub(crate) fn platform(specs: bool) -> impl Iterator<Item = (Verb, &'static str,
         .into_iter()
         .chain(SUBSCRIPTIONS.map(|(verb, path, route)| (verb, path, Target::Subscription(route))))
         .chain(MESSAGES.map(|(verb, path, route)| (verb, path, Target::Message(route))))
+        .chain([Verb::Get, Verb::Post].map(|verb| (verb, crate::admin::PATH, Target::Admin)))
         .chain(SPECS.into_iter().filter(move |_| specs))
 }
 

@@ -25,6 +25,11 @@ pub(crate) fn address(data: &Path) -> String {
     format!("{SCHEME}{}", data.join(FOLDER).join("socket").display())
 }
 
+/// Returns the data directory in the address of an admin socket.
+pub(crate) fn directory(address: &str) -> Option<&str> {
+    Path::new(address.strip_prefix(SCHEME)?).parent()?.parent()?.to_str()
+}
+
 /// Listens on the admin socket. Replaces the socket of an earlier process. The caller has locked
 /// the data directory, so that process has ended.
 ///

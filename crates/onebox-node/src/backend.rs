@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::{
-    Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Page, Pending,
-    Rejection, RequestOutcome, SpecRunner,
+    Access, AdminRequest, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health,
+    Page, Pending, Rejection, RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{self as replica, EndedTimelines};
@@ -27,6 +27,7 @@ use prost::Message;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::admin_api::AdminApi;
 use crate::authentication::{self, Authentication};
 use crate::client_ids::{ClientIds, EventPosition, Position};
 use crate::clocks::{Clocks, micros};
@@ -56,7 +57,7 @@ pub(crate) struct NodeBackend {
 /// The location of the replicas that have the events.
 pub(crate) enum Replicas {
     /// On this node, in the directory `data`.
-    Local { event_format: EventFormat, data: PathBuf },
+    Local { event_format: EventFormat, data: PathBuf, admin: Arc<AdminApi> },
     /// On other nodes. This is a gateway node.
     Remote(EventReads),
 }
@@ -208,6 +209,14 @@ impl Backend for NodeBackend {
             let (response, _) = deliver(&partitions, &tenant, &command, deadline).await?;
             DeliveryResponse::decode(&response[..]).map_err(|error| internal(error.to_string()))
         })
+    }
+
+    fn admin(&self, request: AdminRequest) -> Pending<Result<Vec<u8>, Refusal>> {
+        let Replicas::Local { admin, .. } = &self.replicas else {
+            let message = "a gateway node has no admin API; use the address of a data node";
+            return Box::pin(std::future::ready(Err(Refusal::platform(Code::NotFound, message))));
+        };
+        Box::pin(Arc::clone(admin).handle(request))
     }
 
     fn find_position(
@@ -394,7 +403,7 @@ async fn find_position(
 }
 
 /// Returns the partition and the id of a tenant, from the state of this node.
-async fn find_tenant(
+pub(crate) async fn find_tenant(
     partitions: &Partitions,
     tenant: &str,
 ) -> Result<(Arc<PartitionHandle>, TenantId), Refusal> {

@@ -311,6 +311,17 @@ impl EventFeed {
         Ok(part)
     }
 
+    /// Returns some recent entries, beginning with `from`.
+    pub(crate) async fn entries(
+        &self,
+        handle: &PartitionHandle,
+        from: LogIndex,
+        last: LogIndex,
+    ) -> Result<Vec<RaftEntry>, Refusal> {
+        let _reading = self.lanes[0].reading.lock().await;
+        Ok(self.read_entries(handle, 0, from, last).await?.entries)
+    }
+
     async fn read_entries(
         &self,
         handle: &PartitionHandle,

@@ -41,6 +41,8 @@ use tokio::sync::oneshot;
 
 use self::batches::Batches;
 use self::timings::RequestKey;
+use crate::admin_api::chaos::DiskFaults;
+use crate::admin_api::report::RecentSyncs;
 use crate::client_ids::ClientIds;
 use crate::clocks::{Clocks, micros};
 use crate::event_feed::EventFeed;
@@ -135,6 +137,8 @@ pub(crate) struct PartitionHandle {
     replies: Mutex<Vec<(Token, Reply, LogIndex)>>,
     has_replies: tokio::sync::Notify,
     pub(crate) events: EventFeed,
+    pub(crate) recent_syncs: Arc<RecentSyncs>,
+    pub(crate) disk_faults: Arc<DiskFaults>,
     /// How often the leader has changed.
     leader_changes: AtomicU64,
     /// The time that the log thread needs for a frame, in seconds.
@@ -304,6 +308,8 @@ impl PartitionHandle {
             replies: Mutex::default(),
             has_replies: tokio::sync::Notify::new(),
             events: EventFeed::default(),
+            recent_syncs: Arc::default(),
+            disk_faults: Arc::default(),
             leader_changes: AtomicU64::new(0),
             sync_duration: latency_histogram(),
             measurements: Arc::default(),
@@ -871,6 +877,11 @@ impl PartitionHandle {
     /// Returns the state that readers see, if the local replica leads.
     pub(crate) fn view_of_leader(&self) -> Option<View> {
         lock(&self.status).as_ref().filter(|status| status.replica.is_leader)?;
+        lock(&self.view).clone()
+    }
+
+    /// Returns the state that readers see.
+    pub(crate) fn published_view(&self) -> Option<View> {
         lock(&self.view).clone()
     }
 

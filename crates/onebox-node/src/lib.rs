@@ -11,6 +11,7 @@
 //! `admin` (the admin client), `gateway_node` (a node without data), `settings`.
 
 pub mod admin;
+mod admin_api;
 mod admin_socket;
 pub mod archive;
 mod authentication;
@@ -51,8 +52,11 @@ mod turn_scheduler;
 mod waiting_backend;
 mod watchdog;
 
-pub use onebox_gateway::{Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner, refusal_to_json};
+pub use onebox_gateway::{
+    CONSOLE_POLICY, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner, refusal_to_json,
+};
 
+pub use admin_api::{Formats, MessageFormat};
 pub use clients::serve_shared_port;
 pub use event_feed::EventFormat;
 pub use gateway_node::serve_gateway;

@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::Instrument;
 
+use crate::admin_api::{AdminApi, Formats};
 use crate::admin_socket;
 use crate::authentication::Authentication;
 use crate::awaiting_cluster::AwaitingCluster;
@@ -29,7 +30,6 @@ use crate::cluster::{self, Cluster};
 use crate::cluster_key::ClusterKey;
 use crate::directory_lock::DirectoryLock;
 use crate::dispatcher_host::{self, Destinations};
-use crate::event_feed::EventFormat;
 use crate::folder::Folder;
 use crate::handle::PartitionHandle;
 use crate::identity;
@@ -106,7 +106,7 @@ impl From<String> for StartError {
 
 /// Serves until `stop` completes or the node fails. `specs` runs the specs that clients send. If it
 /// is `None`, the node rejects specs. `pages` are served besides the routes of the service.
-/// `event_format` converts events for subscribers. With `port`, the node does not listen for
+/// `formats` converts events and rows to JSON. With `port`, the node does not listen for
 /// clients itself.
 ///
 /// # Errors
@@ -116,7 +116,7 @@ pub fn serve(
     settings: &Settings,
     specs: Option<Arc<dyn SpecRunner>>,
     pages: Vec<Page>,
-    event_format: EventFormat,
+    formats: Formats,
     port: Option<Arc<SharedPort>>,
     stop: Pin<Box<dyn Future<Output = ()> + Send>>,
 ) -> Result<Exit, StartError> {
@@ -189,6 +189,7 @@ pub fn serve(
         }
         None => start_alone(&settings.data, &runtime, &partitions, node, schema.service)?,
     };
+    let admin = AdminApi::new(&partitions, &peers, settings, formats.clone());
     start_admin_socket(&settings.data, &runtime, peers);
     let (events_sender, mut events) = mpsc::unbounded_channel();
     for partition in opened {
@@ -204,7 +205,7 @@ pub fn serve(
         specs,
         pages,
         prepare_threads: PrepareThreads::new(settings.prepare_threads),
-        replicas: Replicas::Local { event_format, data },
+        replicas: Replicas::Local { event_format: formats.event, data, admin },
         authentication,
     });
     partitions.event_requests.set_backend(&backend);

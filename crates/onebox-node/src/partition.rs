@@ -132,6 +132,7 @@ pub(crate) fn start(parts: PartitionParts) {
             do_work(&*disk, &received_work, &scheduler)
         }
     });
+    let (recent_syncs, disk_faults) = (handle.recent_syncs.clone(), handle.disk_faults.clone());
     let span = span_of(handle.partition, handle.partitions);
     let sync_duration = handle.sync_duration.clone();
     let measurements = Arc::clone(&handle.measurements);
@@ -170,7 +171,9 @@ pub(crate) fn start(parts: PartitionParts) {
             scheduler.run_log_thread(|frame| {
                 let started = Instant::now();
                 let last = frame.batch.entries.last().map(|entry| entry.index);
+                disk_faults.delay_sync();
                 let written = write_frame(&mut writer, frame);
+                recent_syncs.add(started);
                 if let Some(last) = last {
                     measurements.synced.add(last, clocks.uptime());
                 }
@@ -295,6 +298,9 @@ impl ReplicaHost {
         let mut inputs = vec![Input::Tick];
         if self.ticks.is_multiple_of(DISK_FREE_TICKS) {
             match self.disk.free_bytes() {
+                Ok(_) if self.effects.handle.disk_faults.is_full() => {
+                    inputs.push(Input::DiskFree { bytes: 0 })
+                }
                 Ok(bytes) => inputs.push(Input::DiskFree { bytes }),
                 Err(fault) => tracing::warn!(%fault, "cannot determine the free disk space"),
             }

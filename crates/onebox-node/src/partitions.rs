@@ -19,6 +19,7 @@ use onebox_service::{Code, Refusal, Service, Time};
 use onebox_store::LogIndex;
 use tokio::time::Instant;
 
+use crate::admin_api::report::Report;
 use crate::client_ids::partition_of_request_id;
 use crate::gateway_node::requests::EventRequests;
 use crate::handle::{PartitionHandle, PartitionStatus};
@@ -398,6 +399,10 @@ impl PeerHandler for Partitions {
     fn handle_request(&self, responder: Responder, request: PeerRequest) {
         if let Some(RequestBody::Events(request)) = request.body {
             return self.event_requests.handle(responder, request);
+        }
+        if let (Some(RequestBody::Report(())), Some(peers)) = (&request.body, self.peers.get()) {
+            let (number, reply) = (responder.number, Report::of(self, peers).reply());
+            return responder.respond(PeerResponse::reply(number, reply, LogIndex(0), Time(0)));
         }
         match self.get(request.partition) {
             Some(handle) => handle.handle_request(responder, request),

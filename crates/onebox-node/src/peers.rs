@@ -96,6 +96,8 @@ pub(crate) struct Peers {
     /// The outboxes of the nodes with a connection.
     outboxes: Mutex<HashMap<u64, Outbox>>,
     observers: Observers,
+    /// An injected fault: the node to which nothing is sent.
+    cut: Mutex<Option<u64>>,
     /// The nodes with a connecting task, and a signal that the node has connected to this one.
     connecting: Mutex<HashMap<u64, Arc<Notify>>>,
     /// The reason of the last rejected handshake. The same reason is not logged again.
@@ -120,6 +122,7 @@ impl Peers {
             security,
             registry: Mutex::new(registry),
             outboxes: Mutex::default(),
+            cut: Mutex::default(),
             observers: Observers::default(),
             connecting: Mutex::default(),
             last_rejection: Mutex::default(),
@@ -135,12 +138,21 @@ impl Peers {
         &self.local.cluster
     }
 
+    pub(crate) fn local_node(&self) -> u64 {
+        self.local.node
+    }
+
+    /// Treats a node as disconnected. `None` ends this injected fault.
+    pub(crate) fn cut_link(&self, node: Option<u64>) {
+        *lock(&self.cut) = node;
+    }
+
     /// Adds a packet to the outbox of a node.
     pub(crate) fn send(&self, to: u64, packet: Packet) -> Result<(), SendError> {
         if observers::is_observer(to) {
             return self.observers.send(to, packet);
         }
-        match lock(&self.outboxes).get(&to) {
+        match lock(&self.outboxes).get(&to).filter(|_| *lock(&self.cut) != Some(to)) {
             Some(outbox) => outbox.send(packet),
             None => Err(SendError::NotConnected),
         }
@@ -148,7 +160,8 @@ impl Peers {
 
     /// Lists all nodes of the registry, including this one.
     pub(crate) fn known(&self) -> Vec<KnownPeer> {
-        let connected: HashSet<u64> = lock(&self.outboxes).keys().copied().collect();
+        let mut connected: HashSet<u64> = lock(&self.outboxes).keys().copied().collect();
+        connected.retain(|node| *lock(&self.cut) != Some(*node));
         let is_connected = |node: u64| node == self.local.node || connected.contains(&node);
         lock(&self.registry)
             .all()

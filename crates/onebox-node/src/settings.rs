@@ -90,6 +90,8 @@ pub struct Settings {
     pub host: String,
     /// Whether this node becomes a voter. Otherwise it stays a learner.
     pub vote: bool,
+    /// Whether the admin API injects faults.
+    pub chaos: bool,
     /// The number of partitions of a new cluster. 0 selects the number of the existing cluster, or
     /// 1 for a new one.
     pub partitions: u32,
@@ -180,6 +182,7 @@ impl Default for Settings {
             peer_address: String::new(),
             host: String::new(),
             vote: true,
+            chaos: false,
             partitions: 0,
             peers: String::new(),
             peer_clear_text: false,
@@ -266,6 +269,7 @@ pub const SETTINGS: &[SettingDoc] = &[
         "name of the machine, rack or room; at most one node with the same host becomes a voter",
     ),
     doc("vote", "whether this node becomes a voter after it has joined a cluster"),
+    doc("chaos", "whether administrators can inject faults, as in `demo`; never in production"),
     doc(
         "partitions",
         "number of partitions of a new cluster, each with its own log, writer and leader; it cannot \

@@ -33,6 +33,7 @@ pub mod formation;
 mod history_transfer;
 mod index_fill;
 pub mod input;
+pub mod inspection;
 mod leader;
 mod leadership_transfer;
 pub mod limits;

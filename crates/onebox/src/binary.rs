@@ -330,12 +330,12 @@ fn serve(
         Err(fault) => return failed(fault.to_string()),
     };
     let pages = crate::web::pages(&service, web);
-    let events = crate::web::event_format(service.schema());
+    let formats = crate::web::formats(service.schema());
     let stop = Box::pin(stop_requested(arguments.get_flag("stop-at-end-of-input")));
     if let Some(source) = commands::second_site::source(arguments) {
         return end(onebox_node::second_site::follow(&service, &settings, source, pages, stop));
     }
-    end(onebox_node::serve(service, &settings, specs, pages, events, None, stop))
+    end(onebox_node::serve(service, &settings, specs, pages, formats, None, stop))
 }
 
 fn gateway(

@@ -97,11 +97,11 @@ impl Services {
             let (port, stopping, ended) = (Arc::clone(&port), stopping.clone(), ended.clone());
             let serve = move || {
                 let pages = web::pages(&binary.service, binary.web);
-                let events = web::event_format(binary.service.schema());
+                let formats = web::formats(binary.service.schema());
                 let stop = Box::pin(until_dropped(stopping));
                 let service = binary.service;
                 let end =
-                    onebox_node::serve(service, &settings, None, pages, events, Some(port), stop);
+                    onebox_node::serve(service, &settings, None, pages, formats, Some(port), stop);
                 // The receiver exists until all nodes have ended.
                 let _ = ended.send(end);
             };

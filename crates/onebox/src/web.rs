@@ -2,6 +2,7 @@
 //! and try it, and typed clients. All of it comes from the schema and the specs. A service can add
 //! pages of its own.
 
+pub(crate) mod console;
 pub(crate) mod describe;
 mod openapi;
 pub(crate) mod python;
@@ -9,7 +10,7 @@ pub(crate) mod typescript;
 
 use std::sync::Arc;
 
-use onebox_node::{EventFormat, Page};
+use onebox_node::{EventFormat, Formats, Page};
 use onebox_service::{Schema, Service};
 use onebox_spec::Catalogue;
 use prost_reflect::{DynamicMessage, SerializeOptions};
@@ -26,6 +27,20 @@ pub struct WebFile {
 
 const INDEX: &str = "/web/index.html";
 const DOCS: &str = include_str!("web/docs.html");
+
+/// Returns the conversions of events, rows and requests to JSON.
+pub(crate) fn formats(schema: &'static Schema) -> Formats {
+    let catalogue = Catalogue::new(schema);
+    let convert = move |name: &str, bytes: &[u8]| {
+        let decoded = DynamicMessage::decode(catalogue.find(name)?, bytes).ok()?;
+        let options = SerializeOptions::new().skip_default_fields(false);
+        decoded.serialize_with_options(serde_json::value::Serializer, &options).ok()
+    };
+    Formats {
+        event: event_format(schema),
+        message: Arc::new(move |name, bytes| convert(name, bytes).unwrap_or_default()),
+    }
+}
 
 /// Returns the format of the events that subscribers receive.
 pub(crate) fn event_format(schema: &'static Schema) -> EventFormat {
@@ -69,11 +84,12 @@ pub(crate) fn pages(service: &Arc<dyn Service>, files: &'static [WebFile]) -> Ve
         content: Arc::new(|| file.content.to_vec()),
     };
     pages.extend(files.iter().find(|file| file.path == INDEX).map(|index| page("/web/", index)));
-    pages.extend(files.iter().map(|file| page(file.path, file)));
+    pages.push(page(console::PATH, &console::INDEX));
+    pages.extend(files.iter().chain(console::FILES).map(|file| page(file.path, file)));
     pages
 }
 
-fn media_type(path: &str) -> &'static str {
+pub(crate) fn media_type(path: &str) -> &'static str {
     match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
         "html" => "text/html; charset=utf-8",
         "css" => "text/css; charset=utf-8",

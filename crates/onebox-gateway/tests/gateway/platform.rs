@@ -66,6 +66,8 @@ async fn the_index_lists_methods_and_routes() {
                     "POST /onebox/v1/outboxes/{name}:skip",
                     "POST /onebox/v1/outboxes/{name}:reset",
                     "POST /onebox/v1/sources/{name}:seek",
+                    "GET /onebox/v1/admin/{name}",
+                    "POST /onebox/v1/admin/{name}",
                     "GET /about"
                   ],
                   "grpc": [

@@ -101,8 +101,8 @@ impl PartitionHandle {
                     self.published(),
                 );
             }
-            // `Partitions` handles the reads of events.
-            Some(RequestBody::Events(_)) | None => {
+            // `Partitions` handles the reads of events, and reports.
+            Some(RequestBody::Events(_) | RequestBody::Report(())) | None => {
                 self.respond(ReplyTo::Peer(responder), wire::unsupported(), LogIndex(0))
             }
         }

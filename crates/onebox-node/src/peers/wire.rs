@@ -113,7 +113,7 @@ pub(crate) struct PeerRequest {
     pub(crate) number: u64,
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
-    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20")]
     pub(crate) body: Option<RequestBody>,
 }
 
@@ -131,6 +131,9 @@ pub(crate) enum RequestBody {
     /// Queries the status of the partition on the receiving node.
     #[prost(message, tag = "7")]
     Status(()),
+    /// Queries the condition of the receiving node, for the admin API.
+    #[prost(message, tag = "20")]
+    Report(()),
     /// Creates a cluster. Only a node without a cluster accepts this.
     #[prost(message, tag = "8")]
     CreateCluster(CreateClusterMessage),

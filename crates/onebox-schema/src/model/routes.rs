@@ -14,7 +14,8 @@ use crate::declaration::Declaration;
 use crate::options::{self, HttpRule};
 
 /// First path segments of onebox's own routes.
-const RESERVED_PREFIXES: [&str; 6] = ["onebox", "health", "docs", "openapi.json", "metrics", "web"];
+const RESERVED_PREFIXES: [&str; 7] =
+    ["onebox", "console", "health", "docs", "openapi.json", "metrics", "web"];
 
 /// Returns the routes of a method: the main binding, then the additional bindings.
 pub(crate) fn read(method: &MethodDescriptor, read_only: bool) -> Result<Vec<Route>, SchemaError> {

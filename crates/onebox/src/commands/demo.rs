@@ -5,13 +5,13 @@
 //! with the data of the service.
 
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_service::{Schema, Service};
 use tokio::runtime::{Handle, Runtime};
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
 
 use self::clients::{Clients, Context};
@@ -36,6 +36,9 @@ const CLIENTS: usize = 16;
 const KILL_EVERY: Duration = Duration::from_secs(5);
 /// The time between the kill of a node and its restart.
 const DEAD_FOR: Duration = Duration::from_millis(1_500);
+/// The interval between two counts during the load, and the wait for the writes in flight.
+const COUNT_EVERY: Duration = Duration::from_secs(1);
+const COUNT_WAIT_MAX: Duration = Duration::from_millis(50);
 /// The limits of the arguments. The demo keeps every write in memory, to check it at the end.
 const DURATION_SECONDS_MAX: u64 = 300;
 const RATE_MAX: i64 = 1_000;
@@ -73,6 +76,12 @@ pub(crate) fn command() -> Command {
                 .default_value("500")
                 .help("Writes per second, at most 1000"),
         )
+        .arg(
+            Arg::new("manual")
+                .long("manual")
+                .action(ArgAction::SetTrue)
+                .help("Kills no leader by itself; you cause the faults on the live page"),
+        )
 }
 
 /// Runs the demo.
@@ -90,8 +99,9 @@ pub(crate) fn run(
         return Err("--duration must be at least 1s and at most 5m".to_owned());
     }
     let rate = *arguments.get_one::<u32>("rate").expect("it has a default");
-    let is_stopped = Notify::new();
-    let demo = demo(service.schema(), load, duration, rate, &is_stopped);
+    let is_stopped = Arc::new(Notify::new());
+    let kill_every = (!arguments.get_flag("manual")).then_some(KILL_EVERY);
+    let demo = demo(service.schema(), load, duration, rate, kill_every, &is_stopped);
     let outcome = run_until_second_signal(demo, &is_stopped)?;
     Ok(if outcome.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -127,21 +137,33 @@ async fn demo(
     mut load: Box<dyn Load>,
     duration: Duration,
     rate: u32,
-    is_stopped: &Notify,
+    kill_every: Option<Duration>,
+    is_stopped: &Arc<Notify>,
 ) -> Result<Outcome, String> {
     let nodes = Arc::new(Nodes::new(schema.name, vec![schema], duration)?);
     let _cleanup = Cleanup(Arc::clone(&nodes));
     let timeline = Arc::clone(nodes.timeline());
-    let shown = Arc::clone(&timeline);
-    let page = page::serve(include_str!("demo/page.html"), move |_, path| {
-        (path == "/timeline").then(|| shown.json())
+    let kill = Arc::new(Notify::new());
+    let page = page::serve(page::Site::Console, {
+        let (timeline, kill, is_stopped) = (timeline.clone(), kill.clone(), is_stopped.clone());
+        // Commands use DELETE, which pages of other origins cannot send.
+        move |verb, path| {
+            match (verb, path) {
+                ("GET", "/timeline") => {}
+                ("DELETE", "/leader") => kill.notify_one(),
+                ("DELETE", "/load") => is_stopped.notify_one(),
+                _ => return None,
+            }
+            Some(timeline.json())
+        }
     })?;
+    let kills = kill_every.map(|it| format!(" Every {} s the leader is killed.", it.as_secs()));
     print(&format!(
-        "Three nodes run on this machine. Every {} s the leader is killed.\n\
+        "Three nodes run on this machine.{}\n\
          Live page: http://{page}\n\
          Ctrl-C ends the load and starts the checks.\n\
          \n",
-        KILL_EVERY.as_secs()
+        kills.unwrap_or_default()
     ))?;
 
     timeline.set_phase("starting");
@@ -171,13 +193,15 @@ async fn demo(
         codec,
         load: Arc::clone(&load),
         timeline: Arc::clone(&timeline),
+        writing: Arc::default(),
     };
     let mut clients = Clients::start(CLIENTS, rate, &context);
     tokio::select! {
         () = tokio::time::sleep(duration) => {}
         () = is_stopped.notified() => {}
         why = clients.failure() => return Err(why),
-        failed = kill_leaders(&nodes) => failed?,
+        failed = kill_leaders(&nodes, kill_every, &kill) => failed?,
+        () = count_while_watched(&nodes, &context) => {}
         failed = print_every_second(&timeline) => failed?,
     }
     let writes = clients.stop().await?;
@@ -188,10 +212,7 @@ async fn demo(
     print(&format!("\nChecking {} writes.\n\n", grouped(totals.acknowledged)))?;
     nodes.start_dead()?;
     nodes.await_ready().await?;
-    let counted = spawn_blocking(move || {
-        let load = load.lock().unwrap_or_else(PoisonError::into_inner);
-        load.count_writes(&service)
-    });
+    let counted = spawn_blocking(move || load.blocking_lock().count_writes(&service));
     let held = counted.await.map_err(|panic| panic.to_string())??;
     // Do this last, because repeating a lost write makes it take effect.
     let unknown = clients::count_unknown(&client, writes).await?;
@@ -223,20 +244,48 @@ async fn demo(
     Ok(outcome)
 }
 
-/// Kills the leader every five seconds, and starts it again. Returns only if a node fails for
-/// another reason.
-async fn kill_leaders(nodes: &Nodes) -> Result<(), String> {
-    let mut kill_at = Instant::now() + KILL_EVERY;
+/// Kills the leader at an interval and on request, and starts it again. Returns only if a node fails
+/// for another reason.
+async fn kill_leaders(
+    nodes: &Nodes,
+    every: Option<Duration>,
+    requested: &Notify,
+) -> Result<(), String> {
+    let mut killed_at = Instant::now();
     loop {
-        tokio::time::sleep_until(kill_at.into()).await;
-        nodes.check_processes()?;
-        if nodes.leader(0).is_some_and(|leader| nodes.kill(leader)) {
-            kill_at = Instant::now() + KILL_EVERY;
-            tokio::time::sleep(DEAD_FOR).await;
-            nodes.start_dead()?;
-        } else {
-            // A node is still catching up. Killing the leader now would leave no majority.
-            kill_at = Instant::now() + Duration::from_millis(100);
+        let due = tokio::time::sleep_until((killed_at + every.unwrap_or_default()).into());
+        tokio::select! {
+            () = due, if every.is_some() => {}
+            () = requested.notified() => {}
+        }
+        // While a node is catching up, a kill would leave no majority.
+        while !nodes.leader(0).is_some_and(|leader| nodes.kill(leader)) {
+            nodes.check_processes()?;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        killed_at = Instant::now();
+        tokio::time::sleep(DEAD_FOR).await;
+        nodes.start_dead()?;
+    }
+}
+
+/// Compares the counts of the clients and the service while the page is open. The clients pause
+/// meanwhile, so the counts must be equal.
+async fn count_while_watched(nodes: &Nodes, context: &Context) {
+    let Context { client, codec, load, timeline, writing } = context;
+    loop {
+        tokio::time::sleep(COUNT_EVERY).await;
+        if timeline.is_watched(page::REQUEST_EVERY_MAX)
+            && let Some(leader) = nodes.leader(0)
+            && let Ok(_paused) = tokio::time::timeout(COUNT_WAIT_MAX, writing.write()).await
+        {
+            let (client, load) = (client.beginning_at(leader), Arc::clone(load));
+            let service =
+                ServiceClient { codec: codec.clone(), client, runtime: Handle::current() };
+            let held = spawn_blocking(move || load.blocking_lock().count_writes(&service));
+            if let Ok(Ok(held)) = held.await {
+                timeline.set_count(Outcome::new(timeline.totals().acknowledged, 0, held, true));
+            }
         }
     }
 }

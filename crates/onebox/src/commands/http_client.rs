@@ -83,6 +83,12 @@ impl HttpClient {
         HttpClient { client: outgoing_http::new_client(), nodes, service: None }
     }
 
+    /// Returns a client whose first node is this one.
+    pub(crate) fn beginning_at(&self, node: usize) -> HttpClient {
+        let nodes = [&self.nodes[node..], &self.nodes[..node]].concat().into();
+        HttpClient { nodes, ..self.clone() }
+    }
+
     /// Returns a client for one of several services behind the same port.
     pub(crate) fn of_service(&self, name: &'static str) -> HttpClient {
         HttpClient { service: Some(name), ..self.clone() }

@@ -84,7 +84,8 @@ fn required_role(path: &str) -> Option<&'static str> {
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     match path {
         "/" | "/docs" | "/openapi.json" => None,
-        "/onebox/v1/login" | "/console/login.js" => None,
+        "/onebox/v1/login" => None,
+        _ if begins(&["/console"]) => None,
         _ if begins(&["/health/", "/web"]) => None,
         _ if begins(&["/v1/", "/inventory.", "/onebox/v1/requests/"]) => Some(""),
         "/onebox/v1/calls" | "/onebox.v1.Calls/Stream" => Some(""),

@@ -16,6 +16,7 @@ mod balancers;
 mod call_streams;
 mod client;
 mod cluster;
+mod console;
 mod corruption;
 mod demo;
 mod drills;

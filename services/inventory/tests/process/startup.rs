@@ -141,7 +141,7 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 40] = [
+const SETTINGS: [&str; 44] = [
     "services",
     "service_tokens",
     "webhook_timeout_ms",
@@ -150,6 +150,7 @@ const SETTINGS: [&str; 40] = [
     "otlp_headers",
     "ack_policy",
     "durability",
+    "chaos",
     "gateway.responses_in_flight_bytes_max",
     "data",
     "listen",

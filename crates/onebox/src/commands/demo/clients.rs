@@ -2,11 +2,12 @@
 //! and keeps the response.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use onebox_simulator::Random;
+use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval_at};
 
@@ -21,6 +22,8 @@ pub(super) struct Context {
     pub(super) codec: Codec,
     pub(super) load: Arc<Mutex<Box<dyn Load>>>,
     pub(super) timeline: Arc<Timeline>,
+    /// Each write holds the shared lock until it is counted.
+    pub(super) writing: Arc<RwLock<()>>,
 }
 
 /// An acknowledged write.
@@ -77,7 +80,7 @@ impl Clients {
 async fn write(
     number: usize,
     (first, pace): (Instant, Duration),
-    Context { client, codec, load, timeline }: Context,
+    Context { client, codec, load, timeline, writing }: Context,
     is_stopped: Arc<AtomicBool>,
 ) -> Result<Vec<Write>, String> {
     let mut random = Random::stream(0, "demo", number as u64);
@@ -87,13 +90,11 @@ async fn write(
     let mut writes: Vec<Write> = Vec::new();
     while !is_stopped.load(Ordering::Acquire) {
         ticks.tick().await;
-        let call = {
-            let mut load = load.lock().unwrap_or_else(PoisonError::into_inner);
-            load.next_write(&mut random)
-        };
+        let sent = Instant::now();
+        let _writing = writing.read().await;
+        let call = load.lock().await.next_write(&mut random);
         let request = codec.request(call.method, &call.body)?;
         let key = format!("demo-{number}-{}", writes.len());
-        let sent = Instant::now();
         let response = client.send(&request, Some(&key), &mut node).await?;
         timeline.acknowledged(sent);
         writes.push(Write { request, key, response: hash(&response.body) });

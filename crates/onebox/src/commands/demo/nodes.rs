@@ -123,6 +123,7 @@ impl Nodes {
                     command.env_remove(name);
                 }
             }
+            command.env("ONEBOX_CHAOS", "true");
             command.env("ONEBOX_LOG_LEVEL", "error").env("ONEBOX_LOG_FORMAT", "text");
         })?;
         slot.process = Some(process);

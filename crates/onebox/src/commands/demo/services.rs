@@ -95,7 +95,9 @@ struct Demo {
 impl Demo {
     async fn run(self: Arc<Demo>, interrupted: &Notify) -> Result<ExitCode, String> {
         let demo = Arc::clone(&self);
-        let page = page::serve(self.scenario.page(), move |verb, path| demo.respond(verb, path))?;
+        let page = page::serve(page::Site::Html(self.scenario.page()), move |verb, path| {
+            demo.respond(verb, path)
+        })?;
         print(&format!(
             "Three nodes run on this machine. Every {} s a leader is killed.\n\
              Live page: http://{page}\n\

@@ -9,6 +9,8 @@ use serde::Serialize;
 
 /// The duration that one point of the curves covers.
 const SAMPLE_MILLIS: u64 = 250;
+/// The wait of a write that begins later after a kill has another cause.
+const KILL_EFFECT_MILLIS: u64 = 2_000;
 
 /// The role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -56,6 +58,8 @@ struct State {
     nodes: Vec<Node>,
     kills: Vec<Kill>,
     outcome: Option<Outcome>,
+    /// The last count during the load, or the first one that failed.
+    count: Option<Outcome>,
 }
 
 #[derive(Debug, Serialize)]
@@ -141,6 +145,7 @@ impl Timeline {
                 nodes: nodes.map(node).collect(),
                 kills: Vec::new(),
                 outcome: None,
+                count: None,
             }),
         }
     }
@@ -164,6 +169,13 @@ impl Timeline {
         phase.clone_into(&mut self.state().phase);
     }
 
+    pub(super) fn set_count(&self, count: Outcome) {
+        let mut state = self.state();
+        if state.count.as_ref().is_none_or(Outcome::is_good) {
+            state.count = Some(count);
+        }
+    }
+
     pub(super) fn set_outcome(&self, outcome: Outcome) {
         self.state().outcome = Some(outcome);
     }
@@ -183,6 +195,7 @@ impl Timeline {
         state.acknowledged += 1;
         state.longest_pause = state.longest_pause.max(wait);
         if let Some(kill) = state.kills.last_mut()
+            && now.saturating_sub(wait) <= kill.at + KILL_EFFECT_MILLIS
             && wait > kill.pause.1 - kill.pause.0
         {
             kill.pause = (now.saturating_sub(wait), now);

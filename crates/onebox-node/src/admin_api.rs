@@ -1,0 +1,255 @@
+//! The admin API over HTTP, which the console uses. docs/console.md describes it.
+//!
+//! Reads use a view on a thread of their own, and never the writer. Commands use the admin client,
+//! like the command line.
+
+mod actions;
+pub(crate) mod chaos;
+mod data;
+mod limits;
+mod overlay;
+mod problems;
+mod recorder;
+pub(crate) mod report;
+
+use std::sync::Arc;
+
+use onebox_gateway::AdminRequest;
+use onebox_replica::inspection;
+use onebox_service::{Code, Fault, Refusal, Schema, TenantId, version};
+use onebox_store::state::View;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+
+use self::actions::Action;
+use self::limits::{READ_TIME_MAX, READS_MAX, WEBHOOK_PROBLEMS_MAX, WEBHOOKS_SEARCHED_MAX};
+use self::recorder::Recorder;
+use self::report::{Cluster, Member};
+use crate::admin::{self, Command, TimerAction, TimerCommand};
+use crate::backend::find_tenant;
+use crate::event_feed::EventFormat;
+use crate::handle::PartitionHandle;
+use crate::partitions::Partitions;
+use crate::peers::Peers;
+use crate::settings::Settings;
+
+/// Returns the JSON of an encoded message with this full name, or null.
+pub type MessageFormat = Arc<dyn Fn(&str, &[u8]) -> Value + Send + Sync>;
+
+/// Converts the messages of a schema to JSON.
+#[derive(Clone)]
+pub struct Formats {
+    /// Converts events.
+    pub event: EventFormat,
+    /// Converts rows and requests.
+    pub message: MessageFormat,
+}
+
+pub(crate) struct AdminApi {
+    partitions: Arc<Partitions>,
+    peers: Arc<Peers>,
+    settings: Settings,
+    formats: Formats,
+    /// One for each partition.
+    recorders: Vec<Arc<Recorder>>,
+    reads: Arc<Semaphore>,
+    /// One command at a time: two drains that are safe alone can remove a majority together.
+    commands: Semaphore,
+    faults: Arc<Semaphore>,
+}
+
+/// The inputs of a read about one tenant.
+struct TenantRead {
+    request: AdminRequest,
+    schema: &'static Schema,
+    formats: Formats,
+    tenant: TenantId,
+    view: View,
+    recorder: Arc<Recorder>,
+}
+
+impl AdminApi {
+    pub(crate) fn new(
+        partitions: &Arc<Partitions>,
+        peers: &Arc<Peers>,
+        settings: &Settings,
+        formats: Formats,
+    ) -> Arc<AdminApi> {
+        Arc::new(AdminApi {
+            partitions: Arc::clone(partitions),
+            peers: Arc::clone(peers),
+            settings: settings.clone(),
+            formats,
+            recorders: partitions.all().map(|_| Arc::default()).collect(),
+            reads: Arc::new(Semaphore::new(READS_MAX)),
+            commands: Semaphore::new(1),
+            faults: Arc::new(Semaphore::new(1)),
+        })
+    }
+
+    pub(crate) async fn handle(self: Arc<Self>, request: AdminRequest) -> Result<Vec<u8>, Refusal> {
+        let response = match (request.is_command, &request.name[..]) {
+            (false, "cluster") => self.cluster().await,
+            (false, "schema") => data::schema(self.schema()),
+            (false, "rows") => self.read_tenant(request, data::rows).await?,
+            (false, "changes") => self.read_tenant(request, data::changes).await?,
+            (false, "timers") => self.read_tenant(request, data::timers).await?,
+            (true, "recording") => {
+                for (recorder, handle) in self.recorders.iter().zip(self.partitions.all()) {
+                    recorder.start(handle)?;
+                }
+                json!({})
+            }
+            (true, "cluster" | "timers") => {
+                // The task keeps its permit even if the caller disconnects.
+                tokio::spawn(self.command(request)).await.map_err(internal)??;
+                json!({})
+            }
+            (true, "faults") if self.settings.chaos => {
+                let permit = Arc::clone(&self.faults).try_acquire_owned();
+                let permit =
+                    permit.map_err(|_| rejected("another fault is active; retry later"))?;
+                chaos::inject(&self.partitions, &self.peers, &request, permit)?;
+                json!({})
+            }
+            (true, "faults") => return Err(rejected("only the nodes of `demo` accept faults")),
+            _ => {
+                let message = "there is no such operation; see docs/console.md#admin-api";
+                return Err(Refusal::platform(Code::NotFound, message));
+            }
+        };
+        Ok(response.to_string().into_bytes())
+    }
+
+    fn schema(&self) -> &'static Schema {
+        self.partitions.service().schema()
+    }
+
+    fn views(&self) -> Result<Vec<View>, Refusal> {
+        self.partitions.all().map(|handle| view_of(handle)).collect()
+    }
+
+    async fn cluster(&self) -> Value {
+        let cluster = Cluster::collect(&self.partitions, &self.peers).await;
+        let (program, at) = (self.schema().name, self.address());
+        let mut problems = problems::find(&cluster, program, &at);
+        let views = self.views();
+        let stored = self.read(move || {
+            let read = |view: &View| {
+                let webhooks = inspection::failing_webhooks(view, WEBHOOKS_SEARCHED_MAX)?;
+                Ok((version::active(view)?, webhooks))
+            };
+            views?.iter().map(read).collect::<Result<Vec<_>, Fault>>().map_err(unreadable)
+        });
+        // The reports of the nodes matter most if this node cannot read its rows.
+        let stored = stored.await.unwrap_or_default();
+        let webhooks = stored.iter().flat_map(|(_, webhooks)| webhooks).take(WEBHOOK_PROBLEMS_MAX);
+        problems.extend(webhooks.map(|(tenant, row)| problems::of_webhook(program, tenant, row)));
+        let describe = |member: &Member| {
+            let actions = Action::offered(&cluster, member).map(|action| {
+                json!({ "action": action, "refusal": action.check(&cluster, member).err() })
+            });
+            let mut described = json!(member);
+            described["actions"] = actions.collect();
+            described
+        };
+        json!({
+            "node": report::name(self.peers.local_node()),
+            "activeVersion": stored.iter().map(|(version, _)| version).min(),
+            "nodes": cluster.members.iter().map(describe).collect::<Value>(),
+            "partitions": cluster.partitions,
+            "problems": problems,
+        })
+    }
+
+    /// Returns the address of this node for the admin client.
+    fn address(&self) -> String {
+        let own = self.peers.known().into_iter().find(|peer| peer.node == self.peers.local_node());
+        own.map(|peer| peer.address).unwrap_or_default()
+    }
+
+    async fn command(self: Arc<Self>, request: AdminRequest) -> Result<(), Refusal> {
+        let permit = self.commands.try_acquire();
+        let _permit = permit.map_err(|_| rejected("another command is running; retry later"))?;
+        let (schema, settings, at) = (self.schema(), self.settings.clone(), self.address());
+        let task = if request.name == "timers" {
+            let command = timer_command(&request)?;
+            tracing::info!(caller = request.caller, ?command, "executing an admin command");
+            tokio::task::spawn_blocking(move || {
+                admin::command_timers(schema, &settings, &at, &command).map(drop)
+            })
+        } else {
+            let command = self.cluster_command(&request).await?;
+            let shown = format!("{command:x?}");
+            tracing::info!(caller = request.caller, command = shown, "executing an admin command");
+            tokio::task::spawn_blocking(move || admin::command(schema, &settings, &at, command))
+        };
+        task.await.map_err(internal)?.map_err(rejected)
+    }
+
+    async fn cluster_command(&self, request: &AdminRequest) -> Result<Command, Refusal> {
+        let action: Action = serde_json::from_value(request.get("action").into())
+            .map_err(|_| invalid("field action: use transfer, promote, drain or remove"))?;
+        let cluster = Cluster::collect(&self.partitions, &self.peers).await;
+        let member = cluster.member(request.get("node"));
+        let member = member.ok_or_else(|| invalid("field node: use the id of a member"))?;
+        action.check(&cluster, member).map_err(rejected)?;
+        Ok(action.command(member.number))
+    }
+
+    async fn read_tenant(
+        &self,
+        request: AdminRequest,
+        read: fn(&TenantRead) -> Result<Value, Refusal>,
+    ) -> Result<Value, Refusal> {
+        let (handle, tenant) = find_tenant(&self.partitions, &request.tenant).await?;
+        let recorder = Arc::clone(&self.recorders[handle.partition as usize]);
+        let (schema, formats, view) = (self.schema(), self.formats.clone(), view_of(&handle)?);
+        self.read(move || read(&TenantRead { request, schema, formats, tenant, view, recorder }))
+            .await
+    }
+
+    /// Runs a read on a thread that may wait for the disk.
+    async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let result = tokio::time::timeout(READ_TIME_MAX, async {
+            let permit = Arc::clone(&self.reads).acquire_owned().await;
+            tokio::task::spawn_blocking(move || (read(), permit).0).await.map_err(internal)?
+        });
+        let message = "this node reads its rows too slowly; retry, or use another node";
+        result.await.map_err(|_| Refusal::platform(Code::Unavailable, message))?
+    }
+}
+
+fn timer_command(request: &AdminRequest) -> Result<TimerCommand, Refusal> {
+    let action = match request.get("action") {
+        "retry" => TimerAction::Retry,
+        "cancel" => TimerAction::Cancel,
+        _ => return Err(invalid("field action: use retry or cancel")),
+    };
+    let (tenant, id) = (request.tenant.clone(), data::parse_hex(request, "id")?);
+    Ok(TimerCommand { tenant, action: action as i32, id, only_failed: false })
+}
+
+fn view_of(handle: &PartitionHandle) -> Result<View, Refusal> {
+    let message = "this node is starting or stopping; use another node";
+    handle.published_view().ok_or_else(|| Refusal::platform(Code::Unavailable, message))
+}
+
+fn invalid(message: impl Into<String>) -> Refusal {
+    Refusal::platform(Code::InvalidArgument, message)
+}
+
+fn rejected(message: impl Into<String>) -> Refusal {
+    Refusal::platform(Code::FailedPrecondition, message)
+}
+
+fn unreadable(fault: Fault) -> Refusal {
+    Refusal::platform(Code::Unavailable, format!("{fault}; use another node"))
+}
+
+fn internal(error: tokio::task::JoinError) -> Refusal {
+    Refusal::platform(Code::Internal, error.to_string())
+}

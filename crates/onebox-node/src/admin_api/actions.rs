@@ -1,0 +1,119 @@
+//! Decides whether a command for a member is safe. The leader applies its own checks afterwards.
+
+use serde::{Deserialize, Serialize};
+
+use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX};
+use super::report::{Cluster, Member, Replica};
+use crate::admin::{Command, SameHost};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Action {
+    Transfer,
+    Promote,
+    Drain,
+    Remove,
+}
+
+impl Action {
+    /// Returns the actions that fit the role of a member.
+    pub(super) fn offered(cluster: &Cluster, member: &Member) -> impl Iterator<Item = Action> {
+        let leads = cluster.partitions.iter().all(|it| it.leader.as_ref() == Some(&member.id));
+        let first = if cluster.is_voter(member) { Action::Transfer } else { Action::Promote };
+        [first, Action::Drain, Action::Remove].into_iter().skip(usize::from(leads))
+    }
+
+    pub(super) fn command(self, node: u64) -> Command {
+        match self {
+            Action::Transfer => Command::Transfer(node),
+            Action::Promote => Command::Promote(node, SameHost::Refused),
+            Action::Drain => Command::Drain(node),
+            Action::Remove => Command::Remove(node),
+        }
+    }
+
+    /// Returns the reason if the action is not safe.
+    pub(super) fn check(self, cluster: &Cluster, member: &Member) -> Result<(), &'static str> {
+        let mut others = cluster.members.iter().filter(|other| other.id != member.id);
+        let keeps_majority = |removed: usize| {
+            let mut own = cluster.partitions.iter().filter(|it| it.voters.contains(&member.id));
+            own.all(|partition| {
+                let voters = partition.voters.iter().filter_map(|id| cluster.member(id));
+                let healthy = voters.filter(|it| it.id != member.id && is_healthy(cluster, it));
+                2 * healthy.count() > partition.voters.len() - removed
+            })
+        };
+        let shares_host = |other: &Member| {
+            !member.host.is_empty() && other.host == member.host && cluster.is_voter(other)
+        };
+        Err(match self {
+            Action::Transfer | Action::Promote if !is_healthy(cluster, member) => {
+                "the node is behind or not healthy; wait until it has caught up"
+            }
+            Action::Transfer
+                if cluster.clock_skew(member).unsigned_abs() > CLOCK_SKEW_MICROS_MAX =>
+            {
+                "the clock of the node is wrong; correct it first"
+            }
+            Action::Promote if others.clone().any(shares_host) => {
+                "another voter is on the same host; run the node on another host"
+            }
+            Action::Drain if member.report.is_none() => {
+                "the node does not respond; stop it on its machine"
+            }
+            Action::Drain | Action::Remove
+                if !keeps_majority(usize::from(self == Action::Remove)) =>
+            {
+                "the other healthy voters would not be a majority; repair or add a node first"
+            }
+            Action::Remove if has_all_events(member) && !others.any(has_all_events) => {
+                "only this node has all events; wait until another node has fetched them"
+            }
+            Action::Transfer | Action::Promote | Action::Drain | Action::Remove => return Ok(()),
+        })
+    }
+}
+
+pub(super) fn is_healthy(cluster: &Cluster, member: &Member) -> bool {
+    all(member, |it| it.is_ready && !it.is_disk_full) && cluster.lag(member) <= LAG_ENTRIES_MAX
+}
+
+fn has_all_events(member: &Member) -> bool {
+    all(member, |replica| replica.events_missing == 0)
+}
+
+fn all(member: &Member, holds: fn(&Replica) -> bool) -> bool {
+    member.report.is_some() && member.replicas().iter().all(holds)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Action::*;
+    use super::*;
+
+    #[track_caller]
+    fn check(change: fn(&mut Cluster), refused_for_b: &[Action]) {
+        let mut cluster = Cluster::example();
+        change(&mut cluster);
+        let mut refused = vec![Transfer, Promote, Drain, Remove];
+        refused.retain(|action| action.check(&cluster, &cluster.members[1]).is_err());
+        assert_eq!(refused, refused_for_b);
+    }
+
+    #[test]
+    fn unsafe_actions_are_refused() {
+        check(|_| {}, &[]);
+        check(|it| it.members[2].report = None, &[Drain, Remove]);
+        check(|it| it.replica_mut(2).applied = 0, &[Drain, Remove]);
+        check(|it| it.partitions[0].voters.truncate(2), &[Drain]);
+        check(|it| it.partitions[0].voters = vec!["b".to_owned()], &[Drain, Remove]);
+        check(|it| it.members[1].report = None, &[Transfer, Promote, Drain]);
+        check(|it| it.replica_mut(1).applied = 0, &[Transfer, Promote]);
+        check(|it| it.members[1].clock_ahead_micros = 600_000, &[Transfer]);
+        check(|it| it.members.iter_mut().for_each(|member| member.host.push('h')), &[Promote]);
+        check(
+            |it| [0, 2].into_iter().for_each(|n| it.replica_mut(n).events_missing = 1),
+            &[Remove],
+        );
+    }
+}

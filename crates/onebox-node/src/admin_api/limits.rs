@@ -1,0 +1,32 @@
+//! The limits of the admin API, and the thresholds of problems.
+
+use std::time::Duration;
+
+/// Threads that read rows at the same time.
+pub(super) const READS_MAX: usize = 2;
+/// The time of a read, including the wait for a thread.
+pub(super) const READ_TIME_MAX: Duration = Duration::from_secs(5);
+/// Rows, timers or requests in one response.
+pub(super) const PAGE_ITEMS_MAX: usize = 50;
+/// Rows or timers that one request searches.
+pub(super) const SEARCHED_ITEMS_MAX: usize = 10_000;
+/// The stored bytes after which a search ends. The last item may exceed them.
+pub(super) const SEARCHED_BYTES_MAX: usize = 1 << 20;
+/// Webhooks of a partition that are searched for problems.
+pub(super) const WEBHOOKS_SEARCHED_MAX: usize = 5_000;
+pub(super) const WEBHOOK_PROBLEMS_MAX: usize = 10;
+
+/// The time after which a recording ends, unless a request renews it.
+pub(super) const RECORDING_TIME_MAX: Duration = Duration::from_secs(15 * 60);
+/// The recorded requests of all partitions together.
+pub(super) const RECORDED_BYTES_MAX: usize = 32 << 20;
+/// The pause between two steps of a recorder.
+pub(super) const STEP_INTERVAL: Duration = Duration::from_millis(200);
+/// The work of all recorders in one step. Recorders skip the remaining requests.
+pub(super) const STEP_BYTES_MAX: usize = 1 << 20;
+
+/// The wait for the report of another node.
+pub(super) const REPORT_TIME_MAX: Duration = Duration::from_secs(2);
+pub(super) const LAG_ENTRIES_MAX: u64 = 1_000;
+pub(super) const SYNC_MICROS_MAX: u64 = 25_000;
+pub(super) const CLOCK_SKEW_MICROS_MAX: u64 = 500_000;

@@ -1,0 +1,248 @@
+//! Turns the reports of the members into problems: a cause in words, and the command that helps.
+
+use onebox_service::delivery::Subscription;
+use serde::Serialize;
+
+use super::actions::is_healthy;
+use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
+use super::report::{Cluster, Member, Partition, Replica};
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Problem {
+    kind: &'static str,
+    /// True if a partition cannot write.
+    is_critical: bool,
+    /// The id of the affected node, or empty.
+    node: String,
+    title: String,
+    advice: String,
+    command: String,
+}
+
+impl Problem {
+    fn new(kind: &'static str, title: String, advice: &str, command: &str) -> Problem {
+        Problem {
+            kind,
+            title,
+            advice: advice.into(),
+            command: command.into(),
+            ..Problem::default()
+        }
+    }
+}
+
+/// Returns the problems, the critical ones first. `at` is the address of this node.
+pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
+    let at = crate::admin_socket::directory(at).unwrap_or(at);
+    let command = |words: &str| format!("{program} {words} --at {at}");
+    let mut problems = Vec::from_iter(of_leaders(cluster, program, &command));
+    for member in &cluster.members {
+        let found = match member.report {
+            None => vec![of_silent_member(cluster, member, &command)],
+            Some(_) => of_member(cluster, member, program, &command),
+        };
+        problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
+    }
+    if cluster.members.iter().flat_map(Member::replicas).any(|replica| replica.is_paused) {
+        let title = "Timers, webhooks and messages are paused".to_owned();
+        let advice =
+            "This cluster was restored. Check that the original cluster has stopped, then resume:";
+        problems.push(Problem::new("paused", title, advice, &command("resume")));
+    }
+    problems
+}
+
+type Command<'c> = &'c dyn Fn(&str) -> String;
+
+fn of_leaders(cluster: &Cluster, program: &str, command: Command<'_>) -> Option<Problem> {
+    let mut partitions = cluster.partitions.iter().enumerate();
+    let (number, Partition { voters, .. }) = partitions.find(|(_, it)| it.leader.is_none())?;
+    let responding = voters.iter().filter_map(|id| cluster.member(id)?.report.as_ref()).count();
+    let problem = if 2 * responding <= voters.len() && !voters.is_empty() {
+        Problem::new(
+            "quorumLost",
+            format!("The quorum is lost: {responding} of {} voters respond", voters.len()),
+            "Writes stop, unless only this node is cut off. Start the missing nodes, or repair the \
+             network. Recover only if their disks are lost, because a recovery can lose writes:",
+            &format!("{program} cluster recover --data DATA --to NEW_DATA"),
+        )
+    } else {
+        let title = format!("Partition {number} has no leader");
+        let advice = "Writes wait for an election. If it takes several seconds, compare the nodes:";
+        Problem::new("noLeader", title, advice, &command("cluster status"))
+    };
+    Some(Problem { is_critical: true, ..problem })
+}
+
+fn of_silent_member(cluster: &Cluster, member: &Member, command: Command<'_>) -> Problem {
+    let reports = cluster.members.iter().filter_map(|other| other.report.as_ref());
+    let links: Vec<bool> = reports.map(|report| report.connected.contains(&member.id)).collect();
+    if links.contains(&true) && links.contains(&false) {
+        return of_link(format!("Only some nodes can connect to {}", member.address), command);
+    }
+    Problem::new(
+        "nodeDown",
+        format!("Node {} does not respond", member.address),
+        "Start the node again. If its machine is lost, start a new node, and run:",
+        &command(&format!("cluster replace {} NEW", member.id)),
+    )
+}
+
+fn of_link(title: String, command: Command<'_>) -> Problem {
+    let advice = "Check the network, the firewall and the certificates. Then compare the nodes:";
+    Problem::new("linkDown", title, advice, &command("cluster status"))
+}
+
+fn of_member(
+    cluster: &Cluster,
+    member: &Member,
+    program: &str,
+    command: Command<'_>,
+) -> Vec<Problem> {
+    let node = if cluster.members.len() > 1 { &member.address[..] } else { "this node" };
+    let mut problems = Vec::from_iter(of_disk(cluster, member, node, command));
+    let (lag, skew) = (cluster.lag(member), cluster.clock_skew(member));
+    let has_leaders = cluster.partitions.iter().all(|partition| partition.leader.is_some());
+    let unready = member.replicas().iter().find(|it| !it.is_ready && it.stall_micros == 0);
+    let advice = "The node catches up by itself. If it makes no progress, check its log, its disk \
+                  and its network. This command shows the progress:";
+    if let Some(replica) = unready.filter(|_| has_leaders) {
+        let title = format!("A replica on {node} is not ready: {}", replica.health);
+        problems.push(Problem::new("notReady", title, advice, &command("cluster status")));
+    } else if lag > LAG_ENTRIES_MAX {
+        let title = format!("A replica on {node} is {lag} entries behind");
+        problems.push(Problem::new("lag", title, advice, &command("cluster status")));
+    }
+    if skew.unsigned_abs() > CLOCK_SKEW_MICROS_MAX {
+        let direction = if skew > 0 { "ahead" } else { "behind" };
+        let title =
+            format!("The clock of {node} is {:.1} s {direction}", (skew as f64 / 1e6).abs());
+        let advice =
+            "A node with a wrong clock does not lead. Synchronize the clock on its machine:";
+        problems.push(Problem::new("clockSkewed", title, advice, "timedatectl set-ntp true"));
+    }
+    if let failures @ 1.. = largest(member, |replica| replica.archive_failures.into()) {
+        problems.push(Problem::new(
+            "archiveFailing",
+            format!("The archive fails on {node} (attempts: {failures})"),
+            "New writes have no backup, and the disk grows. The log of the node has the reason. \
+             Test the store with the settings of the node:",
+            &format!("{program} archive list"),
+        ));
+    }
+    let lacks = |from: &Member, to: &Member| {
+        to.report.is_some() && from.report.as_ref().is_some_and(|it| !it.connected.contains(&to.id))
+    };
+    for other in cluster.members.iter().filter(|other| other.id > member.id) {
+        if lacks(member, other) || lacks(other, member) {
+            problems.push(of_link(
+                format!("The link between {node} and {} is down", other.address),
+                command,
+            ));
+        }
+    }
+    problems
+}
+
+fn of_disk(
+    cluster: &Cluster,
+    member: &Member,
+    node: &str,
+    command: Command<'_>,
+) -> Option<Problem> {
+    let sync = |member: &Member| largest(member, |replica| replica.sync_micros);
+    let replace = command(&format!("cluster replace {} NEW", member.id));
+    let mut remedy = (
+        "Check the disk and its other users. If it is faulty, start a new node, and run:",
+        replace,
+    );
+    let (kind, condition) = if let stall @ 1.. = largest(member, |replica| replica.stall_micros) {
+        ("diskHanging", format!("hangs: a sync began {} s ago", stall / 1_000_000))
+    } else if member.replicas().iter().any(|replica| replica.is_disk_full) {
+        remedy.0 = "The node accepts no writes as a leader. Free space outside of its data \
+                    directory, or start a node with a larger disk, and run:";
+        ("diskFull", "is nearly full".to_owned())
+    } else if sync(member) > SYNC_MICROS_MAX {
+        let leads = cluster.partitions.iter().any(|it| it.leader.as_ref() == Some(&member.id));
+        let faster = cluster.members.iter().find(|other| {
+            cluster.is_voter(other) && is_healthy(cluster, other) && sync(other) <= SYNC_MICROS_MAX
+        });
+        if let Some(faster) = faster.filter(|_| leads) {
+            let advice = "Every write waits for the disk of the leader. Transfer the leadership:";
+            remedy = (advice, command(&format!("cluster transfer {}", faster.id)));
+        }
+        ("diskSlow", format!("is slow: a sync takes {} ms", sync(member) / 1_000))
+    } else {
+        return None;
+    };
+    Some(Problem::new(kind, format!("The disk of {node} {condition}"), remedy.0, &remedy.1))
+}
+
+fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
+    member.replicas().iter().map(value).max().unwrap_or(0)
+}
+
+pub(super) fn of_webhook(program: &str, tenant: &str, row: &Subscription) -> Problem {
+    let Subscription { name, error, parked, .. } = row;
+    let command = |verb| format!("{program} subscription {verb} {name} --tenant {tenant}");
+    let webhook = format!("The webhook {name} of the tenant {tenant}");
+    if error.is_empty() {
+        let title = format!("{webhook} has parked events: {parked}");
+        let advice = "Correct the receiver, then send the events again:";
+        return Problem::new("eventsParked", title, advice, &command("resend"));
+    }
+    let advice = format!(
+        "Last error: {error}. Repair the receiver. Its events wait, and onebox retries. This \
+         command stops the retries:"
+    );
+    Problem::new("webhookFailing", format!("{webhook} fails"), &advice, &command("pause"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn check(change: fn(&mut Cluster), expected: &[&str]) -> Vec<Problem> {
+        let mut cluster = Cluster::example();
+        change(&mut cluster);
+        let problems = find(&cluster, "shop", "a:1");
+        assert_eq!(problems.iter().map(|it| &it.title[..]).collect::<Vec<_>>(), expected);
+        problems
+    }
+
+    #[test]
+    fn each_cause_is_named() {
+        check(|_| {}, &[]);
+        check(|it| it.members[1].report = None, &["Node b does not respond"]);
+        check(|it| it.partitions[0].leader = None, &["Partition 0 has no leader"]);
+        check(|it| it.replica_mut(1).applied = 4_000, &[]);
+        check(|it| it.replica_mut(1).applied = 3_999, &["A replica on b is 1001 entries behind"]);
+        check(|it| it.replica_mut(1).is_disk_full = true, &["The disk of b is nearly full"]);
+        check(
+            |it| it.replica_mut(1).stall_micros = 3_000_000,
+            &["The disk of b hangs: a sync began 3 s ago"],
+        );
+        check(
+            |it| it.replica_mut(0).archive_failures = 2,
+            &["The archive fails on a (attempts: 2)"],
+        );
+        check(
+            |it| it.members[1..].iter_mut().for_each(|other| other.clock_ahead_micros = 2_000_000),
+            &["The clock of a is 2.0 s behind"],
+        );
+    }
+
+    #[test]
+    fn a_slow_leader_gets_a_transfer_to_a_fast_voter() {
+        let problems = check(
+            |it| (0..2).for_each(|member| it.replica_mut(member).sync_micros = 80_000),
+            &[
+                "The disk of a is slow: a sync takes 80 ms",
+                "The disk of b is slow: a sync takes 80 ms",
+            ],
+        );
+        assert_eq!(problems[0].command, "shop cluster transfer c --at a:1");
+    }
+}

@@ -1,0 +1,24 @@
+//! The files of the console. They are public, and contain no data.
+
+use super::WebFile;
+
+pub(crate) const PATH: &str = "/console";
+pub(crate) const INDEX: WebFile =
+    WebFile { path: "index.html", content: include_bytes!("console/index.html") };
+
+macro_rules! files {
+    ($($name:literal)+) => {
+        &[$(WebFile {
+            path: concat!("/console/", $name),
+            content: include_bytes!(concat!("console/", $name)),
+        }),+]
+    };
+}
+
+pub(crate) const FILES: &[WebFile] = files! {
+    "console.css" "main.js" "api.js" "view.js" "changes.js" "cluster.js" "requests.js" "data.js"
+    "events.js" "timers.js" "subscriptions.js" "tenants.js"
+};
+
+/// Only `demo` serves these files.
+pub(crate) const DEMO_FILES: &[WebFile] = files!("chaos.js");

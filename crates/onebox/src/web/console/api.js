@@ -1,0 +1,56 @@
+// Calls the admin API. In the demo, reads continue at another node if a node is dead.
+
+export const TOKEN = "onebox-token";
+export const isDemo = "demo" in document.body.dataset;
+const READ_MS_MAX = 10_000;
+
+/** The origins of the nodes. The first one receives the requests. */
+const origins = isDemo ? (await demo()).nodes.map(node => `http://${node.address}`) : [""];
+
+export async function demo(path = "/timeline", method = "GET") {
+  return (await fetch(path, { method })).json();
+}
+
+/** Returns the JSON of a route below /onebox/v1/. Empty parameters are omitted. */
+export async function get(path, { tenant, origin, ...parameters } = {}) {
+  const query = new URLSearchParams();
+  for (const [name, values] of Object.entries(parameters)) {
+    for (const value of [values].flat().filter(Boolean)) query.append(name, value);
+  }
+  if (query.size) path += `?${query}`;
+  for (let attempt = 1; ; attempt++) {
+    const tried = origin ?? origins[0];
+    try {
+      return await send(tried, path, tenant, { signal: AbortSignal.timeout(READ_MS_MAX) });
+    } catch (error) {
+      if (error.status || origin || attempt === origins.length) throw error;
+      if (origins[0] === tried) origins.push(origins.shift());
+    }
+  }
+}
+
+/** Sends a command, once. */
+export function post(path, { tenant, origin = origins[0], ...fields } = {}) {
+  return send(origin, path, tenant, { method: "POST", body: JSON.stringify(fields) });
+}
+
+/** Returns the results of all nodes that the page can reach. Fails if all fail. */
+export async function atEachNode(call) {
+  const results = await Promise.allSettled(origins.map(call));
+  if (results.every(result => result.reason)) throw results[0].reason;
+  return results.flatMap(result => result.value ?? []);
+}
+
+async function send(origin, path, tenant, options) {
+  const [headers, token] = [{}, sessionStorage.getItem(TOKEN)];
+  if (token) headers.Authorization = `Bearer ${token}`;
+  if (tenant) headers["Onebox-Tenant"] = tenant;
+  if (options.body) headers["Content-Type"] = "application/json";
+  const url = `${origin}/onebox/v1/${path}`;
+  const response = await fetch(url, { ...options, headers, cache: "no-store" }).catch(() => {
+    throw new Error("The node does not respond. Wait, or open the console of another node.");
+  });
+  if (response.ok) return response.json();
+  const { detail = response.statusText } = await response.json().catch(() => ({}));
+  throw Object.assign(new Error(detail), { status: response.status });
+}

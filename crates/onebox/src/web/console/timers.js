@@ -1,0 +1,29 @@
+// The page Timers: the requests that the service will execute later.
+
+import { get, post } from "./api.js";
+import {
+  action, badge, card, duration, fields, input, note, pager, shortName, shown, table, tabs, time,
+  toolbar,
+} from "./view.js";
+
+export async function render({ tenant, failed = "", from }) {
+  const { timers, next } = await get("admin/timers", { tenant, failed, from });
+  const send = (action, id) => () => post("admin/timers", { tenant, action, id });
+  return [
+    toolbar(input("tenant", "Tenant", "default"),
+      tabs("failed", failed, [["", "All"], ["true", "Failed"]])),
+    card(null, table(timers, {
+      Due: ({ due, everyMicros }) =>
+        [due ? time(due) : "–", everyMicros > 0 && note("every ", duration(everyMicros))],
+      Request: ({ type }) => shortName(type),
+      Data: ({ data }) => fields(data),
+      State: ({ failures, error }) =>
+        failures ? [badge(`failed ${failures}×`, "bad"), note(shown(error))] : badge("waiting"),
+      "": ({ id, failures, type, data }) => toolbar(
+        failures > 0 && action("Retry", {}, send("retry", id)),
+        action("Cancel", { question: [`This ${shortName(type)} will not execute: `, fields(data)] },
+          send("cancel", id))),
+    }, next ? "None of the searched timers has failed." : "The tenant has no such timers.")),
+    pager(next),
+  ];
+}
