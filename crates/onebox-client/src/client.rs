@@ -82,6 +82,8 @@ pub struct Client {
     current: Option<SessionId>,
     /// The current session, and earlier ones with requests in progress.
     sessions: BTreeMap<SessionId, Calls>,
+    /// Sessions that were left because of a wide window, and the uptime until which they are reused.
+    reusable: BTreeMap<SessionId, u64>,
     /// True while an attempt to open a session is in progress.
     is_opening: bool,
     /// The uptime from which a session may be opened again.
@@ -116,6 +118,7 @@ impl Client {
         Client {
             current: None,
             sessions: BTreeMap::new(),
+            reusable: BTreeMap::new(),
             is_opening: false,
             open_at: 0,
             unnumbered: Vec::new(),
@@ -196,9 +199,23 @@ impl Client {
         self.send(now, session, sequence);
         if window > NEW_SESSION_WINDOW {
             // While an old request is in progress, the client cannot acknowledge the responses to
-            // later ones, and the replicas must keep them. New requests therefore use a new
+            // later ones, and the replicas must keep them. New requests therefore use another
             // session.
-            self.open_session(now);
+            self.leave_session(now, session);
+        }
+    }
+
+    /// Prefers an earlier session to a new one. The backlog of a tenant widens the window again and
+    /// again, and each new session would occupy the replicas until it expires.
+    fn leave_session(&mut self, now: Now, session: SessionId) {
+        self.reusable.insert(session, now.uptime.saturating_add(KEEP_ALIVE_MICROS));
+        let has_room = |(id, until): &(&SessionId, &u64)| {
+            let calls = self.sessions.get(id).filter(|_| now.uptime < **until);
+            calls.is_some_and(|calls| calls.window() < NEW_SESSION_WINDOW / 2)
+        };
+        match self.reusable.iter().find(has_room) {
+            Some((earlier, _)) => self.current = Some(*earlier),
+            None => self.open_session(now),
         }
     }
 
@@ -277,7 +294,9 @@ impl Client {
     /// responses of these sessions until the sessions expire.
     fn remove_idle_sessions(&mut self) {
         let current = self.current;
-        self.sessions.retain(|session, calls| Some(*session) == current || calls.len() > 0);
+        self.sessions.retain(|session, calls| {
+            Some(*session) == current || calls.len() > 0 || self.reusable.contains_key(session)
+        });
     }
 
     fn reply(&mut self, now: Now, id: RequestId, reply: Reply) {
@@ -434,6 +453,7 @@ impl Client {
                 self.send(now, session, sequence);
             }
         }
+        self.reusable.retain(|_, until| now.uptime < *until);
         self.remove_idle_sessions();
         if let Some(session) = self.current
             && self.touched.saturating_add(KEEP_ALIVE_MICROS) <= now.uptime

@@ -192,6 +192,15 @@ fn a_wide_window_opens_a_new_session() {
     }
     assert_eq!(*harness.outcome(slow), done_outcome());
     assert_eq!(harness.results.len() as u64, NEW_SESSION_WINDOW + 1);
+
+    // The first request of session 2 has no reply, so its window becomes too wide as well.
+    for _ in 0..NEW_SESSION_WINDOW {
+        harness.call(LONG);
+        let attempt = harness.sent_one();
+        harness.reply(&attempt, done());
+    }
+    harness.call(LONG);
+    assert_eq!(numbers(&harness.sent_one()).0, 1, "the drained session is reused");
 }
 
 #[test]
