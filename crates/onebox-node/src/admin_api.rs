@@ -182,7 +182,16 @@ impl AdminApi {
             let command = self.cluster_command(&request).await?;
             let shown = format!("{command:x?}");
             tracing::info!(caller = request.caller, command = shown, "executing an admin command");
-            tokio::task::spawn_blocking(move || admin::command(schema, &settings, &at, command))
+            let stops_this_node =
+                matches!(command, Command::Drain(node) if node == self.peers.local_node());
+            let task = tokio::task::spawn_blocking(move || {
+                admin::command(schema, &settings, &at, command)
+            });
+            if stops_this_node {
+                // The shutdown waits for this request.
+                return Ok(());
+            }
+            task
         };
         task.await.map_err(internal)?.map_err(rejected)
     }
@@ -194,6 +203,12 @@ impl AdminApi {
         let member = cluster.member(request.get("node"));
         let member = member.ok_or_else(|| invalid("field node: use the id of a member"))?;
         action.check(&cluster, member).map_err(rejected)?;
+        let own = cluster.members.iter().find(|it| it.number == self.peers.local_node());
+        if action == Action::Drain
+            && own.is_some_and(|own| own.id != member.id && !actions::is_healthy(&cluster, own))
+        {
+            return Err(rejected("this node may have an old list of voters; use a healthy node"));
+        }
         Ok(action.command(member.number))
     }
 

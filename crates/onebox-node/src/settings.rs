@@ -526,6 +526,9 @@ impl Settings {
                 self.disk_free_min, self.segment_bytes
             ));
         }
+        if self.chaos && !self.listen.ip().is_loopback() {
+            return refuse("chaos is for development; it needs `listen` on loopback".to_owned());
+        }
         self.check_peers()?;
         self.check_clients()
     }

@@ -333,10 +333,11 @@ fn is_sampled(context: Option<TraceContext>) -> bool {
     context.is_some_and(|context| context.is_sampled)
 }
 
-/// Returns true for the codes that a valid request can receive from the platform.
+/// Returns true for the codes that a valid request can receive from the platform. Excludes
+/// RESOURCE_EXHAUSTED, because one throttled tenant would displace the failures of all others.
 fn is_failure(code: Code) -> bool {
-    use Code::{DataLoss, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown};
-    [DataLoss, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown].contains(&code)
+    use Code::{DataLoss, DeadlineExceeded, Internal, Unavailable, Unknown};
+    [DataLoss, DeadlineExceeded, Internal, Unavailable, Unknown].contains(&code)
 }
 
 #[cfg(test)]

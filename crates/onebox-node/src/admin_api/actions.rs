@@ -1,4 +1,4 @@
-//! Decides whether a command for a member is safe. The leader applies its own checks afterwards.
+//! Decides whether a command for a member is safe.
 
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +40,13 @@ impl Action {
             own.all(|partition| {
                 let voters = partition.voters.iter().filter_map(|id| cluster.member(id));
                 let healthy = voters.filter(|it| it.id != member.id && is_healthy(cluster, it));
-                2 * healthy.count() > partition.voters.len() - removed
+                let can_be_elected = |candidate| {
+                    let votes = healthy
+                        .clone()
+                        .filter(|it| reaches(it, candidate) && reaches(candidate, it));
+                    2 * votes.count() > partition.voters.len() - removed
+                };
+                healthy.clone().any(can_be_elected)
             })
         };
         let shares_host = |other: &Member| {
@@ -78,6 +84,10 @@ pub(super) fn is_healthy(cluster: &Cluster, member: &Member) -> bool {
     all(member, |it| it.is_ready && !it.is_disk_full) && cluster.lag(member) <= LAG_ENTRIES_MAX
 }
 
+fn reaches(from: &Member, to: &Member) -> bool {
+    from.id == to.id || from.report.as_ref().is_some_and(|report| report.connected.contains(&to.id))
+}
+
 fn has_all_events(member: &Member) -> bool {
     all(member, |replica| replica.events_missing == 0)
 }
@@ -103,6 +113,7 @@ mod tests {
     #[test]
     fn unsafe_actions_are_refused() {
         check(|_| {}, &[]);
+        check(|it| it.members[0].report.as_mut().unwrap().connected.truncate(2), &[Drain, Remove]);
         check(|it| it.members[2].report = None, &[Drain, Remove]);
         check(|it| it.replica_mut(2).applied = 0, &[Drain, Remove]);
         check(|it| it.partitions[0].voters.truncate(2), &[Drain]);

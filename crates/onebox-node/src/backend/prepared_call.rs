@@ -67,7 +67,9 @@ async fn prepare(
         let seed = entropy::<32>().map_err(unavailable)?;
         steps.prepare(&*service, &request, &input, Entropy::new(&seed), &signer)
     };
-    threads.run(tenant, work).await?
+    // A flood of logins must not fill the queue of another method.
+    let method = partitions.service().schema().info(call.method).name;
+    threads.run(&format!("{tenant}/{method}"), work).await?
 }
 
 async fn read(handle: &PartitionHandle, call: &Call, body: Vec<u8>) -> Outcome<Vec<u8>> {
@@ -89,7 +91,7 @@ fn unavailable(error: impl std::fmt::Display) -> Refusal {
 /// tenants take turns.
 pub(crate) struct PrepareThreads {
     threads: Arc<Semaphore>,
-    /// The queue of each tenant. Each call holds a reference.
+    /// The queue of each tenant and method. Each call holds a reference.
     queues: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
 

@@ -44,11 +44,12 @@ fn one_tenant_cannot_fill_the_queue() {
         let mut queue = FairQueue::default();
         for _ in 0..2 {
             let accepted = ["a", "b", "c", "d"].map(|tenant| {
-                (0..20)
-                    .filter_map(|_| {
-                        queue.has_room(&Item(tenant), max).then(|| queue.push(Item(tenant)))
-                    })
-                    .count()
+                let mut accepted = 0;
+                while accepted < 20 && queue.has_room(&Item(tenant), max) {
+                    queue.push(Item(tenant));
+                    accepted += 1;
+                }
+                accepted
             });
             assert_eq!(accepted, [14, 1, 1, 0]);
             while queue.pop().is_some() {}

@@ -40,7 +40,12 @@ impl Feature for LogIn {
     fn run(tx: &mut Tx<'_>, request: LogInRequest) -> Outcome<LogInResponse> {
         let LogInRequest { name, prepared, .. } = request;
         let PasswordCheck { matched_salt, grant } = prepared.unwrap_or_default();
-        let (policy, failures) = (policy::get(tx), tx.failures().get(&name).unwrap_or_default());
+        // The timer that removes the row does not fire while outgoing work is paused.
+        let failures = tx
+            .failures()
+            .get(&name)
+            .filter(|row| row.until.is_none_or(|until| until > tx.now().into()));
+        let (policy, failures) = (policy::get(tx), failures.unwrap_or_default());
         if failures.count >= policy.failures_max {
             return refuse(LockedOut { until: failures.until });
         }
