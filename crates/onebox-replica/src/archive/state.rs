@@ -251,11 +251,15 @@ impl ArchivedState {
     ///
     /// # Errors
     /// Returns the disk's fault.
-    pub fn into_snapshot(mut self) -> Result<StatePosition, Fault> {
+    pub fn into_snapshot(self) -> Result<StatePosition, Fault> {
+        self.into_file(SNAPSHOT_FILE)
+    }
+
+    fn into_file(mut self, name: &str) -> Result<StatePosition, Fault> {
         self.flush()?;
         let position = self.position();
         drop(self.executor);
-        self.staging.publish(CHECKPOINT_FILE, SNAPSHOT_FILE)?;
+        self.staging.publish(CHECKPOINT_FILE, name)?;
         Ok(position)
     }
 }
@@ -340,6 +344,7 @@ pub fn fetch_missing_state(
         return Staging(Arc::clone(disk)).clear().map(|()| None);
     }
     let log = log::open_offline(disk, options)?;
+    let missing = log.as_ref().and_then(|log| log.reader.missing());
     let (first, last) = log.map_or((1, 0), |log| (log.reader.first().0, log.reader.last().0));
     let is_joining = last == 0 && config.bootstrap == Bootstrap::Join;
     if !is_joining && first == 1 {
@@ -358,6 +363,10 @@ pub fn fetch_missing_state(
         return Ok(None);
     }
     state.advance(Moment::End, progress)?;
-    // A state before the log would restart the log, and so remove acknowledged entries.
+    if missing == Some((state.position().index, state.hash)) {
+        // The local entries continue exactly where the archive ends.
+        return state.into_file(CHECKPOINT_FILE).map(Some);
+    }
+    // A snapshot before the log would restart the log, and so remove acknowledged entries.
     (state.position().index.0 >= first).then(|| state.into_snapshot()).transpose()
 }

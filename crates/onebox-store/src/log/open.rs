@@ -350,6 +350,11 @@ fn check_term(
     match term_of(reader, applied)? {
         Some(term) if term == applied_term => Ok(()),
         None if applied == LogIndex(0) => Ok(()),
+        // A checkpoint from the archive can end just before the history.
+        None if applied.next() == reader.first() => {
+            reader.preceding = Some((applied, applied_term));
+            Ok(())
+        }
         term => {
             let what = format!(
                 "entry {applied} has {term:?} in the log, but {applied_term:?} in the checkpoint"

@@ -30,6 +30,8 @@ pub struct LogReader {
     /// The first entry available to peers.
     first_kept: LogIndex,
     index: Index,
+    /// The last entry of the checkpoint and its term, if the history begins after that entry.
+    pub(super) preceding: Option<(LogIndex, Term)>,
     /// The end of the durable log.
     end: LogPosition,
     buffer: Option<SegmentReader>,
@@ -185,6 +187,7 @@ impl LogReader {
             history,
             segments,
             first_kept,
+            preceding: None,
             index,
             end,
             buffer: None,
@@ -241,7 +244,11 @@ impl LogReader {
     /// Returns the term of an entry. The term is always known for the last entry in the checkpoint,
     /// for all later entries of the log, and for an entry that was just read.
     pub fn term(&self, index: LogIndex) -> Option<Term> {
-        self.index.term(index).or_else(|| self.history.cached(index).map(|entry| entry.term))
+        let preceding = self.preceding.filter(|(at, _)| *at == index).map(|(_, term)| term);
+        self.index
+            .term(index)
+            .or(preceding)
+            .or_else(|| self.history.cached(index).map(|entry| entry.term))
     }
 
     /// Returns the entries of `from <= index < to`: at least one, then as many as fit `bytes_max`
@@ -443,6 +450,7 @@ impl LogReader {
             history: self.history.fork(),
             segments: self.segments.clone(),
             first_kept: self.first_kept,
+            preceding: self.preceding,
             index: self.index.clone(),
             end: self.end,
             buffer: None,
