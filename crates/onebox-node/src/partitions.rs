@@ -338,9 +338,12 @@ impl Partitions {
         if statuses.len() < self.handles.len() {
             return;
         }
-        let current: BTreeSet<u64> =
+        let mut current: BTreeSet<u64> =
             statuses.iter().flat_map(|status| status.members.peers()).map(|peer| peer.0).collect();
         if let Some(peers) = self.peers.get() {
+            // A removed node can be added again for as long as it stays connected.
+            let connected = peers.known().into_iter().filter(|peer| peer.is_connected);
+            current.extend(connected.map(|peer| peer.node).filter(|node| members.contains(node)));
             members
                 .difference(&current)
                 .filter(|node| **node != local_node)
