@@ -673,7 +673,7 @@ fn hooks() {
 fn refusals() {
     let refusal = |options: &str| {
         format!(
-            "message No {{\n option (onebox.refusal) = {{ {options} }};\n uint64 free = 1; repeated uint64 parts = 2; bytes raw = 3; string token = 4 [(onebox.field).secret = true]; }}"
+            "message No {{\n option (onebox.refusal) = {{ {options} }};\n uint64 free = 1; repeated uint64 parts = 2; bytes raw = 3; }}"
         )
     };
     check(&refusal("code: NOT_FOUND message: \"{{ only {free} }} left\""), expect!["compiles"]);
@@ -712,8 +712,18 @@ fn refusals() {
         strings can be inserted
     "#]],
     );
+    let with_secret = |options| {
+        refusal(options).replace("bytes raw = 3", "string token = 4 [(onebox.field).secret = true]")
+    };
     check(
-        &refusal("code: NOT_FOUND message: \"only {token} left\""),
+        &with_secret("code: NOT_FOUND message: \"no\""),
+        expect![[r#"
+        shop.proto:3: field `token` is secret, but refusal No would store it; store a hash
+        instead, in a field that is not secret
+    "#]],
+    );
+    check(
+        &with_secret("code: NOT_FOUND message: \"only {token} left\""),
         expect![[r#"
         shop.proto:2: refusal No: the message contains {token}, which is a secret field;
         remove it from the message
