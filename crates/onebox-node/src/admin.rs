@@ -438,7 +438,11 @@ pub(crate) struct AdminClient<'a> {
 impl AdminClient<'_> {
     /// Sends a request to the leader until the leader executes or refuses it. The request must have
     /// the same effect if it is repeated.
-    async fn ask_leader(self, address: &str, body: &RequestBody) -> Result<ReplyMessage, String> {
+    pub(crate) async fn ask_leader(
+        self,
+        address: &str,
+        body: &RequestBody,
+    ) -> Result<ReplyMessage, String> {
         for _ in 0..LEADER_ATTEMPTS_MAX {
             let status = self.status(address).await?;
             let leader = status.known.iter().find(|known| Some(known.node) == status.leader);
@@ -622,7 +626,11 @@ impl AdminClient<'_> {
         }
     }
 
-    async fn request(self, address: &str, body: RequestBody) -> Result<AdminResponse, String> {
+    pub(crate) async fn request(
+        self,
+        address: &str,
+        body: RequestBody,
+    ) -> Result<AdminResponse, String> {
         let hello = Hello::without_cluster(self.schema.service);
         let request = PeerRequest { number: 1, partition: self.partition, body: Some(body) };
         let response = tokio::time::timeout(

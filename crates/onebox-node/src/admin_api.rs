@@ -248,7 +248,7 @@ fn timer_command(request: &AdminRequest) -> Result<TimerCommand, Refusal> {
     Ok(TimerCommand { tenant, action: action as i32, id, only_failed: false })
 }
 
-fn view_of(handle: &PartitionHandle) -> Result<View, Refusal> {
+pub(crate) fn view_of(handle: &PartitionHandle) -> Result<View, Refusal> {
     let message = "this node is starting or stopping; use another node";
     handle.published_view().ok_or_else(|| Refusal::platform(Code::Unavailable, message))
 }

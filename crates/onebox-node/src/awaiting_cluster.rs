@@ -291,6 +291,7 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::Timers(_)
                 | RequestBody::Usage(_)
                 | RequestBody::ChangeQuota(_)
+                | RequestBody::Erasure(_)
                 | RequestBody::Report(())
                 | RequestBody::LeaderStatus(_)
                 | RequestBody::Events(_)

@@ -9,12 +9,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
-use onebox_replica::{PeerMessage, absent_tenant, tenant};
+use onebox_replica::{PeerMessage, absent_tenant, erasure, tenant};
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
 use onebox_store::state::View;
 use prost::bytes::Bytes;
 use tokio::sync::{oneshot, watch};
@@ -208,6 +210,11 @@ impl EventFeed {
             if handle.is_stopping() {
                 return Err(stopping());
             }
+            if let Some(view) = handle.published_view()
+                && let Some(erased) = erasure::refusal(&view, read.subject).map_err(unreadable)?
+            {
+                return Err(erased);
+            }
             // Under load, the log grows during each read. A page with events does not wait for more.
             if events.is_empty() {
                 committed = handle.published();
@@ -303,7 +310,8 @@ impl EventFeed {
             );
             return Err(Refusal::platform(Code::Unavailable, message));
         };
-        let decoded = decode(handle, format, &chunk.entries);
+        let keys = crate::admin_api::view_of(handle)?.keys().clone();
+        let decoded = decode(handle, format, &keys, &chunk.entries);
         let events = decoded.map_err(|what| Refusal::platform(Code::Internal, what))?;
         let bytes = size_of::<Part>() + events.iter().map(FeedEvent::bytes).sum::<usize>();
         let part = Arc::new(Part { last, events, bytes });
@@ -410,6 +418,7 @@ impl FeedEvent {
 fn decode(
     handle: &PartitionHandle,
     format: &EventFormat,
+    keys: &Keys,
     entries: &[RaftEntry],
 ) -> Result<Vec<FeedEvent>, String> {
     let mut events = Vec::new();
@@ -418,7 +427,8 @@ fn decode(
             continue;
         }
         let invalid = |what| format!("log entry {}: {what}", raw.index);
-        let entry = Entry::decode(&raw.data).map_err(invalid)?;
+        let data = decrypt_entry(keys, &raw.data).map_err(invalid)?;
+        let entry = Entry::decode(&data).map_err(invalid)?;
         for record in entry.records() {
             let record = record.map_err(invalid)?;
             if record.event_count == 0 {

@@ -9,8 +9,11 @@ use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, TenantId};
+use onebox_store::keys::Keys;
 use onebox_store::{Disk, DiskFile, OpenMode};
+
+use crate::keyring::Keyring;
 
 /// The number of parent directories that [`Folder::open`] syncs, because it may have created them.
 const PARENTS_SYNCED_MAX: usize = 4;
@@ -19,6 +22,8 @@ const PARENTS_SYNCED_MAX: usize = 4;
 #[derive(Debug, Clone)]
 pub struct Folder {
     root: PathBuf,
+    keyring: Keyring,
+    partition: u32,
 }
 
 impl Folder {
@@ -43,7 +48,16 @@ impl Folder {
                 return Err(fault("fsync", &parent.display().to_string(), &error));
             }
         }
-        Ok(Folder { root })
+        Ok(Folder { root, keyring: Keyring::default(), partition: 0 })
+    }
+
+    /// Opens the directory of a partition, whose data the keyring encrypts.
+    pub(crate) fn of_partition(
+        root: &Path,
+        keyring: &Keyring,
+        partition: u32,
+    ) -> Result<Arc<dyn Disk>, Fault> {
+        Ok(Arc::new(Folder { keyring: keyring.clone(), partition, ..Folder::open(root)? }))
     }
 
     fn path(&self, path: &str) -> PathBuf {
@@ -123,6 +137,15 @@ impl Disk for Folder {
         let stat = rustix::fs::statvfs(&self.root)
             .map_err(|error| fault("statvfs", ".", &error.into()))?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+    }
+
+    fn keys(&self) -> Keys {
+        self.keyring.keys(self.partition)
+    }
+
+    fn destroy_keys(&self, tenants: &[TenantId]) -> Result<(), Fault> {
+        let destroyed = self.keyring.destroy(self.partition, tenants);
+        destroyed.map_err(|detail| Fault::new(FaultKind::Keyring, "destroy", "keys", detail))
     }
 }
 

@@ -124,6 +124,7 @@ pub fn serve(
     let http = OutgoingHttp::new(settings)?;
     let url = Some(&settings.archive).filter(|url| !url.is_empty());
     let store = url.map(|url| crate::archive::open_store(url)).transpose()?;
+    let keyring = crate::Keyring::open(service.schema(), settings)?;
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
     let runtime = network_runtime(settings)?;
@@ -161,8 +162,14 @@ pub fn serve(
     });
     // The node was asked to stop while it waited for a cluster.
     let Some(endpoint) = endpoint.transpose()? else { return Ok(Exit::Stopped) };
-    let opener =
-        PartitionOpener { settings, service: &service, node, endpoint: endpoint.as_ref(), store };
+    let opener = PartitionOpener {
+        settings,
+        service: &service,
+        node,
+        keyring,
+        endpoint: endpoint.as_ref(),
+        store,
+    };
     let clocks = Clocks::start();
     let client_ids = match &endpoint {
         Some(endpoint) => ClientIds::new(endpoint.cluster.creator, endpoint.key),

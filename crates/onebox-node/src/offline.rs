@@ -6,11 +6,12 @@ use std::sync::Arc;
 use onebox_client::home_partition;
 use onebox_replica::{Bootstrap, Replica, absent_tenant};
 use onebox_service::{Fault, Service, TenantId};
+use onebox_store::LogIndex;
 use onebox_store::state::View;
-use onebox_store::{Disk, LogIndex};
 
 use crate::directory_lock::DirectoryLock;
 use crate::folder::Folder;
+use crate::keyring::Keyring;
 use crate::opening::replica_config;
 use crate::settings::Settings;
 use crate::{StartError, identity, partitions};
@@ -34,9 +35,10 @@ pub fn read_offline<T>(
     // With `Join`, an empty directory does not become the first member of a new cluster. The seed
     // is 0, because reads do not use it.
     let config = replica_config(settings, identity::node_id(data)?, Bootstrap::Join, 0, count)?;
+    let keyring = Keyring::open(service.schema(), settings)?;
     let open = |partition| {
-        let disk: Arc<dyn Disk> =
-            Arc::new(Folder::open(&partitions::folder_of(data, partition, count))?);
+        let folder = partitions::folder_of(data, partition, count);
+        let disk = Folder::of_partition(&folder, &keyring, partition)?;
         let opened = Replica::open(&disk, Arc::clone(service), config.clone())?;
         if opened.replica.view().position().index == LogIndex(0) {
             return Err(StartError::Other(format!(

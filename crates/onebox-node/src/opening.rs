@@ -22,6 +22,7 @@ use crate::clocks::Clocks;
 use crate::folder::Folder;
 use crate::handle::PartitionHandle;
 use crate::identity;
+use crate::keyring::Keyring;
 use crate::node::{ClusterEndpoint, Exit, StartError};
 use crate::partition::{self, PartitionParts, PartitionReport, Reports};
 use crate::partitions::{check_count, folder_of, span_of};
@@ -42,6 +43,7 @@ pub(crate) struct PartitionOpener<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) service: &'a Arc<dyn Service>,
     pub(crate) node: NodeId,
+    pub(crate) keyring: Keyring,
     pub(crate) endpoint: Option<&'a ClusterEndpoint>,
     /// The store of the archive.
     pub(crate) store: Option<Arc<dyn ObjectStore>>,
@@ -114,7 +116,7 @@ impl PartitionOpener<'_> {
         clocks: Clocks,
         client_ids: ClientIds,
     ) -> Result<OpenPartition, StartError> {
-        let disk: Arc<dyn Disk> = Arc::new(Folder::open(&data)?);
+        let disk = Folder::of_partition(&data, &self.keyring, partition)?;
         let joined = self.endpoint.is_some_and(|endpoint| endpoint.cluster.joined);
         let seed = u64::from_le_bytes(identity::entropy()?);
         let bootstrap = if joined { Bootstrap::Join } else { Bootstrap::Single };
@@ -141,6 +143,7 @@ impl PartitionOpener<'_> {
             clocks,
             client_ids,
         );
+
         opened.replica.set_observer(handle.measurements.observer(clocks));
         handle.set_published(opened.replica.view().position().index);
         let clock = clocks.read();

@@ -474,6 +474,7 @@ impl Host for EffectHost {
             | Job::Import(_)
             | Job::ReadHistory(_)
             | Job::SetUncleanFile { .. }
+            | Job::DestroyKeys(_)
             | Job::WriteHistory(_) => self.background.send(Work::Run(job)),
         };
     }
@@ -637,6 +638,9 @@ impl Host for EffectHost {
             }
             Notice::CheckpointArchived { at } => {
                 tracing::info!(entry = at.0, "the archive has a checkpoint")
+            }
+            Notice::KeyringNotWritten(fault) => {
+                tracing::error!(%fault, "an erasure is incomplete; retrying")
             }
             Notice::Rejoined => tracing::info!("this node has rejoined after an unclean stop"),
             Notice::HistoryComplete => {

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
 use onebox_service::{EventId, Schema, TenantId, Time};
+use onebox_store::keys::Keys;
 
 use crate::admin::{AdminClient, block_on};
+use crate::keyring::Keyring;
 use crate::peers::ObserverConnection;
 use crate::peers::tls::Security;
 use crate::settings::Settings;
@@ -57,6 +60,7 @@ pub fn read(
 ) -> Result<(), String> {
     let security = Security::read(&settings.peer_tls)?;
     let client = AdminClient { security: &security, schema, partition };
+    let keys = Keyring::open(schema, settings)?.keys(partition);
     block_on(async {
         let mut connection = ObserverConnection::open(schema, settings, at).await?;
         let status = client.status(at).await?;
@@ -75,7 +79,7 @@ pub fn read(
                     return Err(format!("the node does not have entry {next}; use another node"));
                 }
                 for entry in &chunk.entries {
-                    let decoded = decode(entry, take);
+                    let decoded = decode(&keys, entry, take);
                     decoded.map_err(|what| format!("entry {}: {what}", entry.index))?;
                 }
                 next = last + 1;
@@ -90,16 +94,20 @@ pub fn read(
 }
 
 fn decode(
+    keys: &Keys,
     entry: &RaftEntry,
     take: &mut dyn FnMut(LoggedRequest) -> Result<(), String>,
 ) -> Result<(), String> {
     if entry.kind != u32::from(KIND_DATA) || entry.data.is_empty() {
         return Ok(());
     }
-    let decoded = Entry::decode(&entry.data)?;
+    let data = decrypt_entry(keys, &entry.data)?;
+    let decoded = Entry::decode(&data)?;
     for record in decoded.records() {
         let record = record?;
-        if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received) {
+        if record.is_erased()
+            || !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
+        {
             continue;
         }
         let private = record.private()?;

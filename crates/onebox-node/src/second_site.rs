@@ -34,6 +34,7 @@ use crate::clients::{ClientPort, listen};
 use crate::clocks::Clocks;
 use crate::directory_lock::{DirectoryLock, FOLLOWING};
 use crate::folder::Folder;
+use crate::keyring::Keyring;
 use crate::node::{client_access, network_runtime};
 use crate::offline_replica::OfflineReplica;
 use crate::opening::{PROGRESS_INTERVAL, replica_config};
@@ -181,8 +182,9 @@ pub fn promote(
         site.report = report;
         site.write(data)?;
     }
+    let keyring = Keyring::open(service.schema(), settings)?;
     for (partition, last) in (0..).zip(&site.promoted_after) {
-        let (disk, config) = site.partition(settings, partition)?;
+        let (disk, config) = site.partition(settings, &keyring, partition)?;
         let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
         convert_to_replica(&disk, options)?;
         let opened = Replica::open(&disk, Arc::clone(service), config)?;
@@ -244,12 +246,13 @@ impl Site {
         identity::check_schema(&settings.data, service.schema())?;
         partitions::read_or_set_count(&settings.data, self.partitions, None)?;
         let (store, name) = (archive::open_store(&self.archive)?, service.schema().service);
+        let keyring = Keyring::open(service.schema(), settings)?;
         let mut logged_at = Instant::now();
         let open = |partition| {
             let descriptor =
                 Descriptor::new(name, TimelineId(self.timeline), partition, self.partitions);
             let archive = archive::config(settings, &store, descriptor);
-            let (disk, config) = self.partition(settings, partition)?;
+            let (disk, config) = self.partition(settings, &keyring, partition)?;
             let progress = &mut |progress| {
                 if let Progress::Rows(rows, total) = progress
                     && logged_at.elapsed() >= PROGRESS_INTERVAL
@@ -266,11 +269,13 @@ impl Site {
     fn partition(
         &self,
         settings: &Settings,
+        keyring: &Keyring,
         partition: u32,
     ) -> Result<(Arc<dyn Disk>, ReplicaConfig), StartError> {
         let (node, count) = (identity::node_id(&settings.data)?, self.partitions);
-        let disk = Folder::open(&partitions::folder_of(&settings.data, partition, count))?;
+        let folder = partitions::folder_of(&settings.data, partition, count);
+        let disk = Folder::of_partition(&folder, keyring, partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
-        Ok((Arc::new(disk), replica_config(settings, node, Bootstrap::Single, seed, count)?))
+        Ok((disk, replica_config(settings, node, Bootstrap::Single, seed, count)?))
     }
 }

@@ -129,6 +129,10 @@ pub struct Settings {
     pub log_replay_bytes_max: u64,
     /// Free bytes of the disk below which writes are refused.
     pub disk_free_min: u64,
+    /// The directory of the keyring. Empty for no encryption.
+    pub keyring: String,
+    /// The source of the keys that encrypt the keyring.
+    pub master_key: String,
     /// The URL of the archive. Empty for none.
     pub archive: String,
     /// Milliseconds between two uploads to the archive.
@@ -200,6 +204,8 @@ impl Default for Settings {
             dirty_bytes_max: limits.dirty_bytes_max,
             log_replay_bytes_max: limits.log_replay_bytes_max,
             disk_free_min: limits.disk_free_min,
+            keyring: String::new(),
+            master_key: String::new(),
             archive: String::new(),
             archive_interval_ms: 10_000,
             archive_checkpoint_bytes: 1 << 30,
@@ -317,6 +323,11 @@ pub const SETTINGS: &[SettingDoc] = &[
         "bytes of log after the checkpoint that start a flush; limits the duration of a restart",
     ),
     doc("disk_free_min", "free bytes of the disk below which writes are refused"),
+    doc("keyring", "directory of the keyring, outside of data; empty for no encryption"),
+    doc(
+        "master_key",
+        "source of the keyring's master key: file:PATH, env:VARIABLE or command:COMMAND",
+    ),
     doc(
         "archive",
         "object store for the log and for checkpoints: s3://BUCKET/PREFIX, gs://, az:// or \

@@ -26,6 +26,7 @@ mod verify;
 use std::sync::Arc;
 
 use onebox_service::{Fault, FaultKind, Time};
+use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::objects::{ObjectStore, corruption};
 use onebox_store::{LogHash, LogIndex};
@@ -37,6 +38,7 @@ pub use self::state::{ArchivedState, Moment, Progress, RebuildOptions, fetch_mis
 pub use self::upload::{CheckpointUpload, EntriesUpload};
 pub use self::verify::{Verified, verify};
 use crate::TimelineId;
+use crate::encryption::decrypt_rows;
 use crate::peer::SnapshotChunk;
 
 /// The archive of one partition on one timeline.
@@ -266,9 +268,12 @@ impl Archive {
         objects::require(&*self.store, &self.owner(name.index).descriptor.manifest_name(name))
     }
 
-    fn rows(&self, manifest: &Manifest, part: usize) -> Result<SnapshotChunk, Fault> {
+    fn rows(&self, keys: &Keys, manifest: &Manifest, part: usize) -> Result<SnapshotChunk, Fault> {
         let owner = self.owner(manifest.name().index);
-        objects::require(&*self.store, &owner.descriptor.part_name(manifest, part))
+        decrypt_rows(
+            keys,
+            objects::require(&*self.store, &owner.descriptor.part_name(manifest, part))?,
+        )
     }
 
     fn fault(&self, operation: &'static str, detail: impl Into<String>) -> Fault {

@@ -242,7 +242,10 @@ impl Dispatcher {
                     config: self.config,
                     wait_ms: if is_crowded { 0 } else { WAIT_MS },
                 };
-                let step = tasks.get_mut(&id).expect("a waiting task exists").step(&context)?;
+                let step = match crate::is_removed(state, id.tenant)? {
+                    true => Step::End,
+                    false => tasks.get_mut(&id).expect("a waiting task exists").step(&context)?,
+                };
                 waiting.pop_first();
                 match step {
                     Step::Perform(action) => perform(id, *action),

@@ -103,6 +103,8 @@ pub struct AppliedEntry {
     pub chain: u128,
     /// The digest of all rows after it.
     pub digest: u128,
+    /// The state is [partial](crate::erasure), so its digest differs from that of other replicas.
+    pub is_partial: bool,
 }
 
 /// A read to run on a view.
@@ -168,6 +170,8 @@ pub enum Job {
     ReadArchive(Box<ReadJob>),
     /// Removes history files whose entries are in the archive.
     TrimHistory(HistoryTrim),
+    /// Removes the keys of erased tenants from the keyring.
+    DestroyKeys(Vec<TenantId>),
     /// Creates or removes the file `unclean`.
     SetUncleanFile {
         /// True to create the file.
@@ -210,6 +214,8 @@ pub enum JobDone {
     ReadArchive(Box<ArchiveRead>),
     /// Of [`Job::TrimHistory`].
     TrimHistory(Result<(), Fault>),
+    /// Of [`Job::DestroyKeys`].
+    DestroyKeys(Result<Vec<TenantId>, Fault>),
     /// Of [`Job::SetUncleanFile`].
     SetUncleanFile(Result<(), Fault>),
 }
@@ -242,6 +248,9 @@ impl Job {
             Job::ReadEntries(job) => JobDone::ReadEntries(job.run()),
             Job::Archive(job) => JobDone::Archive(job.run()),
             Job::ReadArchive(job) => JobDone::ReadArchive(job.run()),
+            Job::DestroyKeys(tenants) => {
+                JobDone::DestroyKeys(disk.destroy_keys(&tenants).map(|()| tenants))
+            }
             Job::TrimHistory(trim) => JobDone::TrimHistory(trim.run(disk)),
             Job::SetUncleanFile { should_exist } => {
                 JobDone::SetUncleanFile(UncleanFile::set(disk, should_exist))
@@ -414,6 +423,8 @@ pub enum Notice {
         /// The last committed entry.
         last: LogIndex,
     },
+    /// The key of an erased tenant could not be destroyed. The replica retries.
+    KeyringNotWritten(Fault),
     /// The archiver works again.
     ArchiveRecovered,
     /// Archived entries could not be read for a subscriber or a backup.

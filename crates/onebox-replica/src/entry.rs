@@ -74,9 +74,13 @@ pub enum RecordKind {
     /// Replaces the own limits of a tenant. `request` is an encoded
     /// [`Quota`](onebox_service::usage::Quota).
     SetQuota = 17,
+    /// Begins the erasure of a tenant, or ends the removal of its rows.
+    Removal = 18,
+    /// Deletes a range of rows of a tenant that was erased or has moved away.
+    RemoveRows = 19,
 }
 
-/// A decoded record: one executed request. Its fields are the clear part, which is never encrypted.
+/// A decoded record: one executed request. Its fields are the clear part, which an erasure keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'e> {
     /// The kind of request.
@@ -147,7 +151,18 @@ pub struct LoggedEvent<'e> {
 }
 
 impl<'e> Record<'e> {
-    /// Decodes the private part.
+    /// Returns true if the key of the private part is destroyed.
+    pub fn is_erased(&self) -> bool {
+        self.private.first() == Some(&0)
+    }
+
+    /// Returns the place of the private part in the data of its entry, unless the part is empty.
+    pub(crate) fn private_range(&self, entry: &[u8]) -> Option<std::ops::Range<usize>> {
+        let start = entry.element_offset(self.private.first()?)?;
+        Some(start..start + self.private.len())
+    }
+
+    /// Decodes the private part. The part of an erased tenant is empty.
     ///
     /// # Errors
     /// The reason why the bytes are invalid.
@@ -164,6 +179,9 @@ impl<'e> Record<'e> {
             first_event: self.first_event,
             events: &[],
         };
+        if self.is_erased() {
+            return Ok(private);
+        }
         let mut wire = Wire(bytes);
         let (mut events_from, mut events_to) = (None, 0);
         let (mut event_count, mut event_bytes) = (0, 0);
@@ -581,6 +599,8 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         15 => Ok(RecordKind::ResetTime),
         16 => Ok(RecordKind::Fence),
         17 => Ok(RecordKind::SetQuota),
+        18 => Ok(RecordKind::Removal),
+        19 => Ok(RecordKind::RemoveRows),
         other => Err(format!("unknown record kind {other}")),
     }
 }

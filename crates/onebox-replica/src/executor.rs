@@ -9,6 +9,7 @@
 
 mod by_record;
 mod delivery;
+mod removal;
 mod time_reset;
 mod usage;
 
@@ -33,10 +34,12 @@ use crate::activity::Activity;
 use crate::api_keys::{self, ApiKey};
 use crate::delivery::RowChanges;
 use crate::effect::StopReason;
+use crate::encryption::{decrypt_entry, encrypt_entry};
 use crate::entry::{
     APPLY_VERSION, Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private,
     Record, RecordKind,
 };
+use crate::erasure::{self, Erasures};
 use crate::limits::Limits;
 use crate::reexecution::{self, Reexecution};
 use crate::refusal_message::RefusalMessage;
@@ -46,6 +49,7 @@ use crate::requests::{
 use crate::row_hashes::{self, GroupedWrites};
 use crate::samples::{Sampler, Unlogged};
 use crate::slow_requests::SlowRequests;
+use crate::tenant_removal;
 use crate::timeline::{self, EndedTimeline, Fence};
 use crate::watchdog::RunningRequest;
 
@@ -77,6 +81,11 @@ pub struct Executor {
     timers_checked: Time,
     /// False if the state has no fence, which saves a read per request. Exact in an open entry.
     may_be_fenced: bool,
+    pub(crate) erasures: Erasures,
+    /// The state was [partial](crate::erasure) before the entry that is being applied.
+    is_entry_partial: bool,
+    /// The key at which the removal of a tenant continues. It only saves reads.
+    removed_until: Vec<u8>,
 }
 
 /// The entry that collects executed requests until it is sealed.
@@ -156,7 +165,25 @@ impl Executor {
             timers_fired: DueTimer::end_of(Time(0)),
             timers_checked: Time(0),
             may_be_fenced: true,
+            erasures: Erasures::default(),
+            is_entry_partial: false,
+            removed_until: Vec::new(),
         }
+    }
+
+    /// Like [`Executor::new`], for a state that may have erased tenants.
+    pub(crate) fn open(
+        service: Arc<dyn Service>,
+        limits: Limits,
+        state: State,
+    ) -> Result<Executor, Fault> {
+        let erasures = Erasures::read(&state)?;
+        Ok(Executor { erasures, ..Executor::new(service, limits, state) })
+    }
+
+    /// Returns true if the state [lacks the rows](crate::erasure) of tenants that are erased later.
+    pub fn is_partial(&self) -> bool {
+        self.erasures.is_state_partial()
     }
 
     /// Returns the number of rows that all requests so far have read, scanned and written.
@@ -265,7 +292,7 @@ impl Executor {
         requests::skip_sessions(&mut self.state)?;
         self.is_fenced()?;
         self.add_platform_record(RecordKind::BeginTimeline, &ended.encode());
-        Ok(())
+        self.erase_unreadable_tenants()
     }
 
     /// Fences the current timeline, in the open entry.
@@ -340,6 +367,9 @@ impl Executor {
         };
         self.timers_fired = due;
         let DueTimer { tenant, id, .. } = due;
+        if tenant_removal::is_removed(&self.state, tenant)? {
+            return Ok(Some(FiredTimer { tenant, method: "", failure: None }));
+        }
         let timer = timer::get(&self.state, tenant, id)?.ok_or_else(|| {
             let detail = "the row of a timer is missing";
             Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
@@ -585,7 +615,7 @@ impl Executor {
         });
         self.close_entry(chain);
         self.sampler.seal(Chain(chain));
-        Ok(data)
+        Ok(encrypt_entry(self.state.keys(), data))
     }
 
     /// Writes the rows at the end of an entry and returns their hash.
@@ -655,8 +685,9 @@ impl Executor {
         data: &[u8],
     ) -> Result<(Time, Option<String>), StopReason> {
         self.timers_checked = Time(0);
+        let data = self.begin_applying(index, data)?;
         let entry =
-            Entry::decode(data).map_err(|what| StopReason::CannotApply { at: index, what })?;
+            Entry::decode(&data).map_err(|what| StopReason::CannotApply { at: index, what })?;
         let header = entry.header;
         let chain = self.state.chain().0;
         self.compare(header.chain_before == chain, || {
@@ -675,6 +706,23 @@ impl Executor {
         }
         self.close_entry(chain);
         Ok((header.time, self.difference.take()))
+    }
+
+    /// Returns the decrypted entry.
+    fn begin_applying<'e>(
+        &mut self,
+        index: LogIndex,
+        data: &'e [u8],
+    ) -> Result<Cow<'e, [u8]>, StopReason> {
+        self.is_entry_partial = self.is_partial();
+        decrypt_entry(self.state.keys(), data).map_err(|what| {
+            StopReason::Fault(Fault::new(
+                FaultKind::Keyring,
+                "read",
+                format!("entry {index}"),
+                what,
+            ))
+        })
     }
 
     /// Records the first difference between this replica and the leader of an entry. The rest of
@@ -702,7 +750,7 @@ impl Executor {
     fn apply_entry_end(&mut self, header: EntryHeader) -> Result<(), StopReason> {
         let rows_hash =
             self.finish_entry(header.time, header.retention).map_err(StopReason::Fault)?;
-        self.compare(rows_hash == header.rows_hash, || {
+        self.compare(rows_hash == header.rows_hash || self.is_entry_partial, || {
             "the rows at the end of the entry differ from those of its leader".to_owned()
         });
         Ok(())
@@ -748,6 +796,9 @@ impl Executor {
         record: &Record<'_>,
         private: &Private<'_>,
     ) -> Result<(), StopReason> {
+        if self.skip_if_erased(record) {
+            return Ok(());
+        }
         let times = (header.time, header.retention);
         let mut has_session = true;
         match record.kind {
@@ -837,12 +888,24 @@ impl Executor {
                     .set_quota(&mut self.state, record.tenant, quota)
                     .map_err(StopReason::Fault)?;
             }
+            RecordKind::Removal => {
+                has_session = false;
+                let change = Message::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "the removal of a tenant is invalid"))?;
+                self.apply_removal(&change, header.time).map_err(StopReason::Fault)?;
+            }
+            RecordKind::RemoveRows => {
+                has_session = false;
+                let range = Message::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "a range of rows is invalid"))?;
+                tenant_removal::delete_range(&mut self.state, &range).map_err(StopReason::Fault)?;
+            }
             RecordKind::TouchSession | RecordKind::Withdraw => {}
         }
         self.count_bytes(record.tenant).map_err(StopReason::Fault)?;
         let key = self.hash_key(record.tenant).map_err(StopReason::Fault)?;
         let rows_hash = self.take_rows_hash(key.as_ref());
-        self.compare(rows_hash == record.rows_hash, || {
+        self.compare(rows_hash == record.rows_hash || !self.must_match(record), || {
             format!(
                 "request {} of session {} wrote other rows than at its leader",
                 record.sequence, record.session
@@ -1136,6 +1199,9 @@ impl Executor {
         if let Some(refusal) = self.check_admission(attempt, disk_is_low) {
             return Ok(refusal);
         }
+        if let Some(erased) = erasure::refusal(&self.state, name)? {
+            return Ok(refuse(Code::FailedPrecondition, erased.message));
+        }
         if requests::tenant(&self.state, name)?.is_some() {
             return Ok(refuse(Code::AlreadyExists, format!("tenant {name:?} exists already")));
         }
@@ -1174,6 +1240,9 @@ impl Executor {
     ) -> Result<ExecutionOutcome, Fault> {
         if let Some(refusal) = self.check_admission(attempt, disk_is_low) {
             return Ok(refusal);
+        }
+        if let Some(erased) = erasure::refusal(&self.state, name)? {
+            return Ok(refuse(Code::FailedPrecondition, erased.message));
         }
         if requests::tenant(&self.state, name)?.is_some() {
             let message = format!("tenant {name:?} exists already, in its default partition");

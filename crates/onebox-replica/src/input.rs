@@ -8,6 +8,7 @@ use onebox_store::log::Appended;
 
 use crate::api_keys::ApiKey;
 use crate::effect::JobDone;
+use crate::erasure::ErasureCommand;
 use crate::membership::{MembershipChange, PeerId};
 use crate::peer::PeerMessage;
 use crate::slow_requests::SlowRequest;
@@ -84,6 +85,8 @@ pub enum Input {
     ChangeQuota(Token, Box<QuotaChange>),
     /// Queries the usage of tenants. Only the leader accepts it.
     Usage(Token, UsageQuery),
+    /// Erases a tenant, or queries the status of its erasure.
+    Erasure(Token, ErasureCommand),
     /// The node is shutting down: transfer leadership, reject new writes, finish accepted ones, and
     /// flush.
     Drain,

@@ -250,7 +250,8 @@ impl Limits {
     /// request of maximum size.
     pub fn entry_bytes_at_most(&self) -> usize {
         let record = self.body_bytes_max + self.response_bytes_max + self.budget.bytes_max as usize;
-        self.entry_bytes_max + record + ENTRY_OVERHEAD_BYTES
+        // Encryption adds fewer bytes to a record than the record has.
+        2 * self.entry_bytes_max + record + ENTRY_OVERHEAD_BYTES
     }
 }
 

@@ -45,6 +45,9 @@ pub struct PeerMessage {
     /// The results of the sender's re-execution, with the ack policy `Executed`.
     #[prost(message, optional, tag = "19")]
     pub execution: Option<ExecutionReport>,
+    /// The id of the sender's keyring; 0 for none. Only replicas with the same id form a cluster.
+    #[prost(fixed64, tag = "20")]
+    pub keyring: u64,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -63,6 +66,7 @@ impl PeerMessage {
             write_position: 0,
             known_write_position: 0,
             execution: None,
+            keyring: 0,
             body: Some(body),
         })
     }
@@ -316,6 +320,12 @@ pub struct SnapshotChunk {
     /// Log hash at `snapshot_index`: 16 bytes, little endian.
     #[prost(bytes = "bytes", tag = "11")]
     pub log_hash: Bytes,
+    /// The id of the cluster's keyring; 0 for none.
+    #[prost(fixed64, tag = "12")]
+    pub keyring: u64,
+    /// Replaces `after_key` and `rows` in the backups and the archive of a cluster with a keyring.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub encrypted: Bytes,
 }
 
 /// See [`PeerBody::EntriesRequest`].

@@ -62,7 +62,7 @@ pub fn replay(
         partition: descriptor.partition,
         index,
         tenant: None,
-        samples: SampleReader::open(&state.archive, index)?,
+        samples: SampleReader::open(&state.archive, state.executor.state.keys(), index)?,
         diverged: BTreeSet::new(),
         events: RecordedEvents::default(),
     };
@@ -119,6 +119,7 @@ impl Replay<'_> {
         self.check_samples(executor, record.offset).map_err(StopReason::Fault)?;
         let (tenant, origin) = (record.tenant, Origin::Record(record.offset));
         let is_request = !record.method.is_empty()
+            && !record.is_erased()
             && matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received);
         let numbers = record.first_event..record.first_event + u64::from(record.event_count);
         if is_request && self.includes(tenant, origin, numbers) {

@@ -10,9 +10,11 @@
 //! - `replica/maintenance.rs` runs background jobs and completes a shutdown.
 //! - `replica/fence.rs` stops the work of a cluster that a second site has replaced.
 //! - `replica/tenants.rs` changes quotas and reports the usage of tenants.
+//! - `replica/erasure.rs` deletes the rows of tenants, and destroys their keys.
 //! - `replica/open.rs` opens a replica.
 
 mod cluster;
+mod erasure;
 mod fence;
 mod maintenance;
 mod open;
@@ -103,6 +105,7 @@ pub struct Replica {
     /// A timer may be due. Checked at every tick, and at every turn while there are more.
     are_timers_due: bool,
     index_fill: IndexFill,
+    removals: erasure::RemovalSchedule,
     ticks: u64,
     /// The position at which the log writes its next frame.
     write_position: WritePosition,
@@ -238,6 +241,7 @@ impl Replica {
             Input::TimerCommand(token, command) => self.command_timer(clock, token, &command),
             Input::ChangeQuota(token, change) => self.change_quota(clock, token, &change),
             Input::Usage(token, query) => self.report_usage(token, &query),
+            Input::Erasure(token, command) => self.command_erasure(clock, token, &command),
             Input::Drain => {
                 self.draining = true;
                 self.resign_if_unfit();
@@ -261,8 +265,10 @@ impl Replica {
         if let Role::Leader(leader) = &mut self.role {
             leader.set_uptime(clock.uptime);
             self.executor.activity.set_uptime(clock.uptime);
+            self.check_keyring().map_err(StopReason::Fault)?;
             self.fence_if_requested(clock).map_err(StopReason::Fault)?;
             self.fill_index(clock).map_err(StopReason::Fault)?;
+            self.continue_removal(clock).map_err(StopReason::Fault)?;
             self.fire_timers(clock)?;
             self.execute_queue(clock)?;
             self.seal_if_possible()?;
@@ -289,6 +295,7 @@ impl Replica {
             .check_divergence()
             .and_then(|()| self.check_lost_checkpoint())
             .and_then(|()| self.compare_states())
+            .and_then(|()| self.destroy_keys().map_err(StopReason::Fault))
         {
             return self.stop(stop);
         }
@@ -326,6 +333,7 @@ impl Replica {
             | Input::SetApiKey(token, _)
             | Input::ChangeQuota(token, _)
             | Input::Usage(token, _)
+            | Input::Erasure(token, _)
             | Input::TimerCommand(token, _) => self.reply(token, Reply::Retry(STOPPED)),
             Input::Persisted { .. }
             | Input::JobDone(_)

@@ -107,6 +107,8 @@ pub(crate) struct RequestTable {
     next_key_expiry: Time,
     /// No session expires before this time.
     next_session_expiry: Time,
+    /// The time of the last finished entry.
+    finished_at: Time,
 }
 
 #[derive(Debug)]
@@ -162,6 +164,7 @@ impl RequestTable {
             tenants: TenantRows::default(),
             next_key_expiry: Time(0),
             next_session_expiry: Time(0),
+            finished_at: Time(0),
         }
     }
 
@@ -178,18 +181,34 @@ impl RequestTable {
 
     // ---- tenants ----
 
+    /// Discards the cached rows that the end of a removal changes.
+    pub(crate) fn forget_tenant(&mut self, tenant: TenantId) {
+        self.tenants.forget(tenant);
+        self.sessions.clear();
+    }
+
+    /// Returns true if the open entry has responses of a tenant.
+    pub(crate) fn has_new_responses(&self, tenant: TenantId) -> bool {
+        self.additions.values().any(|added| added.responses.contains_key(&tenant))
+    }
+
+    /// Returns true if the last entry may have left expired keys or sessions to the next entry.
+    pub(crate) fn has_expired_rows(&self) -> bool {
+        self.next_key_expiry.min(self.next_session_expiry) <= self.finished_at
+    }
+
     /// Creates a tenant. Returns `None` if the partition has too many.
     pub(crate) fn create_tenant(
         &self,
         space: &mut dyn KeyspaceMut,
         name: &str,
     ) -> Result<Option<TenantId>, Fault> {
-        let last = last_tenant(space)?.0;
-        if last >= self.limits.tenants_max {
+        let tenant = next_tenant_id(space)?;
+        if tenant.0 > self.limits.tenants_max {
             return Ok(None);
         }
-        apply_tenant(space, name, TenantId(last + 1))?;
-        Ok(Some(TenantId(last + 1)))
+        apply_tenant(space, name, tenant)?;
+        Ok(Some(tenant))
     }
 
     /// Assigns a tenant to another partition. Returns false if too many tenants are assigned.
@@ -357,16 +376,14 @@ impl RequestTable {
         (response, is_refused): (&[u8], bool),
         (now, retention): (Time, Retention),
     ) -> Result<(), Fault> {
-        let old = read_key(space, tenant, key)?;
-        if let Some(old) = &old {
-            delete(space, tenant, index::KEY_EXPIRY, &(old.expires.0, key))?;
-        }
-        let expires = now.plus_micros(retention.idempotency_micros);
+        // The expiry row of an earlier use stays. These writes thus do not depend on the progress of
+        // the expiry, which other tenants affect.
+        let expires = now.plus_micros(retention.idempotency_micros.max(1));
         let row = IdempotencyRow { fingerprint, expires, is_refused, response: response.to_vec() };
         put(space, tenant, index::KEY, &key, &row.encode())?;
         put(space, tenant, index::KEY_EXPIRY, &(expires.0, key), &[])?;
         let tenant_row = self.tenants.get_mut(space, tenant)?;
-        tenant_row.idempotency_keys += u64::from(old.is_none());
+        tenant_row.idempotency_keys += 1;
         tenant_row.next_key_expiry = tenant_row.next_key_expiry.min(expires);
         Ok(())
     }
@@ -388,6 +405,18 @@ impl RequestTable {
         }
     }
 
+    /// Updates the session of a request whose response is unreadable.
+    pub(crate) fn skip_response(
+        &mut self,
+        session: u64,
+        tenant: TenantId,
+        acknowledged_below: u64,
+    ) {
+        let additions = self.additions.entry(session).or_default();
+        additions.acknowledged_below = additions.acknowledged_below.max(acknowledged_below);
+        additions.responses.entry(tenant).or_default();
+    }
+
     /// Writes the entry's responses, deletes acknowledged ones, removes expired keys and sessions,
     /// and writes the rows of tenants.
     pub(crate) fn finish_entry(
@@ -399,6 +428,7 @@ impl RequestTable {
         while let Some((&session, _)) = self.additions.first_key_value() {
             self.finish_session(space, session, (now, retention.session_idle_micros))?;
         }
+        self.finished_at = now;
         if now >= self.next_key_expiry {
             self.next_key_expiry = self.remove_expired_keys(space, now)?;
         }
@@ -427,6 +457,9 @@ impl RequestTable {
             row.main_tenant = called.copied().unwrap_or(TenantId::PLATFORM);
         }
         for (tenant, AddedResponses { first_sequence, row: responses }) in responses {
+            if responses.is_empty() {
+                continue;
+            }
             put(space, tenant, index::RESPONSES, &(id, first_sequence), &responses)?;
             if is_listed(&row, tenant) {
                 let fields = (id, first_sequence, tenant.0);
@@ -534,16 +567,23 @@ impl RequestTable {
                 return Ok(next.min(time));
             }
             let tenant = TenantId(tenant);
+            if self.tenants.get(space, tenant)?.is_none() {
+                // A partial state lacks the rows of the tenant.
+                delete(space, TenantId::PLATFORM, index::NEXT_KEY_EXPIRY, &(time.0, tenant.0))?;
+                continue;
+            }
             let row = self.tenants.get_mut(space, tenant)?;
             let (keys, next_of_tenant) = expired_keys(space, (tenant, row), now, left)?;
             row.idempotency_keys = row.idempotency_keys.saturating_sub(keys.len() as u64);
             row.next_key_expiry = next_of_tenant;
             next = next.min(next_of_tenant);
-            // A tenant whose keys were all used again has none that expired, but costs work too.
+            // A tenant without expired keys costs work, too.
             left = left.saturating_sub(keys.len().max(1));
             for (time, key) in keys {
                 delete(space, tenant, index::KEY_EXPIRY, &(time.0, &key))?;
-                delete(space, tenant, index::KEY, &key)?;
+                if read_key(space, tenant, &key)?.is_some_and(|row| row.expires == time) {
+                    delete(space, tenant, index::KEY, &key)?;
+                }
             }
         }
         Ok(next)
@@ -627,6 +667,15 @@ pub(crate) fn last_tenant(space: &dyn Keyspace) -> Result<TenantId, Fault> {
     Ok(TenantId(read_counter(space, Counter::LastTenant)?).max(TenantId::DEFAULT))
 }
 
+/// Returns the id for a new tenant. A restore may have erased ids after the last one.
+pub(crate) fn next_tenant_id(space: &dyn Keyspace) -> Result<TenantId, Fault> {
+    let mut id = last_tenant(space)?.0 + 1;
+    while crate::is_removed(space, TenantId(id))? {
+        id += 1;
+    }
+    Ok(TenantId(id))
+}
+
 /// Returns the name of a tenant that exists.
 pub(crate) fn tenant_name(space: &dyn Keyspace, tenant: TenantId) -> Result<String, Fault> {
     let name = space.get(&key(TenantId::PLATFORM, index::TENANT_NAME, &tenant.0))?;
@@ -692,6 +741,9 @@ pub(crate) fn apply_placement(
 /// # Errors
 /// The fault of reading the tenant's assignment.
 pub fn absent_tenant(space: &dyn Keyspace, name: &str) -> Result<Refusal, Fault> {
+    if let Some(erased) = crate::erasure::refusal(space, name)? {
+        return Ok(erased);
+    }
     Ok(match placement(space, name)? {
         Some(partition) => Refusal::wrong_partition(name, partition),
         None => Refusal::platform(

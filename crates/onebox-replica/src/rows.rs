@@ -30,6 +30,10 @@ pub(crate) mod index {
     pub(crate) const API_KEY: u32 = 26;
     pub(crate) const API_KEYS_VERSION: u32 = 27;
     pub(crate) const TENANT_NAME: u32 = 33;
+    pub(crate) const REMOVED: u32 = 36;
+    pub(crate) const REMOVING: u32 = 37;
+    pub(crate) const ERASED_NAME: u32 = 38;
+    pub(crate) const ERASED: u32 = 39;
 }
 
 /// Returns the key of a row.
@@ -69,6 +73,19 @@ pub(crate) fn read_number(
 ) -> Result<Option<u64>, Fault> {
     let value = space.get(&key(TenantId::PLATFORM, index, fields))?;
     Ok(value.map(|value| u64::from_be_bytes(value[..].try_into().expect("numbers have 8 bytes"))))
+}
+
+/// Returns the fields and the value of all rows in an index of the platform's tenant.
+pub(crate) fn all<T>(space: &dyn Keyspace, index: u32) -> Result<Vec<(T, Vec<u8>)>, Fault>
+where
+    T: for<'k> foundationdb_tuple::TupleUnpack<'k>,
+{
+    let (head, mut rows) = (key(TenantId::PLATFORM, index, &()), Vec::new());
+    space.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |key, value| {
+        rows.push((unpack(&key[head.len()..]), value.to_vec()));
+        std::ops::ControlFlow::Continue(())
+    })?;
+    Ok(rows)
 }
 
 /// The row of a tenant.

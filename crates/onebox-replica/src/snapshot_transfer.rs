@@ -378,7 +378,10 @@ impl ImportJob {
     pub fn run(self, disk: &dyn Disk) -> Result<Option<Box<SnapshotImport>>, Fault> {
         let mut import = match self.import {
             Some(import) => import,
-            None => Box::new(SnapshotImport::begin(disk, metadata_of(&self.chunk)?)?),
+            None => {
+                disk.keys().check_id(self.chunk.keyring, "the snapshot")?;
+                Box::new(SnapshotImport::begin(disk, metadata_of(&self.chunk)?)?)
+            }
         };
         let rows: Vec<_> =
             self.chunk.rows.iter().map(|row| (row.key[..].into(), row.value[..].into())).collect();
@@ -434,6 +437,8 @@ pub(crate) fn read_chunk(
         after_key,
         rows: rows.into_iter().map(copied).collect(),
         is_last: last,
+        keyring: source.keys().id(),
+        encrypted: Bytes::new(),
         log_hash: Bytes::copy_from_slice(&log_hash.0.to_le_bytes()),
     })
 }

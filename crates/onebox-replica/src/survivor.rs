@@ -19,6 +19,7 @@ use onebox_store::{Disk, LogIndex, Term};
 
 use crate::consensus::membership_after;
 use crate::durability::UncleanFile;
+use crate::encryption::decrypt_entry;
 use crate::entry::{Entry, KIND_DATA, RecordKind};
 use crate::membership::{Membership, PeerId};
 use crate::restore::RestoredPartition;
@@ -102,7 +103,9 @@ impl Survivor {
                         membership_after(&self.members, &entry.data).map_err(|detail| {
                             Fault::new(FaultKind::Corruption, "read", "log/", &detail)
                         })?;
-                } else if let Ok(entry) = Entry::decode(&entry.data) {
+                } else if let Ok(data) = decrypt_entry(self.rows.keys(), &entry.data)
+                    && let Ok(entry) = Entry::decode(&data)
+                {
                     for record in entry.records().map_while(Result::ok) {
                         self.is_fenced |= record.kind == RecordKind::Fence;
                         self.is_fenced &= record.kind != RecordKind::BeginTimeline;

@@ -33,6 +33,12 @@ impl TenantRows {
         self.quotas.clear();
     }
 
+    /// Discards the cached row of a tenant, and its changes in the open entry.
+    pub(crate) fn forget(&mut self, tenant: TenantId) {
+        self.stored.remove(&tenant);
+        self.changed.remove(&tenant);
+    }
+
     /// Returns the quota in effect. All of its limits are present.
     pub(crate) fn quota(&mut self, space: &dyn Keyspace, tenant: TenantId) -> Result<Quota, Fault> {
         if let Some(quota) = self.quotas.get(&tenant) {

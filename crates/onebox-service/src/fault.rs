@@ -18,6 +18,8 @@ pub enum FaultKind {
     WrongNode,
     /// The object store failed, or the archive does not fit the operation.
     Archive,
+    /// The keyring is missing, belongs to other data, or cannot be written.
+    Keyring,
 }
 
 /// A failure of the environment. It ends the current operation.
@@ -54,6 +56,7 @@ impl fmt::Display for Fault {
             FaultKind::Corruption => "corrupt data",
             FaultKind::Version => "unsupported format version",
             FaultKind::WrongNode => "another node's data",
+            FaultKind::Keyring => "keyring error",
             FaultKind::Archive => "archive error",
         };
         write!(f, "{kind}: cannot {} {}: {}", self.operation, self.file, self.detail)

@@ -29,7 +29,8 @@ pub const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
 /// Index numbers in the platform table. Those of timers are in the rows of each tenant, those of
 /// due times in the rows of the platform.
 pub(crate) const TIMER: u32 = 5;
-const DUE: u32 = 28;
+/// The index of the due times, in the platform table of the platform.
+pub const DUE: u32 = 28;
 
 /// The prefix of type names in `google.protobuf.Any`.
 const TYPE_URL: &str = "type.googleapis.com/";
@@ -289,6 +290,14 @@ pub fn list(
         }
     })?;
     fault.map_or(Ok(()), Err)
+}
+
+/// Returns the key of a timer's due time, if the row is a timer.
+pub fn due_key_of_row(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    let tenant = keyspace::tenant_of(key)?;
+    let id = key.strip_prefix(&keyspace::key(tenant, PLATFORM_TABLE, TIMER, &())[..])?;
+    let fields = (decode(value).ok()?.due, tenant.0);
+    Some([&keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, DUE, &fields), id].concat())
 }
 
 impl TimerSet {

@@ -85,7 +85,9 @@ impl Simulation {
             FaultKind::Corruption => self.repair(replica, fault),
             FaultKind::Version => self.violated("a build reads its own files", fault.to_string()),
             FaultKind::Archive => self.violated("the archive stops no node", fault.to_string()),
-            FaultKind::WrongNode => self.violated("a node recognizes its files", fault.to_string()),
+            FaultKind::WrongNode | FaultKind::Keyring => {
+                self.violated("a node recognizes its files", fault.to_string())
+            }
         }
     }
 

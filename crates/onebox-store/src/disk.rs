@@ -13,7 +13,9 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, TenantId};
+
+use crate::keys::Keys;
 
 /// The unit of atomicity for unsynced writes. A power loss never changes durable bytes in sectors
 /// that have no unsynced write.
@@ -79,6 +81,19 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// Returns the disk's fault.
     fn free_bytes(&self) -> Result<u64, Fault>;
+
+    /// Returns the present keys for the data on this disk. The keyring itself is elsewhere.
+    fn keys(&self) -> Keys {
+        Keys::default()
+    }
+
+    /// Removes the keys of tenants from the keyring, durably.
+    ///
+    /// # Errors
+    /// The keyring cannot be written. The caller may retry.
+    fn destroy_keys(&self, _tenants: &[TenantId]) -> Result<(), Fault> {
+        Ok(())
+    }
 }
 
 /// Checks that no file with this name exists, because creating or renaming a file would overwrite

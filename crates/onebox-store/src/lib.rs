@@ -5,6 +5,7 @@
 
 pub mod disk;
 pub mod history;
+pub mod keys;
 pub mod log;
 pub mod memory;
 pub mod names;

@@ -163,9 +163,16 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
             name,
             with_settings(&|settings| commands::keys::run(&service, settings, arguments)),
         ),
-        Some(("tenant", arguments)) => {
-            exit_code(name, with_settings(&|settings| commands::tenant::run(settings, arguments)))
-        }
+        Some(("keyring", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| {
+                commands::keyring::run(service.schema(), settings, arguments)
+            }),
+        ),
+        Some(("tenant", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::tenant::run(service.schema(), settings, arguments)),
+        ),
         Some(("timers", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::timers::run(&service, settings, arguments)),
@@ -265,6 +272,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::trace::command())
         .subcommand(commands::log::command())
         .subcommand(commands::keys::command())
+        .subcommand(commands::keyring::command())
         .subcommand(commands::tenant::command())
         .subcommand(commands::timers::command())
         .subcommand(commands::client::command())

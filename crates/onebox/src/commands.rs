@@ -16,6 +16,7 @@ pub(crate) mod explore;
 #[cfg(feature = "sqlite")]
 pub(crate) mod export;
 mod http_client;
+pub(crate) mod keyring;
 pub(crate) mod keys;
 mod local_node;
 pub(crate) mod log;

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
 use onebox_service::{Bytes, EventId, Refusal, TenantId, Time, execute};
@@ -118,7 +119,8 @@ impl Step {
         if raw.kind != u32::from(KIND_DATA) || raw.data.is_empty() {
             return Some(());
         }
-        let (service, entry) = (&**self.handle.service(), Entry::decode(&raw.data).ok()?);
+        let data = decrypt_entry(self.handle.published_view()?.keys(), &raw.data).ok()?;
+        let (service, entry) = (&**self.handle.service(), Entry::decode(&data).ok()?);
         for record in entry.records() {
             let record = record.ok()?;
             // These records have no events, but change rows that `apply` reads.

@@ -8,12 +8,13 @@ use onebox_replica::archive::{ArchivedState, Moment, Progress, RebuildOptions};
 use onebox_replica::replay::{self, Origin, Scope, Selection};
 pub use onebox_replica::replay::{Change, Detail, ReplayId, Report, Skip};
 use onebox_service::{Fault, Service, Time};
-use onebox_store::{Disk, LogIndex, NodeId};
+use onebox_store::{LogIndex, NodeId};
 
 use super::ClusterArchive;
 use super::restore::rebuild_options;
 use crate::client_ids::{ClientIds, Position, write_position};
 use crate::folder::Folder;
+use crate::keyring::Keyring;
 use crate::settings::Settings;
 
 /// The requests of a replay.
@@ -87,11 +88,12 @@ pub fn replay(
     let scope =
         Scope { tenant, since, export: export.map(|Export(at, selection)| (at.index, selection)) };
     let mut report = Report::default();
+    let keyring = Keyring::open(service.schema(), settings)?;
     let replay = |(partition, archive): (u32, _)| -> Result<(), Fault> {
         if export.is_some_and(|Export(at, _)| at.partition != partition) {
             return Ok(());
         }
-        let disk: Arc<dyn Disk> = Arc::new(Folder::open(&scratch.join(partition.to_string()))?);
+        let disk = Folder::of_partition(&scratch.join(partition.to_string()), &keyring, partition)?;
         let loading = &mut |step| progress(partition, step, &report);
         let until = start.unwrap_or(Moment::End);
         let mut state =

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use onebox_replica::archive::{self, ArchivedState, Moment, Progress, RebuildOptions, Verified};
 use onebox_replica::{Bootstrap, EndedTimeline, Membership, PeerId};
 use onebox_service::{Fault, Service, Time};
+use onebox_store::NodeId;
 use onebox_store::state::StatePosition;
-use onebox_store::{Disk, NodeId};
 
 use super::{ClusterArchive, Target};
 use crate::backup::NewData;
 use crate::folder::Folder;
 use crate::identity;
+use crate::keyring::Keyring;
 use crate::opening::replica_config;
 use crate::settings::Settings;
 
@@ -43,7 +44,7 @@ pub fn restore(
     let count = from.partitions.len() as u32;
     let (first, mut until) = first_moment(&from, options.target)?;
     let purpose = format!("{} {options:?}", from.timeline);
-    let new = NewData::resume(data, settings, count, Some(&purpose))?;
+    let new = NewData::resume(service.schema(), data, settings, count, Some(&purpose))?;
     let node = new.log_options().node;
     let rebuild = RebuildOptions {
         members: Some(Membership::of_voters([PeerId::of(node)])),
@@ -118,8 +119,9 @@ pub fn verify(
     progress: &mut dyn FnMut(u32, Progress),
 ) -> Result<Vec<Verified>, String> {
     let options = rebuild_options(settings, NodeId(1), 1)?;
+    let keyring = Keyring::open(service.schema(), settings)?;
     let verify = |(partition, archive): (u32, _)| {
-        let disk: Arc<dyn Disk> = Arc::new(Folder::open(&scratch.join(partition.to_string()))?);
+        let disk = Folder::of_partition(&scratch.join(partition.to_string()), &keyring, partition)?;
         let progress = &mut |step| progress(partition, step);
         archive::verify(archive, &disk, service, options.clone(), since, progress)
     };

@@ -7,9 +7,11 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use onebox_replica::archive::{CheckpointUpload, Descriptor, EntriesUpload};
+use onebox_replica::encryption::encrypt_rows;
 use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
 use onebox_replica::restore::{EntriesCheck, RestoredPartition, RowsCheck};
 use onebox_service::{Fault, Schema, Service};
+use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use prost::Message;
 use tokio::time::Instant;
@@ -19,6 +21,7 @@ use super::restore::{BackupSummary, NewData, PartitionSummary};
 use crate::admin::{self, ClusterStatus};
 use crate::client_ids::timeline_of;
 use crate::clocks::micros;
+use crate::keyring::Keyring;
 use crate::peers::ObserverConnection;
 use crate::settings::Settings;
 use crate::{archive, cluster};
@@ -118,6 +121,7 @@ pub fn backup_to_archive(
     progress: &mut dyn FnMut(BackupProgress),
 ) -> Result<BackupSummary, String> {
     let store = archive::open_store(url)?;
+    let keyring = Keyring::open(schema, settings)?;
     let before = await_events(schema, settings, at, missing_events, progress)?;
     let committed = committed_at_leaders(schema, settings, &before)?;
     let ClusterStatus { cluster, partitions, .. } = before[0].clone();
@@ -136,7 +140,8 @@ pub fn backup_to_archive(
             let upload =
                 EntriesUpload::begin(&store, descriptor.starting_after(missing, hash), missing);
             let to = (partition, upload.map_err(text)?);
-            let last = upload_partition(connection, to, committed, progress).await?;
+            let keys = keyring.keys(partition);
+            let last = upload_partition(connection, to, &keys, committed, progress).await?;
             let PartitionProgress { entry_last: entry, rows, bytes, .. } = last;
             summary.partitions.push(PartitionSummary { entry, rows, events_from: missing.0 + 1 });
             summary.bytes += bytes;
@@ -149,13 +154,14 @@ pub fn backup_to_archive(
 async fn upload_partition(
     connection: &mut ObserverConnection,
     (partition, mut upload): (u32, EntriesUpload),
+    keys: &Keys,
     committed: u64,
     progress: &mut dyn FnMut(PartitionProgress),
 ) -> Result<PartitionProgress, String> {
     let (mut checkpoint, mut bytes) = (CheckpointUpload::default(), 0);
     let write = &mut |record| {
         if let RecordBody::Rows(chunk) = record {
-            checkpoint.add(&upload, &chunk).map_err(text)?;
+            checkpoint.add(&upload, keys, &chunk).map_err(text)?;
             bytes += chunk.encoded_len() as u64;
         }
         Ok(bytes)
@@ -229,7 +235,7 @@ pub fn copy_rows(
     let schema = service.schema();
     let before = admin::statuses(schema, settings, at)?;
     let committed = committed_at_leaders(schema, settings, &before)?;
-    let new = NewData::create(data, settings, before[0].partitions)?;
+    let new = NewData::create(schema, data, settings, before[0].partitions)?;
     admin::block_on(async {
         let mut connection = ObserverConnection::open(schema, settings, at).await?;
         for (partition, committed) in (0..).zip(committed) {
@@ -290,10 +296,20 @@ async fn fetch_all(
     progress: &mut dyn FnMut(BackupProgress),
 ) -> Result<Vec<PartitionSummary>, String> {
     let mut connection = ObserverConnection::open(schema, settings, at).await?;
-    let mut write = |record| writer.add(record).map(|()| writer.bytes());
+    let keyring = Keyring::open(schema, settings)?;
     let mut progress = |partition| progress(BackupProgress::Partition(partition));
     let mut partitions = Vec::new();
     for (partition, committed) in (0..).zip(committed) {
+        let keys = keyring.keys(partition);
+        let mut write = |record| {
+            writer.add(match record {
+                RecordBody::Rows(chunk) => {
+                    RecordBody::Rows(encrypt_rows(&keys, chunk).map_err(text)?)
+                }
+                RecordBody::Header(_) | RecordBody::Entries(_) => record,
+            })?;
+            Ok(writer.bytes())
+        };
         let (connection, bytes) = (&mut connection, 0);
         let (write, progress) = (&mut write, &mut progress);
         let mut fetch = PartitionFetch { connection, partition, write, bytes, progress };

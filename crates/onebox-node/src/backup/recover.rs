@@ -13,13 +13,14 @@ use onebox_replica::{EndedTimeline, Input, PeerId, timeline};
 use onebox_service::{Service, Time};
 use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;
-use onebox_store::{Disk, LogIndex, Term};
+use onebox_store::{LogIndex, Term};
 
 use super::restore::NewData;
 use crate::admin::{self, ClusterStatus};
 use crate::client_ids::timeline_of;
 use crate::directory_lock::DirectoryLock;
 use crate::folder::Folder;
+use crate::keyring::Keyring;
 use crate::partitions::folder_of;
 use crate::peers::PeerRegistry;
 use crate::settings::Settings;
@@ -89,9 +90,10 @@ impl RecoveryPlan {
         running: &[String],
         reason: RecoveryReason,
     ) -> Result<RecoveryPlan, String> {
+        let keyring = Keyring::open(service.schema(), settings)?;
         let stopped: Vec<StoppedNode> = stopped
             .iter()
-            .map(|data| StoppedNode::open(data, settings))
+            .map(|data| StoppedNode::open(data, settings, &keyring))
             .collect::<Result<_, _>>()?;
         let first = stopped.first().ok_or("a recovery needs the data directory of a survivor")?;
         let running: Vec<(&String, Vec<ClusterStatus>)> = running
@@ -144,7 +146,7 @@ impl RecoveryPlan {
     ) -> Result<(), String> {
         let RecoveryPlan { reason, mut stopped, running, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
-        let new = NewData::create(data, settings, partitions.len() as u32)?;
+        let new = NewData::create(service.schema(), data, settings, partitions.len() as u32)?;
         // The last partition first, so that the positions of the others stay valid.
         for (partition, plan) in partitions.iter().enumerate().rev() {
             let number = partition as u32;
@@ -177,7 +179,7 @@ impl RecoveryPlan {
 }
 
 impl StoppedNode {
-    fn open(data: &Path, settings: &Settings) -> Result<StoppedNode, String> {
+    fn open(data: &Path, settings: &Settings, keyring: &Keyring) -> Result<StoppedNode, String> {
         let shown = data.display();
         if !identity::is_initialized(data)? {
             return Err(format!("{shown} is not the data directory of a node"));
@@ -188,9 +190,8 @@ impl StoppedNode {
         let count = partitions::read_or_set_count(data, 0, None)?;
         let options = LogOptions { segment_bytes: settings.segment_bytes, node };
         let open = |partition| {
-            let folder = Folder::open(&folder_of(data, partition, count));
-            let disk: Arc<dyn Disk> = Arc::new(folder.map_err(|fault| fault.to_string())?);
-            Survivor::open(&disk, options)
+            Folder::of_partition(&folder_of(data, partition, count), keyring, partition)
+                .and_then(|disk| Survivor::open(&disk, options))
                 .map_err(|fault| format!("cannot recover from {shown}: {fault}"))
         };
         let partitions = (0..count).map(open).collect::<Result<_, _>>()?;

@@ -7,9 +7,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_replica::encryption::decrypt_rows;
 use onebox_replica::restore::{EntriesCheck, RestoredPartition, RowsCheck};
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Replica};
 use onebox_service::{Fault, Schema, Service};
+use onebox_store::keys::Keys;
 use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;
 use onebox_store::{Disk, LogIndex};
@@ -18,6 +20,7 @@ use super::file::{BackupReader, Header, RecordBody};
 use crate::client_ids::timeline_of;
 use crate::directory_lock::{DirectoryLock, Restoring};
 use crate::folder::Folder;
+use crate::keyring::Keyring;
 use crate::offline_replica::OfflineReplica;
 use crate::opening::replica_config;
 use crate::partitions::{PARTITIONS_MAX, folder_of};
@@ -65,13 +68,15 @@ impl BackupSummary {
 /// The file cannot be read, belongs to another service, is incomplete, or was changed.
 pub fn verify(
     schema: &Schema,
+    settings: &Settings,
     from: &Path,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<BackupSummary, String> {
     let mut reader = open(schema, from)?;
     let mut partitions = Vec::new();
-    for _ in 0..reader.header.partitions {
-        partitions.push(read_partition(&mut reader, &mut |_| Ok(()), progress)?);
+    let keyring = Keyring::open(schema, settings)?;
+    for keys in (0..reader.header.partitions).map(|partition| keyring.keys(partition)) {
+        partitions.push(read_partition(&mut reader, &keys, &mut |_| Ok(()), progress)?);
     }
     expect_end(&mut reader)?;
     Ok(BackupSummary::new(&reader.header, partitions, reader.bytes()))
@@ -81,6 +86,7 @@ pub fn verify(
 /// `write`.
 fn read_partition(
     reader: &mut BackupReader,
+    keys: &Keys,
     write: &mut dyn FnMut(RecordBody) -> Result<(), Fault>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<PartitionSummary, String> {
@@ -88,6 +94,12 @@ fn read_partition(
     let mut entries: Option<(LogIndex, EntriesCheck)> = None;
     loop {
         let record = reader.next()?.ok_or_else(|| reader.corrupt("a partition is missing"))?;
+        let record = match record {
+            RecordBody::Rows(chunk) => {
+                RecordBody::Rows(decrypt_rows(keys, chunk).map_err(|fault| fault.to_string())?)
+            }
+            RecordBody::Header(_) | RecordBody::Entries(_) => record,
+        };
         let checked = match (&record, &mut entries) {
             (RecordBody::Rows(chunk), None) => rows.add(chunk).and_then(|()| {
                 if rows.is_complete() {
@@ -148,11 +160,11 @@ pub fn restore(
     data: &Path,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<BackupSummary, String> {
-    let summary = verify(service.schema(), from, progress)?;
+    let summary = verify(service.schema(), settings, from, progress)?;
     let mut reader = open(service.schema(), from)?;
     let ended = cluster::parse_name(&reader.header.cluster)
         .ok_or_else(|| reader.corrupt("the name of the cluster is invalid"))?;
-    let new = NewData::create(data, settings, reader.header.partitions)?;
+    let new = NewData::create(service.schema(), data, settings, reader.header.partitions)?;
     for partition in 0..new.partitions {
         let mut restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
         let mut write = |record| match record {
@@ -160,7 +172,7 @@ pub fn restore(
             RecordBody::Entries(chunk) => restored.add_chunk(chunk),
             RecordBody::Header(_) => Ok(()),
         };
-        read_partition(&mut reader, &mut write, progress)?;
+        read_partition(&mut reader, &new.keyring.keys(partition), &mut write, progress)?;
         let last = restored.finish().map_err(|fault| fault.to_string())?;
         new.begin_timeline(service, partition, EndedTimeline { id: timeline_of(ended), last })?
             .finish()?;
@@ -174,6 +186,7 @@ pub fn restore(
 pub(crate) struct NewData<'a> {
     data: PathBuf,
     settings: &'a Settings,
+    keyring: Keyring,
     restoring: Restoring,
     node: NodeId,
     partitions: u32,
@@ -182,25 +195,28 @@ pub(crate) struct NewData<'a> {
 impl NewData<'_> {
     /// Begins with an empty directory, or one with an interrupted restore.
     pub(crate) fn create<'a>(
+        schema: &Schema,
         data: &Path,
         settings: &'a Settings,
         partitions: u32,
     ) -> Result<NewData<'a>, String> {
-        NewData::resume(data, settings, partitions, None)
+        NewData::resume(schema, data, settings, partitions, None)
     }
 
     /// Like `create`, but keeps the files of an interrupted restore with the same purpose.
     pub(crate) fn resume<'a>(
+        schema: &Schema,
         data: &Path,
         settings: &'a Settings,
         partitions: u32,
         purpose: Option<&str>,
     ) -> Result<NewData<'a>, String> {
+        let keyring = Keyring::open(schema, settings)?;
         Folder::open(data).map_err(|fault| fault.to_string())?;
         let restoring = DirectoryLock::begin_restore(data, purpose)?;
         let node = identity::node_id(data)?;
         partitions::read_or_set_count(data, partitions, None)?;
-        Ok(NewData { data: data.to_owned(), settings, restoring, node, partitions })
+        Ok(NewData { data: data.to_owned(), settings, keyring, restoring, node, partitions })
     }
 
     /// Makes the next restore start over, because the following steps cannot be repeated.
@@ -210,7 +226,7 @@ impl NewData<'_> {
 
     pub(crate) fn disk(&self, partition: u32) -> Result<Arc<dyn Disk>, String> {
         let folder = folder_of(&self.data, partition, self.partitions);
-        Ok(Arc::new(Folder::open(&folder).map_err(|fault| fault.to_string())?))
+        Folder::of_partition(&folder, &self.keyring, partition).map_err(|fault| fault.to_string())
     }
 
     pub(crate) fn log_options(&self) -> LogOptions {

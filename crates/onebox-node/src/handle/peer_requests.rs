@@ -81,6 +81,9 @@ impl PartitionHandle {
             Some(RequestBody::Timers(command)) => self.submit_for_peer(responder, |token| {
                 Ok(Input::TimerCommand(token, Box::new(command)))
             }),
+            Some(RequestBody::Erasure(command)) => {
+                self.submit_for_peer(responder, |token| Ok(Input::Erasure(token, command)))
+            }
             Some(RequestBody::Usage(query)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Usage(token, query)))
             }

@@ -5,6 +5,7 @@
 //! differently.
 
 use onebox_replica::api_keys::ApiKey;
+use onebox_replica::erasure::ErasureCommand;
 use onebox_replica::refusal_message::RefusalMessage;
 use onebox_replica::timer_commands::TimerCommand;
 use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
@@ -113,7 +114,10 @@ pub(crate) struct PeerRequest {
     pub(crate) number: u64,
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
-    #[prost(oneof = "RequestBody", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20")]
+    #[prost(
+        oneof = "RequestBody",
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21"
+    )]
     pub(crate) body: Option<RequestBody>,
 }
 
@@ -157,6 +161,8 @@ pub(crate) enum RequestBody {
     Usage(UsageQuery),
     #[prost(message, tag = "16")]
     ChangeQuota(QuotaChange),
+    #[prost(message, tag = "21")]
+    Erasure(ErasureCommand),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

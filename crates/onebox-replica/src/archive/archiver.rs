@@ -10,6 +10,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind};
 use onebox_store::LogIndex;
 use onebox_store::history::{ArchivedRange, HistoryTrim};
+use onebox_store::keys::Keys;
 use onebox_store::log::LogReader;
 use onebox_store::objects::ObjectStore;
 use onebox_store::state::{SnapshotSource, State};
@@ -150,7 +151,8 @@ impl Archiver {
         // A start reads the last entry of the checkpoint, and Raft the one before `first_kept`.
         let keep_from = flushed.min(LogIndex(reader.first_kept().0.saturating_sub(1)));
         let (config, reader) = (self.config.clone(), reader.fork());
-        let job = ArchiveJob { config, worker, reader, upload_until, inherited, keep_from };
+        let keys = state.keys().clone();
+        let job = ArchiveJob { config, keys, worker, reader, upload_until, inherited, keep_from };
         Some(Job::Archive(Box::new(job)))
     }
 
@@ -261,6 +263,7 @@ impl Worker {
 #[derive(Debug)]
 pub struct ArchiveJob {
     config: ArchiveConfig,
+    keys: Keys,
     worker: Worker,
     reader: LogReader,
     upload_until: Option<LogIndex>,
@@ -316,7 +319,7 @@ impl ArchiveJob {
         let refreshed = self.refresh();
         let has_more = has_more?;
         refreshed?;
-        let sampled = self.worker.batch.upload(&self.config);
+        let sampled = self.worker.batch.upload(&self.config, &self.keys);
         let is_checkpoint_due = self.upload_until.is_some() && self.schedule_checkpoint();
         // A failed upload of samples is reported once nothing is left to trim.
         let trim = match self.find_trim() {
@@ -371,7 +374,7 @@ impl ArchiveJob {
         };
         if let Some(after) = upload.next_key() {
             let rows = read_chunk(source, after, self.config.chunk_bytes);
-            let added = rows.and_then(|rows| upload.add(to, &rows));
+            let added = rows.and_then(|rows| upload.add(to, source.keys(), &rows));
             if added.as_ref().is_err_and(|fault| fault.kind != FaultKind::Archive) {
                 self.worker.checkpoint = Checkpoint::NotDue;
             }

@@ -212,7 +212,18 @@ impl Follower {
             }
         }
         self.lag.newest = self.lag.newest.max(last);
-        Ok(())
+        self.destroy_keys()
+    }
+
+    /// Destroys the keys of the tenants that the primary has erased.
+    fn destroy_keys(&mut self) -> Result<(), Fault> {
+        let executor = &mut self.state.executor;
+        let tenants = executor.erasures.destroyable(&mut executor.state)?;
+        if !tenants.is_empty() {
+            self.disk.destroy_keys(&tenants)?;
+            executor.erasures.destroyed(&tenants);
+        }
+        if executor.state.flush_due() { self.state.flush() } else { Ok(()) }
     }
 
     /// Flushes all rows, copies all entries to the history, and removes the sealed log segments.

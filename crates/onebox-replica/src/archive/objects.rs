@@ -9,7 +9,8 @@ use prost::Message;
 
 use super::ArchiveEnd;
 use crate::TimelineId;
-use crate::entry::{Entry, KIND_DATA};
+use crate::encryption::entry_time;
+use crate::entry::KIND_DATA;
 use crate::peer::{RaftEntry, SnapshotChunk};
 
 /// The folder of the descriptors.
@@ -124,8 +125,9 @@ pub(super) struct Manifest {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Part {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub(super) after_key: Bytes,
+    /// The number of rows in all earlier parts.
+    #[prost(uint64, tag = "1")]
+    pub(super) rows_before: u64,
     /// The hash of the content. Two uploaders may divide the same checkpoint differently.
     #[prost(fixed64, tag = "2")]
     pub(super) hash: u64,
@@ -210,7 +212,7 @@ pub(super) fn hash_after(hash: LogHash, entry: &LogEntry) -> LogHash {
 /// Returns the log time of an entry with requests.
 pub(super) fn time_of(entry: &LogEntry) -> Option<Time> {
     let has_requests = entry.kind == KIND_DATA && !entry.data.is_empty();
-    has_requests.then(|| Entry::decode(&entry.data))?.ok().map(|entry| entry.header.time)
+    has_requests.then(|| entry_time(&entry.data))?
 }
 
 /// Decodes a log hash. No bytes stand for 0.

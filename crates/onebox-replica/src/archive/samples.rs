@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use onebox_service::Fault;
+use onebox_service::{Fault, TenantId};
 use onebox_store::LogIndex;
+use onebox_store::keys::{Context, Keys};
 use onebox_store::objects::{ObjectStore, corruption};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
@@ -18,24 +19,53 @@ use crate::samples::{AFTER_ENTRY, Sample};
 pub(super) struct SampleBatch {
     #[prost(message, repeated, tag = "1")]
     pub(super) samples: Vec<Sample>,
+    /// Replaces the samples in a cluster with a keyring. Has one section for each sample.
+    #[prost(bytes = "vec", tag = "2")]
+    encrypted: Vec<u8>,
 }
 
 impl SampleBatch {
     /// Uploads and removes the samples. A repetition after a failure uses the same name.
-    pub(super) fn upload(&mut self, config: &ArchiveConfig) -> Result<(), Fault> {
+    pub(super) fn upload(&mut self, config: &ArchiveConfig, keys: &Keys) -> Result<(), Fault> {
         let indexes = self.samples.iter().map(|sample| sample.index);
         let Some((first, last)) = indexes.clone().min().zip(indexes.max()) else { return Ok(()) };
-        let content = self.encode_to_vec();
+        let content = self.encrypt(keys, Context::Samples(first)).encode_to_vec();
         let name = format!("samples/{last:020}-{first}-{:016x}", xxh3_64(&content));
         objects::create(&*config.store, &config.descriptor.path(&name), &content)?;
         self.samples.clear();
         Ok(())
+    }
+
+    fn encrypt(&self, keys: &Keys, context: Context) -> SampleBatch {
+        let mut stored = self.clone();
+        for sample in stored.samples.extract_if(.., |_| keys.is_enabled()) {
+            keys.encrypt(
+                context,
+                TenantId(sample.tenant),
+                &sample.encode_to_vec(),
+                &mut stored.encrypted,
+            );
+        }
+        stored
+    }
+
+    /// Omits the samples of erased tenants.
+    fn decrypt(self, keys: &Keys, context: Context) -> Option<Vec<Sample>> {
+        if self.encrypted.is_empty() {
+            return Some(self.samples);
+        }
+        let sections = keys.decrypt(context, &self.encrypted)?.into_iter();
+        sections
+            .filter_map(|(_, sample)| sample)
+            .map(|sample| Sample::decode(&sample[..]).ok())
+            .collect()
     }
 }
 
 /// Reads the samples of all nodes. Downloads each object when the replay reaches its first entry.
 pub(crate) struct SampleReader {
     store: Arc<dyn ObjectStore>,
+    keys: Keys,
     start: LogIndex,
     /// The objects in descending order of their first entry.
     unread: Vec<Unread>,
@@ -52,7 +82,11 @@ struct Unread {
 
 impl SampleReader {
     /// Lists the samples whose requests saw at least the whole entry `start`.
-    pub(crate) fn open(archive: &Archive, start: LogIndex) -> Result<SampleReader, Fault> {
+    pub(crate) fn open(
+        archive: &Archive,
+        keys: &Keys,
+        start: LogIndex,
+    ) -> Result<SampleReader, Fault> {
         let (mut unread, mut end) = (Vec::new(), u64::MAX);
         for timeline in std::iter::successors(Some(archive), |child| child.parent.as_deref()) {
             let folder = timeline.descriptor.path("samples");
@@ -67,6 +101,7 @@ impl SampleReader {
         unread.sort_by_key(|object| Reverse(object.first));
         Ok(SampleReader {
             store: Arc::clone(&archive.store),
+            keys: keys.clone(),
             start,
             unread,
             loaded: BTreeMap::new(),
@@ -81,7 +116,10 @@ impl SampleReader {
     ) -> Result<Option<(u32, Sample)>, Fault> {
         while let Some(object) = self.unread.pop_if(|object| object.first <= index) {
             let range = (self.start.0, AFTER_ENTRY)..(object.end, 0);
-            let SampleBatch { samples } = objects::require(&*self.store, &object.name)?;
+            let batch: SampleBatch = objects::require(&*self.store, &object.name)?;
+            let samples = batch
+                .decrypt(&self.keys, Context::Samples(object.first))
+                .ok_or_else(|| corruption(&object.name, "the keyring does not fit"))?;
             for sample in samples {
                 if range.contains(&(sample.index, sample.offset)) {
                     let hash = xxh3_64(&sample.encode_to_vec()) as u32;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use onebox_service::Fault;
+use onebox_store::keys::Keys;
 use onebox_store::{Disk, DiskFile, OpenMode};
 
 const PREFIX: &str = "archived.";
@@ -57,5 +58,9 @@ impl Disk for Staging {
 
     fn free_bytes(&self) -> Result<u64, Fault> {
         self.0.free_bytes()
+    }
+
+    fn keys(&self) -> Keys {
+        self.0.keys()
     }
 }

@@ -121,7 +121,7 @@ impl ArchivedState {
         if let Some(members) = &options.members {
             state.set_membership(members.encode());
         }
-        let executor = Executor::new(Arc::clone(service), options.limits, state);
+        let executor = Executor::open(Arc::clone(service), options.limits, state)?;
         let hash = metadata.log_hash;
         Ok(ArchivedState { archive, executor, staging, options, hash, unflushed: 0 })
     }
@@ -312,10 +312,13 @@ fn import(
         metadata.membership = Some(members.encode());
     }
     let mut import = SnapshotImport::resume(staging, metadata)?;
-    let done = manifest.parts.partition_point(|part| &part.after_key[..] < import.last_key());
+    let done = manifest.parts.partition_point(|part| part.rows_before < import.rows());
+    let keys = staging.keys();
     for part in done..manifest.parts.len() {
-        let rows =
-            archive.rows(&manifest, part).or_else(|fault| import.flush().and(Err(fault)))?.rows;
+        let rows = archive
+            .rows(&keys, &manifest, part)
+            .or_else(|fault| import.flush().and(Err(fault)))?
+            .rows;
         let rows = rows.iter().map(|row| (row.key[..].into(), row.value[..].into()));
         import.add(&rows.collect::<Vec<_>>())?;
         progress(Progress::Rows(import.rows(), manifest.head.rows_total));

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use onebox_service::Fault;
 use onebox_service::mutant::mutant;
 use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::objects::ObjectStore;
 use prost::Message;
@@ -16,6 +17,7 @@ use prost::Message;
 use super::objects::{self, Chunk, Manifest, Part, end_after};
 use super::{Archive, ArchiveEnd, Descriptor};
 use crate::TimelineId;
+use crate::encryption::encrypt_rows;
 use crate::peer::SnapshotChunk;
 use crate::restore::RowsCheck;
 use crate::snapshot_transfer::metadata_of;
@@ -134,14 +136,21 @@ impl CheckpointUpload {
     ///
     /// # Errors
     /// The rows are corrupt, or the store failed. In the second case the call can be repeated.
-    pub fn add(&mut self, to: &EntriesUpload, rows: &SnapshotChunk) -> Result<(), Fault> {
+    pub fn add(
+        &mut self,
+        to: &EntriesUpload,
+        keys: &Keys,
+        rows: &SnapshotChunk,
+    ) -> Result<(), Fault> {
         if rows.after_key.is_empty() {
             let head = SnapshotChunk { rows: Vec::new(), ..rows.clone() };
             self.manifest = Manifest { head, ..Manifest::default() };
+            self.check = RowsCheck::default();
         }
-        let (content, part) = (rows.encode_to_vec(), self.manifest.parts.len());
+        let content = encrypt_rows(keys, rows.clone())?.encode_to_vec();
+        let part = self.manifest.parts.len();
         let hash = xxhash_rust::xxh3::xxh3_64(&content);
-        self.manifest.parts.push(Part { after_key: Bytes::copy_from_slice(&rows.after_key), hash });
+        self.manifest.parts.push(Part { rows_before: self.check.rows(), hash });
         let name = to.archive.descriptor.part_name(&self.manifest, part);
         if let Err(fault) = objects::create(&*to.archive.store, &name, &content)
             && !mutant("checkpoint archived without a part")

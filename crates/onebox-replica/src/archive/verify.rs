@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use onebox_service::{Fault, Service, Time};
+use onebox_service::{Fault, Keyspace, Service, Time, usage};
+use onebox_store::keys::owner_of;
 use onebox_store::state::{StateDigest, StatePosition};
 use onebox_store::{Disk, LogIndex};
 
@@ -67,16 +68,26 @@ fn compare(
 ) -> Result<(), Fault> {
     let manifest = state.archive.manifest(name)?;
     let mut check = RowsCheck::default();
+    let (stored, rows) = (metadata_of(&manifest.head)?, &state.executor.state);
+    let is_partial = state.executor.is_partial();
+    let is_compared =
+        |key: &[u8]| !rows.keys().is_destroyed(owner_of(key)) && usage::is_counted(key);
+    let mut are_rows_equal = is_partial || stored.digest == rows.digest();
     for part in 0..manifest.parts.len() {
-        check.add(&state.archive.rows(&manifest, part)?)?;
+        let chunk = state.archive.rows(rows.keys(), &manifest, part)?;
+        check.add(&chunk)?;
+        // The digest of a partial state differs, so the readable rows are compared one by one.
+        for row in chunk.rows.iter().filter(|row| is_partial && is_compared(&row.key)) {
+            are_rows_equal &= rows.get(&row.key)?.as_deref() == Some(&row.value[..]);
+        }
         progress(Progress::Rows(check.rows(), manifest.head.rows_total));
     }
-    let stored = metadata_of(&manifest.head)?;
+
     let difference = if !check.is_complete() {
         "lacks rows"
     } else if stored.log_hash != state.log_hash() {
         "contains other entries than the archive"
-    } else if (stored.chain, stored.digest) != state.executor.state.committed_digests() {
+    } else if stored.chain != rows.chain() || !are_rows_equal {
         "has other rows than its entries write"
     } else {
         return Ok(());

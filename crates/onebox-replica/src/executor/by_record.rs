@@ -22,7 +22,8 @@ impl Executor {
         ) -> Result<(), StopReason>,
     ) -> Result<(Time, Option<String>), StopReason> {
         let undecodable = |what| StopReason::CannotApply { at: index, what };
-        let entry = Entry::decode(data).map_err(undecodable)?;
+        let data = self.begin_applying(index, data)?;
+        let entry = Entry::decode(&data).map_err(undecodable)?;
         self.check_versions(index, &entry.header)?;
         for record in entry.records() {
             let record = record.map_err(undecodable)?;

@@ -35,6 +35,15 @@ impl Replica {
         if message.to != self.consensus.id().0 || buggify("a message is not taken", 512) {
             return;
         }
+        if let Some(PeerBody::Raft(_)) = message.body
+            && let Err(fault) = self.executor.state.keys().check_id(message.keyring, "the message")
+        {
+            if self.is_joining() {
+                return self.stop(StopReason::Fault(fault));
+            }
+            let (from, what) = (PeerId(message.from), fault.to_string());
+            return self.effects.notices.push(Notice::InvalidPeerMessage { from, what });
+        }
         if self.lacks_writes(&message) && !mutant("old copy of the data accepted") {
             let detail = "the log lacks durable writes: the data directory is an old copy, or the \
                           disk has lost them; replace this node (see docs/operations.md)";
@@ -116,6 +125,7 @@ impl Replica {
             || self.peers.clocks.is_skewed();
         for message in &mut self.effects.messages {
             message.sent_at = clock.wall.0;
+            message.keyring = self.executor.state.keys().id();
             message.service_version_max = newest_version;
             message.applied_index = applied;
             message.execution = self.ack_policy.build().map(|_| self.confirmations.report());
@@ -298,7 +308,13 @@ impl Replica {
                     self.executor.state.commit_entry(at, term, time);
                     let (chain, digest) = self.executor.state.committed_digests();
                     let (index, chain, digest) = (at, chain.0, digest.0);
-                    self.effects.applied.push(AppliedEntry { index, term, chain, digest });
+                    self.effects.applied.push(AppliedEntry {
+                        index,
+                        term,
+                        chain,
+                        digest,
+                        is_partial: false,
+                    });
                     self.executor.state.request_flush();
                     self.effects.notices.push(Notice::StateConfirmed { at });
                 }
@@ -439,7 +455,9 @@ impl Replica {
     /// Returns true if a peer may receive this replica's state. A diverged peer receives the state
     /// only after a majority has confirmed the state.
     fn may_send_snapshot(&mut self, to: PeerId, request: &SnapshotRequest) -> bool {
-        if matches!(self.role, Role::AwaitingSnapshot(_)) {
+        if matches!(self.role, Role::AwaitingSnapshot(_))
+            || self.executor.erasures.is_checkpoint_partial()
+        {
             return false;
         }
         if request.diverged_at == 0 {

@@ -9,6 +9,7 @@ use onebox_service::{Code, Fault};
 use super::{Replica, STOPPED};
 use crate::archive::archiver::Archiver;
 use crate::effect::StopReason;
+use crate::erasure::ErasureCommand;
 use crate::input::{Clock, Consistency, Input, Read};
 use crate::timeline::FENCED;
 
@@ -21,6 +22,7 @@ impl Replica {
         | Input::ResumeOutgoing(token)
         | Input::SetApiKey(token, _)
         | Input::ChangeQuota(token, _)
+        | Input::Erasure(token, ErasureCommand { begins: true, .. })
         | Input::TimerCommand(token, _)) = *input
         else {
             return false;

@@ -42,7 +42,8 @@ impl Replica {
             true => self.consensus.reader().last(),
             false => self.consensus.applied_index().min(synced),
         };
-        let upload_until = self.is_leader().then_some(committed);
+        let uploads = self.is_leader() && !self.executor.erasures.is_checkpoint_partial();
+        let upload_until = uploads.then_some(committed);
         if let Some(archiver) = &mut self.archiver {
             let (state, reader) = (&mut self.executor.state, self.consensus.reader());
             self.effects.jobs.extend(archiver.next_job(state, reader, upload_until, ticks));
@@ -164,6 +165,7 @@ impl Replica {
                 Err(fault) => notices.push(Notice::ArchiveUnreadable(fault)),
             },
             JobDone::TrimHistory(Ok(())) => {}
+            JobDone::DestroyKeys(result) => self.keys_destroyed(result),
             JobDone::ReadHistory(read) => self.history_block_read(read),
             JobDone::WriteHistory(written) => self.history_block_written(written),
             JobDone::Flush(Err(fault))

@@ -177,8 +177,10 @@ impl Replica {
         });
         let view = state.publish();
         let mut comparison = StateComparison::default();
-        comparison.applied(state.applied().index, state.committed_digests().1);
-        let mut executor = Executor::new(service, limits, state);
+        let mut executor = Executor::open(service, limits, state)?;
+        if !executor.is_partial() {
+            comparison.applied(checkpoint.applied.index, checkpoint.digest);
+        }
         executor.reexecution = Reexecution::new(ack_policy.build());
         let replica = Replica {
             limits,
@@ -210,6 +212,7 @@ impl Replica {
             draining: false,
             are_timers_due: false,
             index_fill: IndexFill::default(),
+            removals: Default::default(),
             ticks: 0,
             write_position: log.writer.write_position(),
             persisted_at: 0,

@@ -24,6 +24,7 @@ use crate::confirmation::unconfirmed_reply;
 use crate::consensus::{CommittedEntry, CommittedPayload};
 use crate::divergence::Divergence;
 use crate::effect::{AppliedEntry, Effects, Notice, StopReason};
+use crate::encryption::decrypt_entry;
 use crate::executor::{ExecutionOutcome, FiredTimer};
 use crate::fair_queue::{Queued, Size};
 use crate::input::{Clock, Token};
@@ -130,7 +131,8 @@ impl Replica {
     /// Executes the requests of timers that are due, a bounded number per turn. Timers come before
     /// other requests, which could otherwise keep them waiting for ever.
     pub(super) fn fire_timers(&mut self, clock: Clock) -> Result<(), StopReason> {
-        let is_possible = self.accepts_writes() && !self.is_disk_low();
+        let is_possible =
+            self.accepts_writes() && !self.is_disk_low() && !self.executor.is_partial();
         if !std::mem::take(&mut self.are_timers_due) || !is_possible {
             return Ok(());
         }
@@ -173,12 +175,7 @@ impl Replica {
     /// Executes one step of the fill of an added index, if this turn can seal an entry. Commits
     /// thus pace the fill, and requests run between its steps.
     pub(super) fn fill_index(&mut self, clock: Clock) -> Result<(), Fault> {
-        if !self.index_fill.is_due(self.ticks)
-            || !self.accepts_writes()
-            || self.is_disk_low()
-            || self.must_pause_execution()
-            || !self.has_room_for_entry()
-        {
+        if !self.index_fill.is_due(self.ticks) || !self.can_take_background_step() {
             return Ok(());
         }
         let schema = self.executor.service.schema();
@@ -192,6 +189,15 @@ impl Replica {
         let report = self.index_fill.count_step(self.ticks, index, rows, next_tenant);
         self.effects.notices.extend(report);
         Ok(())
+    }
+
+    /// Returns true if this turn can execute and seal a step of background work.
+    pub(super) fn can_take_background_step(&self) -> bool {
+        self.accepts_writes()
+            && !self.is_disk_low()
+            && !self.must_pause_execution()
+            && self.has_room_for_entry()
+            && !self.executor.is_partial()
     }
 
     /// Returns true while too many rows wait for a flush, or too many responses are held. Requests
@@ -453,7 +459,8 @@ impl Replica {
             CommittedPayload::Data(data) => {
                 bytes = data.len();
                 if self.is_leader() && self.ack_policy.build().is_some() {
-                    let added = self.confirmations.committed(index, &data, self.ticks);
+                    let added = decrypt_entry(self.executor.state.keys(), &data)
+                        .and_then(|data| self.confirmations.committed(index, &data, self.ticks));
                     added.map_err(|what| StopReason::CannotApply { at: index, what })?;
                 }
                 let time = match &mut self.role {
@@ -474,8 +481,17 @@ impl Replica {
         }
         let (chain, digest) = self.executor.state.committed_digests();
         self.executor.sampler.commit(index, chain);
-        self.comparison.applied(index, digest);
-        self.effects.applied.push(AppliedEntry { index, term, chain: chain.0, digest: digest.0 });
+        let is_partial = self.executor.is_partial();
+        if !is_partial {
+            self.comparison.applied(index, digest);
+        }
+        self.effects.applied.push(AppliedEntry {
+            index,
+            term,
+            chain: chain.0,
+            digest: digest.0,
+            is_partial,
+        });
         Ok(bytes)
     }
 
@@ -525,7 +541,9 @@ impl Replica {
             let advice = self.divergence_advice();
             return Err(StopReason::Diverged { at, what: format!("{what}; {advice}") });
         }
-        self.comparison.diverged(at, self.executor.state.digest(), self.ticks);
+        if !self.executor.is_partial() {
+            self.comparison.diverged(at, self.executor.state.digest(), self.ticks);
+        }
         let mut divergence = Divergence::new(at, self.is_replaying(), self.ticks);
         divergence.uncommitted = Some((term, time));
         self.diverge(divergence, what);

@@ -24,12 +24,14 @@ use super::encoding::{
     CHECKPOINT_FILE, CHECKSUM_BYTES, corruption, decode_record, describe, encode_record, foreign,
     verified, with_checksum,
 };
+use super::encrypted_block::{decrypt, encrypt};
 use super::layer::{FilterKey, LayerIndex, NewBlocks};
 use super::regions::{Directory, IndexCache, Region, RegionIndex};
 use super::row_buffer::decode_rows;
 use super::twin_header::TwinHeader;
 use super::{CheckpointMetadata, NodeId};
 use crate::disk::ensure_absent;
+use crate::keys::{Context, Keys};
 use crate::{Disk, DiskFile, OpenMode};
 
 /// The name of a checkpoint that is being created.
@@ -39,6 +41,7 @@ const BLOCKS: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::ne
 const REGIONS: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("regions");
 const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("meta");
 const META_KEY: &str = "checkpoint";
+const KEYRING_KEY: &str = "keyring";
 const DIRECTORY_KEY: &str = "directory";
 
 /// The cache of a snapshot file.
@@ -77,6 +80,7 @@ pub(crate) struct CheckpointReader {
     directory: Directory,
     node: NodeId,
     metadata: CheckpointMetadata,
+    keys: Keys,
     checkpoint: Arc<Checkpoint>,
 }
 
@@ -92,7 +96,7 @@ impl CheckpointReader {
         }
         let checkpoint =
             Checkpoint::open(disk.open(CHECKPOINT_FILE, OpenMode::Write)?, cache_bytes)?;
-        let reader = CheckpointReader::begin(Arc::new(checkpoint))?;
+        let reader = CheckpointReader::begin(Arc::new(checkpoint), disk.keys())?;
         if reader.node != node {
             return Err(foreign(reader.node, node));
         }
@@ -102,7 +106,7 @@ impl CheckpointReader {
     /// Opens a complete snapshot file.
     pub(crate) fn open_snapshot(disk: &dyn Disk, name: &str) -> Result<CheckpointReader, Fault> {
         let checkpoint = Checkpoint::open(disk.open(name, OpenMode::Write)?, SNAPSHOT_CACHE_BYTES)?;
-        CheckpointReader::begin(Arc::new(checkpoint))
+        CheckpointReader::begin(Arc::new(checkpoint), disk.keys())
     }
 
     /// Creates an empty checkpoint under a temporary name and renames it. After a crash the next
@@ -114,30 +118,46 @@ impl CheckpointReader {
     ) -> Result<CheckpointReader, Fault> {
         ensure_absent(disk, FOLDER, CHECKPOINT_FILE)?;
         let checkpoint = Checkpoint::open(disk.open(NEW_FILE, OpenMode::Create)?, cache_bytes)?;
-        checkpoint.initialize(node)?;
+        checkpoint.initialize(node, &disk.keys())?;
         disk.rename(NEW_FILE, CHECKPOINT_FILE)?;
         disk.sync_folder(FOLDER)?;
-        CheckpointReader::begin(Arc::new(checkpoint))
+        CheckpointReader::begin(Arc::new(checkpoint), disk.keys())
     }
 
     /// Creates an empty file for a snapshot.
     pub(crate) fn create_snapshot(disk: &dyn Disk, name: &str) -> Result<CheckpointReader, Fault> {
         let checkpoint =
             Checkpoint::open(disk.open(name, OpenMode::Create)?, SNAPSHOT_CACHE_BYTES)?;
-        checkpoint.initialize(NodeId(0))?;
-        CheckpointReader::begin(Arc::new(checkpoint))
+        checkpoint.initialize(NodeId(0), &disk.keys())?;
+        CheckpointReader::begin(Arc::new(checkpoint), disk.keys())
     }
 
-    fn begin(checkpoint: Arc<Checkpoint>) -> Result<CheckpointReader, Fault> {
+    fn begin(checkpoint: Arc<Checkpoint>, keys: Keys) -> Result<CheckpointReader, Fault> {
         let (node, metadata) =
             checkpoint.record_fault(decode_record(&checkpoint.meta(META_KEY)?))?;
-        let directory = checkpoint.record_fault(checkpoint.read_directory())?;
-        Ok(CheckpointReader { blocks: checkpoint.blocks()?, directory, node, metadata, checkpoint })
+        keys.check_id(checkpoint.record_fault(checkpoint.read_keyring_id())?, CHECKPOINT_FILE)?;
+        let directory = checkpoint.record_fault(checkpoint.read_directory(&keys))?;
+        Ok(CheckpointReader {
+            blocks: checkpoint.blocks()?,
+            directory,
+            node,
+            metadata,
+            keys,
+            checkpoint,
+        })
     }
 
     /// Returns the description of the checkpoint as of this transaction.
     pub(crate) fn metadata(&self) -> &CheckpointMetadata {
         &self.metadata
+    }
+
+    pub(crate) fn keys(&self) -> &Keys {
+        &self.keys
+    }
+
+    pub(crate) fn set_keys(&mut self, keys: Keys) {
+        self.keys = keys;
     }
 
     pub(crate) fn node(&self) -> NodeId {
@@ -206,8 +226,8 @@ impl CheckpointReader {
         let name = || format!("block {number} with the rows near {}", describe(near));
         let found = self.checkpoint.run_redb("read", &name, || {
             Ok(match self.blocks.get(number)? {
-                Some(stored) if verified(number, stored.value()).is_some() => Ok(Block(stored)),
-                Some(_) => Err(corruption("read", format!("checksum mismatch in {}", name()))),
+                Some(stored) => Block::open(&self.keys, number, stored)
+                    .ok_or_else(|| corruption("read", format!("checksum mismatch in {}", name()))),
                 None => Err(corruption("read", format!("{} is missing", name()))),
             })
         })?;
@@ -236,7 +256,14 @@ impl CheckpointReader {
         for (region, index) in indexes {
             checkpoint.indexes.insert(&region, index);
         }
-        Ok(CheckpointReader { blocks: checkpoint.blocks()?, directory, node, metadata, checkpoint })
+        Ok(CheckpointReader {
+            blocks: checkpoint.blocks()?,
+            directory,
+            node,
+            metadata,
+            keys: self.keys.clone(),
+            checkpoint,
+        })
     }
 
     /// Replaces blocks and regions in a transaction. The inner error is the fault of a read.
@@ -259,7 +286,8 @@ impl CheckpointReader {
             for number in merged.flat_map(|layer| layer.blocks.start..=layer.blocks.end) {
                 stored_blocks.remove(number)?;
             }
-            for (number, block) in new.blocks.drain(..) {
+            for (number, layout, block) in new.blocks.drain(..) {
+                let block = encrypt(&self.keys, Context::Block(number), layout, block);
                 stored_blocks.insert(number, &with_checksum(number, block)[..])?;
             }
             if let Some(replaced) = compaction.region {
@@ -268,8 +296,9 @@ impl CheckpointReader {
                 copied = compaction.position + 1;
             }
             for (region, index) in successors {
-                let number = region.number();
-                stored_regions.insert(number, &with_checksum(number, region.encode())[..])?;
+                let (number, (layout, encoded)) = (region.number(), region.encode());
+                let encoded = encrypt(&self.keys, Context::Region(number), layout, encoded);
+                stored_regions.insert(number, &with_checksum(number, encoded)[..])?;
                 regions.push(region.clone());
                 index_bytes += index.iter().map(LayerIndex::memory).sum::<usize>();
                 if index_bytes <= self.checkpoint.indexes.bytes_max() {
@@ -290,12 +319,32 @@ struct Compacted {
 }
 
 /// A verified block.
-pub(crate) struct Block(AccessGuard<'static, &'static [u8]>);
+pub(crate) enum Block {
+    Stored(AccessGuard<'static, &'static [u8]>),
+    Decrypted(Vec<u8>),
+}
 
 impl Block {
+    fn open(
+        keys: &Keys,
+        number: u64,
+        stored: AccessGuard<'static, &'static [u8]>,
+    ) -> Option<Block> {
+        let content = verified(number, stored.value())?;
+        match keys.is_enabled() {
+            true => decrypt(keys, Context::Block(number), content).map(Block::Decrypted),
+            false => Some(Block::Stored(stored)),
+        }
+    }
+
     pub(crate) fn content(&self) -> &[u8] {
-        let stored = self.0.value();
-        &stored[..stored.len() - CHECKSUM_BYTES]
+        match self {
+            Block::Stored(stored) => {
+                let stored = stored.value();
+                &stored[..stored.len() - CHECKSUM_BYTES]
+            }
+            Block::Decrypted(content) => content,
+        }
     }
 }
 
@@ -344,11 +393,13 @@ impl Checkpoint {
     }
 
     /// Writes the tables of an empty checkpoint.
-    fn initialize(&self, node: NodeId) -> Result<(), Fault> {
+    fn initialize(&self, node: NodeId, keys: &Keys) -> Result<(), Fault> {
         self.run_redb("write", &|| "cannot create the tables".to_owned(), || {
             let transaction = self.database().begin_write()?;
             transaction.open_table(BLOCKS)?;
             transaction.open_table(REGIONS)?;
+            let keyring = with_checksum(0, keys.id().to_le_bytes().to_vec());
+            transaction.open_table(META)?.insert(KEYRING_KEY, &keyring[..])?;
             let record = encode_record(node, &CheckpointMetadata::default());
             commit(transaction, &Directory::default(), &record)
         })
@@ -370,17 +421,28 @@ impl Checkpoint {
         self.record_fault(record.ok_or_else(missing))
     }
 
-    fn read_directory(&self) -> Result<Directory, Fault> {
+    fn read_keyring_id(&self) -> Result<u64, Fault> {
+        let stored = self.meta(KEYRING_KEY)?;
+        let id = verified(0, &stored).and_then(|id| id.try_into().ok()).map(u64::from_le_bytes);
+        id.ok_or_else(|| corruption("open", "checksum mismatch in the keyring record".to_owned()))
+    }
+
+    fn read_directory(&self, keys: &Keys) -> Result<Directory, Fault> {
         let mut regions =
             self.run_redb("open", &|| "cannot read the regions".to_owned(), || {
                 let mut regions = Vec::new();
                 for stored in self.database().begin_read()?.open_table(REGIONS)?.iter()? {
                     let (number, stored) = stored?;
-                    regions.extend(verified(number.value(), stored.value()).map(Region::decode));
+                    let content = verified(number.value(), stored.value()).and_then(|content| {
+                        decrypt(keys, Context::Region(number.value()), content)
+                    });
+                    regions.extend(content.as_deref().map(Region::decode));
                 }
                 Ok(regions)
             })?;
-        regions.sort_by(|left, right| left.first_key.cmp(&right.first_key));
+        regions.sort_by(|left, right| {
+            left.first_key.cmp(&right.first_key).then(left.last_tenant.cmp(&right.last_tenant))
+        });
         if let ([next_block, hash], []) = self.meta(DIRECTORY_KEY)?.as_chunks() {
             let directory = Directory::new(regions, u64::from_le_bytes(*next_block));
             if directory.hash() == u64::from_le_bytes(*hash) {

@@ -15,6 +15,7 @@ use super::checkpoint::CheckpointReader;
 use super::layer::{FilterKey, Layer, NewBlocks};
 use super::regions::{Region, RegionIndex};
 use super::row_buffer::{self, Row, decode_rows, row_bytes};
+use crate::keys::owner_of;
 
 /// A layer is merged when the newer layers together have this many percent of its bytes.
 const MERGE_AT_PERCENT: Range<u64> = 80..240;
@@ -134,7 +135,8 @@ impl Compaction<'_> {
         let layers = region.layers[..self.kept].iter().cloned().chain([layer]).collect();
         let index = checkpoint.index(region)?;
         let index = index[..self.kept].iter().cloned().chain([layer_index]).collect();
-        Ok(vec![(Region::new(rows[0].0.min(&region.first_key), layers), index)])
+        let last_tenant = last_tenant(&rows).max(region.last_tenant);
+        Ok(vec![(Region::new(rows[0].0.min(&region.first_key), last_tenant, layers), index)])
     }
 }
 
@@ -156,9 +158,13 @@ fn split(
     };
     let build = |rows: &[Row<'_>]| {
         let (layer, index) = Layer::build(rows, out);
-        (Region::new(rows[0].0, vec![layer]), RegionIndex::from([index]))
+        (Region::new(rows[0].0, last_tenant(rows), vec![layer]), RegionIndex::from([index]))
     };
     rows.split_inclusive(ends_region).map(build).collect()
+}
+
+fn last_tenant(rows: &[Row<'_>]) -> u64 {
+    owner_of(rows[rows.len() - 1].0).0
 }
 
 fn bytes_of(rows: &[Row<'_>]) -> usize {

@@ -13,7 +13,7 @@ use onebox_service::Time;
 pub const CHECKPOINT_FILE: &str = "checkpoint.redb";
 
 /// The version of the checkpoint format that this build writes and reads.
-pub(crate) const FORMAT_VERSION: u32 = 1;
+pub(crate) const FORMAT_VERSION: u32 = 2;
 
 pub(crate) const CHECKSUM_BYTES: usize = 4;
 const FIXED_BYTES: usize = 108;
@@ -191,7 +191,7 @@ mod tests {
         let blocks: Vec<_> =
             new.blocks.into_iter().map(|(number, block)| with_checksum(number, block)).collect();
         assert!(verified(300, &blocks[0]).is_some() && verified(301, &blocks[0]).is_none());
-        let region = with_checksum(300, Region::new(&key, vec![layer]).encode());
+        let region = with_checksum(300, Region::new(&key, 0, vec![layer]).encode().1);
         let written = format!(
             "key {}\nblock {}\nindex {}\nregion {}\nrecord {}\nrecord {}\n",
             hex(&key),

@@ -59,7 +59,10 @@ impl FlushJob {
             );
             return Err(Fault::new(FaultKind::DiskFull, "write", CHECKPOINT_FILE, detail));
         }
-        let checkpoint = self.checkpoint.write(&plan, self.checkpoint.node(), &self.metadata)?;
+        let mut checkpoint =
+            self.checkpoint.write(&plan, self.checkpoint.node(), &self.metadata)?;
+        // Destroyed keys leave the memory with the last reader of an older checkpoint.
+        checkpoint.set_keys(self.disk.keys());
         Ok(Flushed { checkpoint: Arc::new(checkpoint) })
     }
 }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::encrypted_block::Layout;
 use super::row_buffer::{
     Row, RowBuffer, decode_number, decode_rows, encode_number, encode_row, row_bytes,
 };
 
 /// The size of a data block, unless its only row is larger. A block fills one page of redb.
-const BLOCK_BYTES_MAX: usize = 4_048;
+const BLOCK_BYTES_MAX: usize = 4_000;
 
 /// Rows per 64-bit word of a Bloom filter. About 1 % of the missing keys pass the filter.
 const FILTER_ROWS_PER_WORD: usize = 5;
@@ -61,12 +62,12 @@ impl FilterKey {
 /// Blocks that wait to be written. The number of a committed block is never reused.
 pub(crate) struct NewBlocks {
     pub(crate) next_number: u64,
-    pub(crate) blocks: Vec<(u64, Vec<u8>)>,
+    pub(crate) blocks: Vec<(u64, Layout, Vec<u8>)>,
 }
 
 impl NewBlocks {
-    fn push(&mut self, block: Vec<u8>) {
-        self.blocks.push((self.next_number, block));
+    fn push(&mut self, layout: Layout, block: Vec<u8>) {
+        self.blocks.push((self.next_number, layout, block));
         self.next_number += 1;
     }
 }
@@ -89,13 +90,13 @@ impl Layer {
             if next.is_none_or(|next| block.len() + row_bytes(*next) > BLOCK_BYTES_MAX) {
                 last_keys.push((key, None));
                 layer.bytes += block.len() as u64;
-                out.push(std::mem::replace(&mut block, new_block()));
+                out.push(Layout::Rows, std::mem::replace(&mut block, new_block()));
             }
         }
         (layer.blocks, layer.rows) = (first_block..out.next_number, rows.len() as u64);
         let index = LayerIndex { filter: filter.into(), last_keys: Arc::new(last_keys) };
         index.encode(&mut block);
-        out.push(block);
+        out.push(Layout::KeysAfter(block.len() - index.last_keys.encoded().len()), block);
         (layer, index)
     }
 

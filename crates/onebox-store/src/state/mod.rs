@@ -32,6 +32,7 @@ mod checkpoint_scan;
 mod compaction;
 mod digest;
 mod encoding;
+mod encrypted_block;
 mod flush;
 mod layer;
 mod lifecycle;
@@ -60,7 +61,7 @@ pub use self::flush::{FlushJob, Flushed, Retired};
 pub use self::runs::{MergeJob, Merged};
 pub use self::scrub::{ScrubJob, ScrubProgress};
 pub use self::snapshot::{
-    SNAPSHOT_FILE, SnapshotCheck, SnapshotImport, SnapshotSource, install_snapshot,
+    SNAPSHOT_FILE, SnapshotCheck, SnapshotImport, SnapshotSource, install_snapshot, summarize_rows,
 };
 pub use self::undo_log::Savepoint;
 pub use self::view::View;
@@ -73,6 +74,7 @@ use self::memtable::Memtable;
 use self::runs::{RunIds, RunStack};
 use self::undo_log::{OpenEntry, SealedEntry};
 use self::writer::RowCache;
+use crate::keys::Keys;
 use crate::{Disk, LogHash, LogIndex, Term};
 
 /// The position of a view, a checkpoint or a state: the last entry that it contains.
@@ -248,6 +250,12 @@ impl State {
     #[must_use]
     pub fn entries_in_flight(&self) -> usize {
         self.in_flight.len()
+    }
+
+    /// Returns the keys as of the last flush.
+    #[must_use]
+    pub fn keys(&self) -> &Keys {
+        self.checkpoint.keys()
     }
 
     /// Returns the last published view.

@@ -16,8 +16,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::encrypted_block::Layout;
 use super::layer::{Layer, LayerIndex};
-use super::row_buffer::{RowBuffer, decode_row, encode_row};
+use super::row_buffer::{RowBuffer, decode_number, decode_row, encode_number, encode_row};
 
 /// The indexes of the layers of a region, from the oldest to the newest.
 pub(crate) type RegionIndex = Arc<[LayerIndex]>;
@@ -53,6 +54,8 @@ impl Directory {
 /// The rows from a key up to the first key of the next region.
 pub(crate) struct Region {
     pub(crate) first_key: Vec<u8>,
+    /// The tenant of the last row. It orders the regions whose first keys are unreadable.
+    pub(crate) last_tenant: u64,
     /// From the oldest to the newest. Never empty.
     pub(crate) layers: Vec<Layer>,
     hash: u64,
@@ -62,16 +65,17 @@ pub(crate) struct Region {
 }
 
 impl Region {
-    pub(crate) fn new(first_key: &[u8], layers: Vec<Layer>) -> Arc<Region> {
+    pub(crate) fn new(first_key: &[u8], last_tenant: u64, layers: Vec<Layer>) -> Arc<Region> {
         let first_key = first_key.to_vec();
         let region = Region {
             first_key,
+            last_tenant,
             layers,
             hash: 0,
             cached_index: Mutex::default(),
             was_used: false.into(),
         };
-        Arc::new(Region { hash: xxh3_64(&region.encode()), ..region })
+        Arc::new(Region { hash: xxh3_64(&region.encode_head()), ..region })
     }
 
     /// Returns the number under which the checkpoint stores this region.
@@ -85,17 +89,25 @@ impl Region {
         index
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
+    pub(crate) fn encode(&self) -> (Layout, Vec<u8>) {
+        let mut out = self.encode_head();
+        let layout = Layout::KeysAfter(out.len());
         encode_row((&self.first_key, None), &mut out);
+        (layout, out)
+    }
+
+    fn encode_head(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        encode_number(self.last_tenant, &mut out);
+        encode_number(self.layers.len() as u64, &mut out);
         self.layers.iter().for_each(|layer| layer.encode(&mut out));
         out
     }
 
     pub(crate) fn decode(mut encoded: &[u8]) -> Arc<Region> {
-        let (first_key, _) = decode_row(&mut encoded);
-        let next = || (!encoded.is_empty()).then(|| Layer::decode(&mut encoded));
-        Region::new(first_key, std::iter::from_fn(next).collect())
+        let (last_tenant, count) = (decode_number(&mut encoded), decode_number(&mut encoded));
+        let layers = (0..count).map(|_| Layer::decode(&mut encoded)).collect();
+        Region::new(decode_row(&mut encoded).0, last_tenant, layers)
     }
 }
 
@@ -170,7 +182,7 @@ mod tests {
         let mut out = NewBlocks { next_number: 0, blocks: Vec::new() };
         let (layer, index) = Layer::build(&[(b"key", None)], &mut out);
         let cache = IndexCache::new(2 * index.memory());
-        let regions = [b"a", b"b", b"c"].map(|key| Region::new(key, vec![layer.clone()]));
+        let regions = [b"a", b"b", b"c"].map(|key| Region::new(key, 0, vec![layer.clone()]));
         regions.iter().for_each(|region| cache.insert(region, [index.clone()].into()));
         assert_eq!(regions.map(|region| region.cached_index().is_some()), [false, true, true]);
     }

@@ -14,14 +14,15 @@ use std::sync::Arc;
 
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
-use onebox_service::{Bytes, Fault, FaultKind};
+use onebox_service::{Bytes, Fault, FaultKind, TenantId};
 
 use super::checkpoint::{CheckpointReader, FOLDER};
 use super::digest::{RowTotals, row_hash};
 use super::encoding::{CHECKPOINT_FILE, corruption, describe};
-use super::row_buffer::RowBuffer;
+use super::row_buffer::{RowBuffer, decode_rows};
 use super::{CheckpointMetadata, NodeId, StatePosition, compaction};
 use crate::disk::{Disk, OpenMode};
+use crate::keys::{Keys, owner_of, placeholder};
 use crate::log::{self, HardState, LogOptions, Reset, SegmentNumber};
 use crate::names::{LogIndex, Term};
 
@@ -68,6 +69,32 @@ impl SnapshotSource {
         self.checkpoint.metadata().clone()
     }
 
+    /// Returns the keys of the checkpoint.
+    #[must_use]
+    pub fn keys(&self) -> &Keys {
+        self.checkpoint.keys()
+    }
+
+    /// Returns true if a layer has rows or tombstones of a tenant whose key is destroyed.
+    ///
+    /// # Errors
+    /// Returns the fault if a block cannot be read.
+    pub fn has_unreadable_rows(&self, tenant: TenantId) -> Result<bool, Fault> {
+        let (key, directory) = (placeholder(tenant), self.checkpoint.directory());
+        let Some(region) = directory.regions.get(directory.position(&key)) else {
+            return Ok(false);
+        };
+        for (layer, index) in region.layers.iter().zip(&*self.checkpoint.index(region)?) {
+            if let Some(number) = layer.blocks_from(index, &key).next()
+                && decode_rows(self.checkpoint.block(number, &key)?.content())
+                    .any(|row| row.0 == key)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns true if a row has this key.
     ///
     /// # Errors
@@ -103,6 +130,21 @@ impl SnapshotSource {
         }
         Ok((rows, false))
     }
+}
+
+/// Returns the digest and the number of some rows of a tenant. In a snapshot, a row with this value
+/// and a [`placeholder`] as its key can replace these rows.
+pub fn summarize_rows<'r>(rows: impl Iterator<Item = (&'r [u8], &'r [u8])>) -> Vec<u8> {
+    let (mut totals, mut scratch) = (RowTotals::default(), Vec::new());
+    rows.for_each(|(key, value)| totals.add(row_hash(key, value, &mut scratch)));
+    [&totals.digest.0.to_le_bytes()[..], &totals.rows.to_le_bytes()].concat()
+}
+
+/// Returns the digest and the number of the replaced rows, if a row is a summary.
+fn decode_summary(key: &[u8], value: &[u8]) -> Option<(u128, u64)> {
+    let (digest, rows) = value.split_first_chunk()?;
+    let summary = (u128::from_le_bytes(*digest), u64::from_le_bytes(rows.try_into().ok()?));
+    (key.ends_with(&[0xff]) && key == placeholder(owner_of(key))).then_some(summary)
 }
 
 /// Verifies the rows of a snapshot against its description: their order, number and digest.
@@ -141,7 +183,8 @@ impl SnapshotCheck {
     /// # Errors
     /// Returns corruption if the row is out of order.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-        if self.totals.rows > 0 && key <= &self.last[..] {
+        let summary = decode_summary(key, value);
+        if self.totals.rows > 0 && key <= &self.last[..] && summary.is_none() {
             return Err(corruption(
                 "install",
                 format!(
@@ -151,7 +194,10 @@ impl SnapshotCheck {
                 ),
             ));
         }
-        self.totals.add(row_hash(key, value, &mut self.scratch));
+        let (digest, rows) =
+            summary.unwrap_or_else(|| (row_hash(key, value, &mut self.scratch), 1));
+        self.totals.digest.0 = self.totals.digest.0.wrapping_add(digest);
+        self.totals.rows = self.totals.rows.wrapping_add(rows);
         self.last.clear();
         self.last.extend_from_slice(key);
         Ok(())
@@ -179,6 +225,8 @@ impl SnapshotCheck {
 pub struct SnapshotImport {
     checkpoint: CheckpointReader,
     unwritten: RowBuffer,
+    /// The description without the rows whose keys are destroyed.
+    stored: CheckpointMetadata,
     check: SnapshotCheck,
 }
 
@@ -201,6 +249,7 @@ impl SnapshotImport {
         Ok(SnapshotImport {
             checkpoint,
             unwritten: RowBuffer::default(),
+            stored: metadata.clone(),
             check: SnapshotCheck::new(metadata),
         })
     }
@@ -219,7 +268,12 @@ impl SnapshotImport {
                 check.add(row.key(), row.value()).ok()?;
             }
             drop(scan);
-            Some(SnapshotImport { checkpoint, unwritten: RowBuffer::default(), check })
+            Some(SnapshotImport {
+                checkpoint,
+                unwritten: RowBuffer::default(),
+                stored: metadata.clone(),
+                check,
+            })
         };
         earlier().map_or_else(|| SnapshotImport::begin(disk, metadata.clone()), Ok)
     }
@@ -239,13 +293,22 @@ impl SnapshotImport {
         self.check.last_key()
     }
 
-    /// Adds the next rows.
+    /// Adds the next rows. Omits the rows of tenants whose keys are destroyed.
     ///
     /// # Errors
     /// Returns corruption if the rows are out of order, or the disk's fault.
     pub fn add(&mut self, rows: &[SnapshotRowBytes]) -> Result<(), Fault> {
         rows.iter().try_for_each(|(key, value)| self.check.add(key, value))?;
-        rows.iter().for_each(|(key, value)| self.unwritten.push((key, Some(value))));
+        for (key, value) in rows {
+            if !self.checkpoint.keys().is_destroyed(owner_of(key)) {
+                self.unwritten.push((key, Some(value)));
+                continue;
+            }
+            let (digest, rows) = decode_summary(key, value)
+                .unwrap_or_else(|| (row_hash(key, value, &mut Vec::new()), 1));
+            self.stored.digest.0 = self.stored.digest.0.wrapping_sub(digest);
+            self.stored.rows = self.stored.rows.wrapping_sub(rows);
+        }
         if self.unwritten.memory() >= IMPORT_BUFFER_BYTES_MAX
             || buggify("an import writes early", 4)
         {
@@ -265,7 +328,7 @@ impl SnapshotImport {
     fn write(&mut self, node: NodeId) -> Result<(), Fault> {
         let rows = std::mem::take(&mut self.unwritten);
         let plan = compaction::plan(&self.checkpoint, rows.iter_from(0), u64::MAX)?;
-        self.checkpoint = self.checkpoint.write(&plan, node, self.check.metadata())?;
+        self.checkpoint = self.checkpoint.write(&plan, node, &self.stored)?;
         Ok(())
     }
 

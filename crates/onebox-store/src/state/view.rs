@@ -12,6 +12,7 @@ use super::StatePosition;
 use super::checkpoint::CheckpointReader;
 use super::merge_scan::{self, RowSource};
 use super::runs::Run;
+use crate::keys::Keys;
 
 /// The committed rows at one position. Clones share them.
 #[derive(Debug, Clone)]
@@ -32,6 +33,12 @@ impl View {
         position: StatePosition,
     ) -> View {
         View(Arc::new(Contents { runs, checkpoint, position }))
+    }
+
+    /// Returns the keys as of the last flush.
+    #[must_use]
+    pub fn keys(&self) -> &Keys {
+        self.0.checkpoint.keys()
     }
 
     /// Returns the position of the last entry in the view.

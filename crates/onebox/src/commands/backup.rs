@@ -151,7 +151,7 @@ pub(crate) fn restore(
         report.print(|| format!("{} of {} bytes\n", grouped(bytes), grouped(total)));
     };
     let Some(data) = arguments.get_one::<PathBuf>("data") else {
-        let summary = backup::verify(service.schema(), from, &mut progress)?;
+        let summary = backup::verify(service.schema(), settings, from, &mut progress)?;
         print(&format!("{} is complete and correct\n{}", from.display(), describe(&summary)))?;
         return Ok(ExitCode::SUCCESS);
     };

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use http::Method;
 use onebox_node::Settings;
+use onebox_service::Schema;
 use onebox_service::usage::REPORTED_TENANTS_MAX;
 use serde_json::{Value, json};
 
@@ -40,11 +41,16 @@ pub(crate) fn command() -> Command {
         .args(admin_api::arguments())
         .mut_arg("tenant", |argument| argument.hide(true))
         .subcommand_required(true)
-        .subcommands([list, quota])
+        .subcommands([list, quota, super::keyring::erase_command()])
 }
 
-pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String> {
+pub(crate) fn run(
+    schema: &Schema,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
     match arguments.subcommand().expect("clap requires a subcommand") {
+        ("erase", arguments) => super::keyring::erase(schema, settings, arguments),
         ("list", arguments) => list(settings, arguments),
         (_, arguments) => change_quota(settings, arguments),
     }

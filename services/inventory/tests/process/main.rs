@@ -21,6 +21,7 @@ mod corruption;
 mod demo;
 mod drills;
 mod endless_requests;
+mod erasure;
 mod events;
 mod fill;
 mod full_disk;

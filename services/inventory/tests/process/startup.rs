@@ -141,7 +141,7 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 44] = [
+const SETTINGS: [&str; 46] = [
     "services",
     "service_tokens",
     "webhook_timeout_ms",
@@ -167,6 +167,8 @@ const SETTINGS: [&str; 44] = [
     "dirty_bytes_max",
     "log_replay_bytes_max",
     "disk_free_min",
+    "keyring",
+    "master_key",
     "archive",
     "archive_interval_ms",
     "archive_checkpoint_bytes",
