@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_replica::erasure::{ErasureCommand, ErasureStatus};
-use onebox_service::{Schema, TenantId, Time, Timestamp};
+use onebox_service::{Schema, Time, Timestamp};
 use onebox_store::keys::KeyTree;
 use prost::Message;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
@@ -64,10 +64,7 @@ impl Erasure<'_> {
                 "receipt of erasure\ntenant: {name}\nservice: {service}\ncluster: {cluster}\n"
             );
             for client in clients {
-                let (ids, lines) = self.await_members(client, until, progress).await?;
-                // This machine may have a copy of the keyring that no node uses.
-                keyring.destroy(client.partition, &ids)?;
-                text += &lines;
+                text += &self.await_members(client, until, progress).await?;
             }
             text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
             Ok(keyring.tree().map(|tree| sign(&tree, text)))
@@ -102,7 +99,7 @@ impl Erasure<'_> {
         client: AdminClient<'_>,
         until: Instant,
         progress: &mut dyn FnMut(&str),
-    ) -> Result<(Vec<TenantId>, String), String> {
+    ) -> Result<String, String> {
         loop {
             let reason = match self.confirm(client).await {
                 Ok(confirmed) => return Ok(confirmed),
@@ -119,8 +116,8 @@ impl Erasure<'_> {
         }
     }
 
-    /// Returns the ids of the tenant and the lines of the receipt, if all members have confirmed.
-    async fn confirm(self, client: AdminClient<'_>) -> Result<(Vec<TenantId>, String), String> {
+    /// Returns the lines of the receipt, if all members have confirmed.
+    async fn confirm(self, client: AdminClient<'_>) -> Result<String, String> {
         let cluster = client.status(self.at).await?;
         let (mut lines, mut status) = (String::new(), ErasureStatus::default());
         for node in cluster.voters.iter().chain(&cluster.learners) {
@@ -143,13 +140,12 @@ impl Erasure<'_> {
             return Err(format!("the members are changing, or {} is not a member", self.at));
         }
         let (partition, began) = (client.partition, Timestamp::from(Time(status.began_at)));
-        let text = match &status.ids[..] {
+        Ok(match &status.ids[..] {
             [] => format!("partition {partition}: never had the tenant\n"),
             ids => format!(
                 "partition {partition}: blocked at {began}, rows deleted, keys {ids:?} destroyed\n{lines}"
             ),
-        };
-        Ok((status.ids.into_iter().map(TenantId).collect(), text))
+        })
     }
 
     fn request(self, begins: bool) -> RequestBody {

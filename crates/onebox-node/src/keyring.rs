@@ -6,6 +6,7 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -150,8 +151,15 @@ impl KeyringFile {
         let nonce = entropy()?;
         let bytes =
             [HEADER, &nonce, &keys::encrypt(master_key, nonce, &tree.encode())[..]].concat();
-        if self.path().is_symlink() {
-            return Err(self.failure("replace", "it is a link, whose target would keep all keys"));
+        let found = fs::symlink_metadata(self.path()).ok();
+        if found.as_ref().is_some_and(|file| file.is_symlink() || file.nlink() > 1) {
+            return Err(self.failure("replace", "it is a link; use a copy instead"));
+        }
+        if found.is_some_and(|file| file.uid() != rustix::process::geteuid().as_raw()) {
+            return Err(self.failure(
+                "replace",
+                "it must belong to the user that runs the node and this command",
+            ));
         }
         let old = OpenOptions::new().write(true).open(self.path());
         let written = write_secret_durably(&self.folder, &self.name, &bytes).and_then(|()| {

@@ -21,6 +21,7 @@ use crate::consensus::membership_after;
 use crate::durability::UncleanFile;
 use crate::encryption::decrypt_entry;
 use crate::entry::{Entry, KIND_DATA, RecordKind};
+use crate::erasure::erased_key;
 use crate::membership::{Membership, PeerId};
 use crate::restore::RestoredPartition;
 use crate::snapshot_transfer::read_chunk;
@@ -78,6 +79,13 @@ impl Survivor {
             let detail = "there is no checkpoint; recover from another node";
             Fault::new(FaultKind::Corruption, "open", "checkpoint.redb", detail)
         })?;
+        for tenant in rows.keys().destroyed() {
+            if !rows.contains(&erased_key(tenant))? && rows.has_unreadable_rows(tenant)? {
+                let detail =
+                    format!("the key of {tenant} is destroyed; use this node's own keyring");
+                return Err(Fault::new(FaultKind::Keyring, "open", "checkpoint.redb", detail));
+            }
+        }
         let applied = rows.metadata().applied;
         let opened = log::open(Arc::clone(disk), options, applied.index, applied.term, None)?;
         let mut log = opened.reader;

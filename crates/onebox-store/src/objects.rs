@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use onebox_service::{Fault, FaultKind};
 
 const MAGIC: &[u8; 8] = b"oneboxar";
-const FORMAT_VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 2;
 /// LZ4 compresses by less than this factor. A larger content length is invalid.
 const COMPRESSION_MAX: usize = 256;
 
@@ -51,7 +51,7 @@ pub fn decode(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
     let (version, bytes) = bytes.split_first_chunk().ok_or_else(corrupt)?;
     let version = u32::from_le_bytes(*version);
     if version != FORMAT_VERSION {
-        let detail = format!("the object has format {version}; install a newer build");
+        let detail = format!("the object has format {version}; install the build that wrote it");
         return Err(Fault::new(FaultKind::Version, "read", name, detail));
     }
     let (stored, compressed) = bytes.split_first_chunk().ok_or_else(corrupt)?;

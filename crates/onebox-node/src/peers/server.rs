@@ -294,6 +294,7 @@ fn is_admin_request(request: &PeerRequest) -> bool {
                 | RequestBody::SetApiKey(_)
                 | RequestBody::ApiKeys(())
                 | RequestBody::Timers(_)
+                | RequestBody::Erasure(_)
         )
     )
 }

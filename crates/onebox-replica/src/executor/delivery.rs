@@ -24,6 +24,7 @@ use crate::delivery::{
     CommandError, LoggedKeyspace, RowChanges, Scope, outboxes, refuse, shortened, subscriptions,
 };
 use crate::entry::{NewRecord, RecordKind};
+use crate::erasure;
 use crate::limits::SUBSCRIPTIONS_MAX;
 use crate::{quotas, requests};
 
@@ -50,6 +51,11 @@ impl Executor {
     ) -> Result<ExecutionOutcome, Fault> {
         let refused = |refusal| Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         let Some(tenant) = requests::tenant(&self.state, tenant_name)? else {
+            if let Some(erased) = erasure::refusal(&self.state, tenant_name)?
+                && let Some(response) = skip_messages(body, &erased)
+            {
+                return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response.encode_to_vec())));
+            }
             return refused(requests::absent_tenant(&self.state, tenant_name)?);
         };
         if body.len() > COMMAND_BYTES_MAX {
@@ -338,4 +344,16 @@ fn store_source(
     let source = Source { service: scope.name.to_owned(), position, error: shortened(error) };
     source.put(space, scope.tenant, &scope.name)?;
     Ok(DeliveryResponse { sources: vec![source], ..DeliveryResponse::default() })
+}
+
+/// Returns the receipts of the skipped messages to an erased tenant. The tenant may have executed
+/// these messages before its erasure, so only an operator can give them up.
+fn skip_messages(command: &[u8], erased: &Refusal) -> Option<DeliveryResponse> {
+    let Operation::Receive(batch) = DeliveryCommand::decode(command).ok()?.operation? else {
+        return None;
+    };
+    let numbers = batch.outbox.delivered.saturating_add(1)..=batch.outbox.skipped;
+    let receipts: Vec<_> =
+        numbers.take(BATCH_MAX).map(|number| Receipt::of(number, Err(erased.clone()))).collect();
+    (!receipts.is_empty()).then(|| DeliveryResponse { receipts, ..DeliveryResponse::default() })
 }

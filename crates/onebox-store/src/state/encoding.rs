@@ -165,14 +165,14 @@ mod tests {
         assert_eq!(describe(&[]), "key ");
     }
 
-    const GOLDEN: &str = include_str!("../../tests/golden/checkpoint-v1.txt");
+    const GOLDEN: &str = include_str!("../../tests/golden/checkpoint-v2.txt");
 
     fn hex(bytes: &[u8]) -> String {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
     #[test]
-    fn format_version_1_matches_the_golden_file() {
+    fn format_version_2_matches_the_golden_file() {
         let applied = StatePosition {
             index: LogIndex(0x0102_0304),
             term: Term(5),
@@ -189,7 +189,7 @@ mod tests {
         let mut new = NewBlocks { next_number: 300, blocks: Vec::new() };
         let (layer, _) = Layer::build(&[(&key, Some(b"value")), (b"removed", None)], &mut new);
         let blocks: Vec<_> =
-            new.blocks.into_iter().map(|(number, block)| with_checksum(number, block)).collect();
+            new.blocks.into_iter().map(|(number, _, block)| with_checksum(number, block)).collect();
         assert!(verified(300, &blocks[0]).is_some() && verified(301, &blocks[0]).is_none());
         let region = with_checksum(300, Region::new(&key, 0, vec![layer]).encode().1);
         let written = format!(
@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn an_unknown_format_version_is_a_version_fault() {
         let mut bytes = encode_record(NodeId(5), &CheckpointMetadata::default());
-        bytes[4..8].copy_from_slice(&2u32.to_le_bytes());
+        bytes[4..8].copy_from_slice(&3u32.to_le_bytes());
         let checksum = crc_fast::crc32_iscsi(&bytes[4..]);
         bytes[..4].copy_from_slice(&checksum.to_le_bytes());
         assert_eq!(decode_record(&bytes).unwrap_err().kind, FaultKind::Version);

@@ -155,8 +155,8 @@ mod tests {
         let rows: Vec<Row<'_>> = present.iter().map(|key| (&key[..], None)).collect();
         let mut out = NewBlocks { next_number: 7, blocks: Vec::new() };
         Layer::build(&rows, &mut out);
-        let index = LayerIndex::decode(&out.blocks.pop().unwrap().1);
-        assert!(out.blocks.iter().all(|(_, block)| block.len() <= BLOCK_BYTES_MAX));
+        let index = LayerIndex::decode(&out.blocks.pop().unwrap().2);
+        assert!(out.blocks.iter().all(|(.., block)| block.len() <= BLOCK_BYTES_MAX));
         assert!(present.iter().all(|key| index.may_contain(FilterKey::of(key))));
         let passed = missing.iter().filter(|key| index.may_contain(FilterKey::of(*key))).count();
         assert!(passed < 150, "{passed}");

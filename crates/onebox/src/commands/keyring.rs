@@ -47,7 +47,11 @@ pub(crate) fn run(
             let tree = tree.ok_or("there is no keyring; set keyring and master_key")?;
             let (id, key, count) =
                 (tree.id(), erasure::public_key(&tree), tree.destroyed().count());
-            format!("id: {id:016x}\npublic key: {key}\ndestroyed keys: {count}\n")
+            let mut text = format!("id: {id:016x}\npublic key: {key}\ndestroyed keys: {count}\n");
+            text.extend(
+                tree.destroyed().map(|(at, tenant)| format!("  partition {at}, {tenant}\n")),
+            );
+            text
         }
         (_, arguments) => {
             verify(required(arguments, "receipt"), required(arguments, "public-key"))?
