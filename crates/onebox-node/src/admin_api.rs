@@ -144,7 +144,10 @@ impl AdminApi {
         // The reports of the nodes matter most if this node cannot read its rows.
         let stored = stored.await.unwrap_or_default();
         let webhooks = stored.iter().flat_map(|(_, webhooks)| webhooks).take(WEBHOOK_PROBLEMS_MAX);
-        problems.extend(webhooks.map(|(tenant, row)| problems::of_webhook(program, tenant, row)));
+        let listen = &self.settings.listen.to_string();
+        problems.extend(
+            webhooks.map(|(tenant, row)| problems::of_webhook(program, listen, tenant, row)),
+        );
         let describe = |member: &Member| {
             let actions = Action::offered(&cluster, member).map(|action| {
                 json!({ "action": action, "refusal": action.check(&cluster, member).err() })

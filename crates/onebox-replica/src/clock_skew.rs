@@ -61,6 +61,10 @@ impl ClockSkew {
     /// wrong, and when it is correct again.
     pub(crate) fn check(&mut self, clock: Clock, ticks: u64, voters: &[u64]) -> Option<Notice> {
         let ahead = self.median_ahead(clock, ticks, voters);
+        if ahead.is_none() && !self.sorted.is_empty() {
+            // A follower receives only the leader's clock. Their difference proves no correction.
+            return None;
+        }
         let skew = ahead.filter(|ahead| ahead.unsigned_abs() > CLOCK_SKEW_MAX);
         let was_skewed = std::mem::replace(&mut self.skew, skew).is_some();
         match skew {
@@ -176,6 +180,7 @@ mod tests {
         assert!(skew.is_close(PeerId(2), after), "the peer's clock is correct");
         let corrected = Clock { wall: Time(100 * SECOND + 1), uptime: 2 };
         assert_eq!(skew.correct(after, 0, &[1, 2, 3], false), (corrected, u64::MAX));
+        assert_eq!(skew.check(after, 0, &[1, 2]), None, "one peer still differs");
         assert_eq!(skew.check(before, 0, &[1, 2, 3]), Some(Notice::ClockSkewEnded));
     }
 

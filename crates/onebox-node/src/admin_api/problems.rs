@@ -44,6 +44,11 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         };
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
+    if cluster.partitions.iter().any(|partition| partition.voters.len() == 2) {
+        let title = "Two voters tolerate no failure".to_owned();
+        let join = format!("{program} serve --peer-listen ADDRESS --peers {at}");
+        problems.push(Problem::new("twoVoters", title, "Start a third node:", &join));
+    }
     if cluster.members.iter().flat_map(Member::replicas).any(|replica| replica.is_paused) {
         let title = "Timers, webhooks and messages are paused".to_owned();
         let advice =
@@ -183,9 +188,10 @@ fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
     member.replicas().iter().map(value).max().unwrap_or(0)
 }
 
-pub(super) fn of_webhook(program: &str, tenant: &str, row: &Subscription) -> Problem {
+pub(super) fn of_webhook(program: &str, at: &str, tenant: &str, row: &Subscription) -> Problem {
     let Subscription { name, error, parked, .. } = row;
-    let command = |verb| format!("{program} subscription {verb} {name} --tenant {tenant}");
+    let command =
+        |verb| format!("{program} subscription {verb} {name} --tenant {tenant} --at {at}");
     let webhook = format!("The webhook {name} of the tenant {tenant}");
     if error.is_empty() {
         let title = format!("{webhook} has parked events: {parked}");
@@ -194,7 +200,7 @@ pub(super) fn of_webhook(program: &str, tenant: &str, row: &Subscription) -> Pro
     }
     let advice = format!(
         "Last error: {error}. Repair the receiver. Its events wait, and onebox retries. This \
-         command stops the retries:"
+         command stops the retries until `subscription resume`:"
     );
     Problem::new("webhookFailing", format!("{webhook} fails"), &advice, &command("pause"))
 }
@@ -215,6 +221,7 @@ mod tests {
     #[test]
     fn each_cause_is_named() {
         check(|_| {}, &[]);
+        check(|it| it.partitions[0].voters.truncate(2), &["Two voters tolerate no failure"]);
         check(|it| it.members[1].report = None, &["Node b does not respond"]);
         check(|it| it.partitions[0].leader = None, &["Partition 0 has no leader"]);
         check(|it| it.replica_mut(1).applied = 4_000, &[]);

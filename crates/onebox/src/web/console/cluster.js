@@ -10,7 +10,7 @@ const ACTIONS = {
   transfer: ["Make leader", "leads all partitions afterwards. Writes pause for a moment."],
   promote: ["Promote", "becomes a voter."],
   drain: ["Drain", "finishes its requests and exits. The console cannot start it again."],
-  remove: ["Remove", "leaves the cluster, and receives no further data."],
+  remove: ["Remove", "leaves the cluster. Fewer than three voters tolerate no failure."],
 };
 
 /** The last usage. The page does not wait for it, because it needs a leader. */

@@ -8,7 +8,7 @@ import {
 /** The tenants in a full response. */
 const PAGE_SIZE = 100;
 /** A hot tenant has this share of its partition, and this rate or this queue. */
-const HOT = { busyShare: 0.75, requestsPerSecond: 200, queued: 16 };
+const HOT = { busyShare: 0.75, requestsPerSecond: 50, queued: 16 };
 
 export async function render({ from }) {
   const { tenants } = await get("usage", { after: from });
@@ -49,7 +49,7 @@ export function hotTenants(all, program) {
       + use.partition,
     advice: `It sends ${count(use.requestsPerSecond)} requests per second, and `
       + `${count(use.queued)} wait. If the other tenants are slow, set a quota:`,
-    command: `${program} tenant quota ${name} --requests-per-second `
+    command: `${program} tenant quota ${name} --at ${location.origin} --requests-per-second `
       + Math.ceil((use.requestsPerSecond + 1) / 2),
   }));
 }
