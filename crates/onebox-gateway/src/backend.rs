@@ -199,6 +199,8 @@ pub enum Consistency {
     AtLeast(String),
     /// Any committed state.
     Stale,
+    /// Like `Stale`, for a further run of a live query. The tenant's rate quota does not apply.
+    Rerun,
 }
 
 /// The answer to a call.

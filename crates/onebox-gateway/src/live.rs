@@ -202,6 +202,8 @@ fn subscribe(gateway: &Arc<Gateway>, query: Query) -> watch::Receiver<Latest> {
 
 /// Runs a query until it has no clients, or the node stops.
 async fn run(gateway: Arc<Gateway>, query: Query) {
+    // This node has published the events that cause a run, so a stale read sees them.
+    let mut consistency = Consistency::Stale;
     loop {
         let running = gateway.live_queries.running.acquire().await;
         if gateway.live_queries.remove_if_unused(&query) {
@@ -213,8 +215,7 @@ async fn run(gateway: Arc<Gateway>, query: Query) {
             tenant: query.tenant.clone(),
             key: None,
             caller: ANONYMOUS.clone(),
-            // This node has published the events that caused this run.
-            consistency: Consistency::Stale,
+            consistency: consistency.clone(),
             deadline: RUN_TIME_MAX,
             body: query.body.clone(),
             trace: None,
@@ -223,6 +224,10 @@ async fn run(gateway: Arc<Gateway>, query: Query) {
         drop(running);
         let pause = RUN_INTERVAL.max(started.elapsed() * PAUSE_PER_RUN);
         let is_published = publish(&gateway, &query, answer.outcome);
+        if is_published {
+            // The first result counts towards the quota. Otherwise new streams could bypass it.
+            consistency = Consistency::Rerun;
+        }
         tokio::time::sleep(pause).await;
         loop {
             let (tenant, position) = (query.tenant.clone(), answer.position.clone());

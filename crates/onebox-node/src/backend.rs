@@ -279,6 +279,7 @@ fn send(handle: &Arc<PartitionHandle>, call: Call) -> Pending<Answer> {
     }
     let consistency = match consistency {
         Consistency::Linearizable => replica::Consistency::Linearizable,
+        Consistency::Rerun => replica::Consistency::Rerun,
         Consistency::Stale => replica::Consistency::AtLeast(LogIndex(0)),
         Consistency::AtLeast(token) => match read_position(handle, &tenant, &token) {
             Ok(index) => replica::Consistency::AtLeast(index),
@@ -526,7 +527,7 @@ fn send_and_follow_placement(
     let position_is_elsewhere = match &call.consistency {
         Consistency::AtLeast(_) if !home.service().schema().info(call.method).read_only => false,
         Consistency::AtLeast(token) => ClientIds::read(token).is_some_and(is_elsewhere),
-        Consistency::Linearizable | Consistency::Stale => false,
+        Consistency::Linearizable | Consistency::Stale | Consistency::Rerun => false,
     };
     let first = if position_is_elsewhere {
         Call { consistency: Consistency::Linearizable, ..call.clone() }

@@ -381,7 +381,7 @@ impl PartitionHandle {
         requests.reads.insert(number, sender);
         let target = match read.consistency {
             Consistency::Linearizable => ReadTarget::Leader,
-            Consistency::AtLeast(_) => ReadTarget::Nearest,
+            Consistency::AtLeast(_) | Consistency::Rerun => ReadTarget::Nearest,
         };
         let deadline = read.deadline;
         let effects = requests.client.read(now, number, read, target, deadline);
@@ -603,8 +603,11 @@ impl PartitionHandle {
             let (any_replica, at_least) = match consistency {
                 Consistency::Linearizable => (false, 0),
                 Consistency::AtLeast(position) => (true, position.0),
+                Consistency::Rerun => (true, 0),
             };
-            let message = ReadMessage { tenant, method, body, at_least, timeout, any_replica };
+            let rerun = consistency == Consistency::Rerun;
+            let message =
+                ReadMessage { tenant, method, body, at_least, timeout, any_replica, rerun };
             self.send_request(to, number, RequestBody::Read(message))
         };
         let Err(reply) = sent else { return Vec::new() };

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crossbeam_channel::{Sender, bounded};
-use onebox_replica::fair_queue::{FairQueue, Size};
+use onebox_replica::fair_queue::Size;
+use onebox_replica::reader_queue::ReaderQueue;
 use onebox_replica::replica::TICK_MICROS;
 use onebox_replica::samples::Unlogged;
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
@@ -28,14 +29,17 @@ const ENDLESS_QUERIES_MAX: usize = 4;
 
 /// The queue of the readers. When it is dropped, the threads finish the queue and end.
 pub(crate) struct Readers {
-    queue: Arc<Mutex<FairQueue<Query>>>,
-    /// Contains one message for each queued query.
+    queue: Arc<Mutex<ReaderQueue<Query>>>,
+    /// Receives a message for each new query. A reader then runs queries until none is available.
     wake: Sender<()>,
     handle: Arc<PartitionHandle>,
 }
 
 /// The threads of the readers, each with its watchdog.
 pub(crate) struct ReaderPool {
+    queue: Arc<Mutex<ReaderQueue<Query>>>,
+    /// The number of threads that were started.
+    started: usize,
     start: Box<dyn Fn(Arc<Reader>) + Send>,
     readers: Vec<(Arc<Reader>, Watchdog)>,
     /// Readers with an endless query, which other threads have replaced.
@@ -45,6 +49,7 @@ pub(crate) struct ReaderPool {
 /// A thread that runs queries.
 #[derive(Debug, Default)]
 struct Reader {
+    number: usize,
     running: RunningRequest,
     /// Another thread has replaced this one, which ends after its query.
     is_replaced: AtomicBool,
@@ -52,7 +57,8 @@ struct Reader {
 
 impl ReaderPool {
     fn add_reader(&mut self) {
-        let reader = Arc::<Reader>::default();
+        let reader = Arc::new(Reader { number: self.started, ..Reader::default() });
+        self.started += 1;
         self.readers.push((Arc::clone(&reader), Watchdog::new(TICK_MICROS)));
         (self.start)(reader);
     }
@@ -67,6 +73,7 @@ impl ReaderPool {
                 Some(Action::Report(_) | Action::Restart(_)) | None => return true,
             };
             reader.is_replaced.store(true, Ordering::Release);
+            lock(&self.queue).end(reader.number, u64::MAX);
             self.endless.push(Arc::clone(reader));
             reports.push(report);
             false
@@ -94,7 +101,8 @@ impl Readers {
         events: &Reports,
     ) -> (Readers, ReaderPool) {
         let (wake, wakes) = bounded(QUEUED_QUERIES_MAX);
-        let queue = Arc::<Mutex<FairQueue<Query>>>::default();
+        let threads = threads.max(1);
+        let queue = Arc::new(Mutex::new(ReaderQueue::new(threads)));
         let start = {
             let queue = Arc::clone(&queue);
             let (handle, service, events) =
@@ -104,23 +112,30 @@ impl Readers {
                 let (wakes, handle, service, on_fault) =
                     (wakes.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
                 let run = move || {
-                    for () in wakes {
-                        let query = lock(&queue).pop().expect("each message has a query");
-                        let (tenant, started) = (query.tenant.clone(), handle.uptime());
-                        execute_query(query, &handle, &*service, budget, &reader, &on_fault);
-                        let micros = handle.uptime() - started;
-                        lock(&queue).charge(&tenant, micros);
-                        if reader.is_replaced.load(Ordering::Acquire) {
-                            return;
+                    let next = || lock(&queue).begin(handle.uptime(), reader.number);
+                    // A replaced thread can leave queries without a message.
+                    for () in std::iter::once(()).chain(wakes) {
+                        while let Some(query) = next() {
+                            let started = handle.uptime();
+                            execute_query(query, &handle, &*service, budget, &reader, &on_fault);
+                            lock(&queue).end(reader.number, handle.uptime() - started);
+                            if reader.is_replaced.load(Ordering::Acquire) {
+                                return;
+                            }
                         }
                     }
                 };
                 spawn("reader", &events, run);
             }
         };
-        let mut pool =
-            ReaderPool { start: Box::new(start), readers: Vec::new(), endless: Vec::new() };
-        (0..threads.max(1)).for_each(|_| pool.add_reader());
+        let mut pool = ReaderPool {
+            queue: Arc::clone(&queue),
+            started: 0,
+            start: Box::new(start),
+            readers: Vec::new(),
+            endless: Vec::new(),
+        };
+        (0..threads).for_each(|_| pool.add_reader());
         (Readers { queue, wake, handle: Arc::clone(handle) }, pool)
     }
 
@@ -136,9 +151,9 @@ impl Readers {
                 query.view.position().index,
             );
         }
-        queue.push(query);
+        queue.push(self.handle.uptime(), query);
         drop(queue);
-        // The channel is as large as the queue. The call fails only after all readers have ended.
+        // A full channel wakes the readers without this message.
         let _ = self.wake.try_send(());
     }
 }

@@ -77,11 +77,19 @@ impl<T: Queued> FairQueue<T> {
 
     /// Removes the next item. The caller executes it, and then calls [`charge`](Self::charge).
     pub fn pop(&mut self) -> Option<T> {
-        while !self.is_empty() {
+        self.pop_except(None)
+    }
+
+    /// Like [`pop`](Self::pop), but skips one tenant.
+    pub(crate) fn pop_except(&mut self, excluded: Option<&str>) -> Option<T> {
+        let skipped = excluded.map_or(0, |tenant| self.len_of(tenant));
+        while self.len() > skipped {
             let tenant = self.round.front()?;
             let lane = self.lanes.get_mut(tenant)?;
             if lane.credit <= 0 {
                 lane.credit += QUANTUM;
+                self.round.rotate_left(1);
+            } else if excluded == Some(&**tenant) {
                 self.round.rotate_left(1);
             } else if let Some(item) = lane.items.pop_front() {
                 let bytes = item.bytes();

@@ -100,6 +100,9 @@ pub enum Consistency {
     /// Every entry up to this one. Any replica serves it. With 0, the read sees the replica's
     /// current state, however old.
     AtLeast(LogIndex),
+    /// The replica's current state, for a further run of a live query. No client has sent this
+    /// read, so it does not count towards the tenant's rate.
+    Rerun,
 }
 
 /// A read-only request.

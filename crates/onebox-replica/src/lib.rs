@@ -45,6 +45,7 @@ pub mod peer;
 mod peers;
 pub mod prefetch;
 pub mod quotas;
+pub mod reader_queue;
 mod reads;
 mod reexecution;
 pub mod refusal_message;

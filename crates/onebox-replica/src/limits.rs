@@ -158,6 +158,9 @@ pub const REQUEST_COST: u64 = 8;
 pub const QUANTUM: i64 = 256;
 /// The highest debt of a tenant in a fair queue. It exceeds the cost of a whole default budget.
 pub const DEBT_MAX: i64 = 1_000 * QUANTUM;
+
+/// The time after queries of different tenants in which no tenant receives all readers.
+pub const READER_RESERVE_MICROS: u64 = 60_000_000;
 /// The cost after which a turn ends while several tenants are awake. A new request waits for the
 /// current turn, and its response waits for a further one.
 pub const SHARED_TURN_COST_MAX: u64 = 2_048;

@@ -605,6 +605,7 @@ impl Simulation {
         let required = match operation.consistency {
             Consistency::Linearizable => *last_response,
             Consistency::AtLeast(position) => position,
+            Consistency::Rerun => LogIndex(0),
         };
         let actions = sender.send(self.now, index, operation, required, self.plan.request_timeout);
         self.begin_request(gateway, actions);

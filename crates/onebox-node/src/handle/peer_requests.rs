@@ -130,10 +130,12 @@ impl PartitionHandle {
     }
 
     fn read_input(&self, token: Token, read: ReadMessage) -> Result<Input, Reply> {
-        let ReadMessage { tenant, method, body, at_least, timeout, any_replica } = read;
+        let ReadMessage { tenant, method, body, at_least, timeout, any_replica, rerun } = read;
         let method = self.schema().method(&method).ok_or_else(|| wire::unknown_method(&method))?;
         let deadline = self.uptime().saturating_add(timeout);
-        let consistency = if any_replica {
+        let consistency = if rerun {
+            Consistency::Rerun
+        } else if any_replica {
             Consistency::AtLeast(LogIndex(at_least))
         } else {
             Consistency::Linearizable

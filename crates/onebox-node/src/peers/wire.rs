@@ -271,6 +271,9 @@ pub(crate) struct ReadMessage {
     /// answer, after it has confirmed its leadership.
     #[prost(bool, tag = "6")]
     pub(crate) any_replica: bool,
+    /// A further run of a live query, to which no rate quota applies.
+    #[prost(bool, tag = "7")]
+    pub(crate) rerun: bool,
 }
 
 /// An admin command. `Drain` goes to the node itself, the others go to the leader.

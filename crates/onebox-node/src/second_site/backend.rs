@@ -132,7 +132,7 @@ impl Reads {
         let at_least = match consistency {
             _ if !self.service.schema().info(method).read_only => return Err(read_only()),
             Consistency::Linearizable => return Err(read_only()),
-            Consistency::Stale => None,
+            Consistency::Stale | Consistency::Rerun => None,
             Consistency::AtLeast(token) => self.await_position(&token).await?,
         };
         let permit = Arc::clone(&self.threads).acquire_owned().await;

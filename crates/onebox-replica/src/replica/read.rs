@@ -3,6 +3,7 @@
 
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, RequestStatus, Sequence};
 use onebox_service::{Code, Fault, Time};
+use onebox_store::LogIndex;
 use onebox_store::state::View;
 
 use super::{Replica, Role};
@@ -19,7 +20,7 @@ impl Replica {
             && linearizable >= self.limits.reads_waiting_max;
         let can_serve = match read.consistency {
             Consistency::Linearizable => self.is_leader(),
-            Consistency::AtLeast(_) => self.has_readable_state(),
+            Consistency::AtLeast(_) | Consistency::Rerun => self.has_readable_state(),
         };
         if !can_serve {
             return self.reply(read.token, self.redirect());
@@ -32,26 +33,29 @@ impl Replica {
         {
             return self.reply(read.token, reply);
         }
-        match self.check_read_rate(&read.tenant) {
+        match self.check_read_rate(&read) {
             Ok(None) => {}
             Ok(Some(refusal)) => return self.reply(read.token, Reply::Refused(refusal)),
             Err(fault) => return self.stop_at_request(read.token, fault),
         }
         match read.consistency {
-            Consistency::AtLeast(index) => {
-                self.position_reads.push(index, read);
-                // A client can name a position far in the future. Such reads must not displace others.
-                if self.position_reads.len() > self.limits.reads_waiting_max
-                    && let Some(farthest) = self.position_reads.pop_farthest()
-                {
-                    self.reply(farthest.token, Reply::Overloaded);
-                }
-            }
+            Consistency::AtLeast(index) => self.queue_position_read(index, read),
+            Consistency::Rerun => self.queue_position_read(LogIndex(0), read),
             Consistency::Linearizable => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.reads.push(read);
                 }
             }
+        }
+    }
+
+    fn queue_position_read(&mut self, index: LogIndex, read: Read) {
+        self.position_reads.push(index, read);
+        // A client can name a position far in the future. Such reads must not displace others.
+        if self.position_reads.len() > self.limits.reads_waiting_max
+            && let Some(farthest) = self.position_reads.pop_farthest()
+        {
+            self.reply(farthest.token, Reply::Overloaded);
         }
     }
 

@@ -11,16 +11,22 @@ use prost::Message;
 
 use super::{Replica, STOPPED};
 use crate::effect::StopReason;
-use crate::input::{Clock, Token};
+use crate::input::{Clock, Consistency, Read, Token};
 use crate::limits::{REQUEST_COST, SUBSCRIPTIONS_MAX};
 use crate::reads::HeldResponse;
 use crate::{quotas, requests};
 
 impl Replica {
     /// Counts a read. Returns its refusal if the tenant sends too many requests.
-    pub(super) fn check_read_rate(&mut self, name: &str) -> Result<Option<Refusal>, Fault> {
+    pub(super) fn check_read_rate(&mut self, read: &Read) -> Result<Option<Refusal>, Fault> {
+        let name = &read.tenant;
         let Some(tenant) = requests::tenant(&self.executor.state, name)? else { return Ok(None) };
-        let refusal = self.executor.check_rate(tenant, name)?;
+        let refusal = match read.consistency {
+            Consistency::Rerun => None,
+            Consistency::Linearizable | Consistency::AtLeast(_) => {
+                self.executor.check_rate(tenant, name)?
+            }
+        };
         self.executor.activity.count_cost(name, REQUEST_COST);
         Ok(refusal)
     }

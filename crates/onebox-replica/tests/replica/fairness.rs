@@ -2,7 +2,8 @@
 
 use onebox_replica::Limits;
 use onebox_replica::fair_queue::{FairQueue, Queued, Size};
-use onebox_replica::limits::{DEBT_MAX, QUANTUM, SHARED_TURN_COST_MAX};
+use onebox_replica::limits::{DEBT_MAX, QUANTUM, READER_RESERVE_MICROS, SHARED_TURN_COST_MAX};
+use onebox_replica::reader_queue::ReaderQueue;
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 
@@ -35,6 +36,27 @@ fn a_debt_outlasts_the_items_of_its_tenant_and_is_limited() {
             served += 1;
         }
         assert_eq!(served, rounds);
+    }
+}
+
+#[test]
+fn only_a_tenant_that_is_alone_receives_all_readers() {
+    for (readers, shared) in [(1, 1), (2, 1), (4, 3)] {
+        let mut queue = ReaderQueue::new(readers);
+        let run_all = |queue: &mut ReaderQueue<Item>, now| {
+            (0..readers).for_each(|reader| queue.end(reader, 1_000));
+            Vec::from_iter((0..readers).filter_map(|reader| Some(queue.begin(now, reader)?.0)))
+        };
+        (0..20).for_each(|_| queue.push(0, Item("hot")));
+        assert_eq!(run_all(&mut queue, 0).len(), readers);
+        queue.push(0, Item("quiet"));
+        assert!(run_all(&mut queue, 0).contains(&"quiet"));
+        assert_eq!(run_all(&mut queue, READER_RESERVE_MICROS - 1).len(), shared);
+        if readers > 1 {
+            queue.push(0, Item("quiet"));
+            assert!(matches!(queue.begin(0, readers - 1), Some(Item("quiet"))));
+        }
+        assert_eq!(run_all(&mut queue, READER_RESERVE_MICROS).len(), readers);
     }
 }
 

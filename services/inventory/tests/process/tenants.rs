@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 use crate::call_streams::Stream;
 use crate::client::Request;
 use crate::cluster::Cluster;
+use crate::gateway_nodes::start_gateway;
+use crate::headers::{add_product_and_location, put};
 use crate::server::{Server, await_condition, command, command_of};
 use crate::test_folder::TestFolder;
 use crate::{number_from, turn};
@@ -57,6 +59,36 @@ fn quotas_reach_every_partition_and_survive_the_leader() {
     let listed = Vec::from_iter(list.lines().filter_map(|line| line.split(' ').next()));
     assert_eq!(listed, ["TENANT", "a", "b", "c", "d", "default"], "{list}");
     assert!(list.contains("/900") && !list.contains(" 0/900"), "{list}");
+}
+
+#[test]
+fn further_runs_of_live_queries_need_no_quota() {
+    let folder = TestFolder::new("live-quota");
+    let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0")];
+    let node = Server::spawn(&folder.join("data"), "127.0.0.1:0", &settings);
+    node.create_cluster(&[]);
+    let gateway = start_gateway(&node, &[]);
+    await_condition("the gateway is ready", || gateway.is_ready());
+    let mut connection = node.connect();
+    let (product, location) = add_product_and_location(&mut connection, "GPU");
+    let path = format!("/v1/locations/{location}/stock");
+    let mut streams = [&node, &gateway].map(|server| {
+        let mut stream = crate::events::Stream::open(server.address(), &path, "");
+        stream.next();
+        stream
+    });
+    // The second write uses the whole quota.
+    for (rate, on_hand) in [(0, "1"), (1, "2")] {
+        let quota = json!({"tenant": "default", "quota": {"requestsPerSecond": rate}});
+        connection.succeed(&Request::post("/onebox/v1/quotas", &quota));
+        put(&mut connection, location, product, 1);
+        for stream in &mut streams {
+            assert_eq!(stream.next().1["items"][0]["onHand"], on_hand);
+        }
+    }
+    let usage = &connection.succeed(&Request::get("/onebox/v1/usage"))["tenants"][0];
+    assert_eq!(usage["quota"]["requestsPerSecond"], 1);
+    assert_eq!(usage["rejected"], 0);
 }
 
 /// The quiet tenants of the drill. The next tenant is the hot one.
