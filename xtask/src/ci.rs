@@ -16,14 +16,17 @@ const STEPS: [(&str, &[&str], bool); 4] = [
     ("machete", &[], true),
 ];
 
-/// Runs all checks and lists those that failed.
-pub(crate) fn run(root: &Path) -> ExitCode {
+/// Runs all checks, except for the subcommand `skipped`, and lists those that failed.
+pub(crate) fn run(root: &Path, skipped: Option<&str>) -> ExitCode {
     let mut failed = Vec::new();
     println!("== tidy");
     if tidy::run(root) != ExitCode::SUCCESS {
         failed.push("tidy");
     }
     for (name, arguments, optional) in STEPS {
+        if skipped == Some(name) {
+            continue;
+        }
         if optional && !is_installed(name) {
             println!("== cargo {name}: skipped (install it with `cargo install cargo-{name}`)");
             continue;

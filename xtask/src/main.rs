@@ -18,7 +18,7 @@ Usage: cargo xtask COMMAND [ARGUMENTS]
 
 Checks
   ci          Run tidy, cargo fmt, cargo clippy, and if installed cargo-deny and cargo-machete.
-              The complete check, tests included, is .ci/run.
+              --no-clippy omits clippy. The complete check, tests included, is .ci/run.
   tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
 
 Benchmarks
@@ -62,7 +62,8 @@ fn main() -> ExitCode {
     let command = arguments.next().unwrap_or_default();
     let rest: Vec<OsString> = arguments.collect();
     match (command.to_str(), rest.as_slice()) {
-        (Some("ci"), []) => ci::run(root()),
+        (Some("ci"), []) => ci::run(root(), None),
+        (Some("ci"), [flag]) if flag == "--no-clippy" => ci::run(root(), Some("clippy")),
         (Some("tidy"), []) => tidy::run(root()),
         (Some("bench"), rest) => bench(rest),
         (Some("simulate"), rest) => simulate::run(rest),

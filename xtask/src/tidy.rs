@@ -48,6 +48,12 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
             let exists = |link: &str| root.join(folder).join(link).exists();
             let found = check_file(&path, &text, exists).into_iter();
             findings.extend(found.map(|(line, problem)| format!("{path}:{line}: {problem}")));
+            if let Some((package, _)) = path.split_once("/src/")
+                && let Ok(manifest) = fs::read_to_string(root.join(package).join("Cargo.toml"))
+                && has_disabled_tests(&manifest, &text)
+            {
+                findings.push(format!("{path}: its tests never run; enable them in Cargo.toml"));
+            }
             if path == "DEPENDENCIES.md" {
                 let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
                 findings.extend(undocumented_dependencies(&manifest, &text));
@@ -87,6 +93,11 @@ fn check_file(path: &str, text: &str, exists: impl Fn(&str) -> bool) -> Vec<(usi
         }
     }
     findings
+}
+
+/// Returns true if a source file has tests, although its library has no test target.
+fn has_disabled_tests(manifest: &str, text: &str) -> bool {
+    manifest.contains("[lib]\ntest = false") && text.contains("#[test]")
 }
 
 /// Returns true if the line is code, and contains a path that starts with `library`.

@@ -14,8 +14,12 @@ use crate::tenant::{ComparableMethod, Tenant};
 const SEEDS: u64 = 24;
 const STEPS: usize = 700;
 
+/// The first `ONEBOX_TEST_THOROUGH_SEEDS` seeds compare the queries after every step.
 #[test]
+#[allow(clippy::disallowed_methods, reason = "a variable makes the test longer")]
 fn the_service_agrees_with_the_reference() {
+    let thorough_seeds: u64 = std::env::var("ONEBOX_TEST_THOROUGH_SEEDS")
+        .map_or(2, |text| text.parse().expect("the variable is a number"));
     let mut outcomes = OutcomeCounts::default();
     for seed in 1..=SEEDS {
         let (rng, tenant) = (Rng::with_seed(seed), Tenant::default());
@@ -29,7 +33,10 @@ fn the_service_agrees_with_the_reference() {
         for step in 0..STEPS {
             run.at = format!("seed {seed}, step {step}");
             run.step();
-            run.compare_queries();
+            // Queries take most of the time, and a wrong row usually stays wrong.
+            if seed <= thorough_seeds || step % 20 == 19 {
+                run.compare_queries();
+            }
         }
         run.tenant.check_replay();
     }

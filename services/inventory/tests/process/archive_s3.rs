@@ -19,7 +19,7 @@ use crate::client::Request;
 use crate::headers::{add_product_and_location, put};
 use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::{exclusive_turn, number_from};
 
 const URL: &str = "s3://tests/a/prefix";
 /// The proxy fails one of this number of requests, and loses one of this number of responses.
@@ -37,7 +37,7 @@ fn the_archiver_and_the_restore_resume_after_kills_and_errors() {
         );
         return;
     }
-    let (_turn, folder) = (turn(), TestFolder::new("archive-s3"));
+    let (_turn, folder) = (exclusive_turn(), TestFolder::new("archive-s3"));
     let (kills, seed) = (number_from("ARCHIVE_KILLS", 3), u64::from(std::process::id()));
     let mut random = Rng::with_seed(seed);
     let (_s3, address) = start_s3(&weed, &folder.join("s3"));

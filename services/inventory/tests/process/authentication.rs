@@ -186,7 +186,7 @@ fn a_node_refuses_clear_text_beyond_loopback() {
 
 #[test]
 fn commands_reach_a_node_with_tls() {
-    let folder = TestFolder::new("client-tls");
+    let folder = TestFolder::new("command-tls");
     let [(_, authority), (_, certificate), (_, key)] =
         crate::cluster::certificates(&folder, 1).remove(0);
     let tls = [("ONEBOX_GATEWAY_TLS_CERTIFICATE", &*certificate), ("ONEBOX_GATEWAY_TLS_KEY", &key)];

@@ -15,11 +15,9 @@ use crate::client::{Connection, Request};
 use crate::gateway_nodes::{await_reason, start_gateway};
 use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
-use crate::turn;
 use crate::worker::{Step, Worker};
+use crate::{responses_per_phase, turn};
 
-/// The number of responses to wait for before a failure, and again after it.
-const RESPONSES: u64 = 400;
 /// The number of workers on each node that does not fail.
 const WORKERS: usize = 6;
 
@@ -221,12 +219,12 @@ impl Cluster {
             // Stops the workers even if this thread panics, because the scope waits for them.
             let _end = SetOnDrop(&enough);
             await_condition("the workers receive responses", || {
-                answers.load(Ordering::Relaxed) >= RESPONSES
+                answers.load(Ordering::Relaxed) >= responses_per_phase()
             });
             failure(self);
             let before = answers.load(Ordering::Relaxed);
             await_condition("the workers receive responses after the failure", || {
-                answers.load(Ordering::Relaxed) >= before + RESPONSES
+                answers.load(Ordering::Relaxed) >= before + responses_per_phase()
             });
         });
         for server in self.nodes.iter().flatten() {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::{Cluster, SetOnDrop};
 use crate::drills::{print_head, print_result};
 use crate::history::Load;
-use crate::{fill, number_from, turn};
+use crate::{exclusive_turn, fill, number_from};
 
 /// The duration of the load before the node joins, and after it is a voter.
 const AROUND: Duration = Duration::from_secs(3);
@@ -21,7 +21,7 @@ const WITHOUT: Duration = Duration::from_secs(10);
 #[test]
 #[ignore = "it measures: cargo xtask drill join"]
 fn a_node_joins_a_loaded_cluster() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let (rows, per_second) =
         (number_from("ONEBOX_DRILL_ROWS", 5_000_000), number_from("ONEBOX_DRILL_RATE", 2_000));
     let mut cluster = Cluster::start_with("joins", "20");

@@ -1,7 +1,7 @@
 //! The service as a process: a real binary, a real disk, and a client that shares no code with the
 //! server.
 //!
-//! The tests use only the public API over sockets. Tests that load the machine run one at a time.
+//! The tests use only the public API over sockets. Tests that load the machine take a [`turn`].
 //! Every server is killed at the end of its test.
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests start real nodes")]
@@ -58,13 +58,25 @@ mod traces;
 mod web_clients;
 mod worker;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-/// Returns the lock of the tests that load the machine. Two at once would disturb each other.
-fn turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    // A panic in an earlier test does not affect this one.
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+/// A panic in one test does not affect the others, so they ignore the poison of this lock.
+static MACHINE: RwLock<()> = RwLock::new(());
+
+/// Returns the lock of a test that loads the machine. Such tests run beside each other.
+fn turn() -> RwLockReadGuard<'static, ()> {
+    MACHINE.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Excludes all other tests with a turn. For tests that measure, that overload the machine, or that
+/// release ports and bind them later.
+fn exclusive_turn() -> RwLockWriteGuard<'static, ()> {
+    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the number of responses that a test under load awaits before a failure, and after it.
+fn responses_per_phase() -> u64 {
+    number_from("ONEBOX_TEST_RESPONSES", 150)
 }
 
 /// Returns a number from an environment variable, for example to make a test run longer.

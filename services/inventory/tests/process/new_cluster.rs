@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::client::{Connection, Reply, Request, number};
+use crate::exclusive_turn;
 use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
-use crate::turn;
 
 /// Three nodes with fixed addresses, and thus with fixed command lines.
 struct Nodes {
@@ -120,7 +120,7 @@ fn put(stock: i64) -> Request {
 /// 3. It acknowledges writes that the other nodes never get.
 #[test]
 fn a_node_whose_data_is_lost_joins_its_cluster_and_creates_none() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let nodes = Nodes::new("lost-data");
     let mut servers: Vec<Server> = (0..3).map(|node| nodes.start(node)).collect();
     (0..3).for_each(|node| nodes.await_not_ready(node, "cluster init --at"));
@@ -165,7 +165,7 @@ fn a_node_whose_data_is_lost_joins_its_cluster_and_creates_none() {
 
 #[test]
 fn a_cluster_is_created_once() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let nodes = Nodes::new("create-once");
     let mut servers = vec![nodes.start(0), nodes.start(1)];
     nodes.await_not_ready(0, "cannot reach all of its peers");

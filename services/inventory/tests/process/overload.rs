@@ -21,7 +21,7 @@ use crate::client::{Connection, Request, number};
 use crate::headers::{add_product_and_location, put};
 use crate::server::Server;
 use crate::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::{exclusive_turn, number_from};
 
 const MIB: u64 = 1024 * 1024;
 const RESIDENT_MAX: u64 = 1024 * MIB;
@@ -47,7 +47,7 @@ struct Counts {
 
 #[test]
 fn overload_is_refused_and_memory_stays_bounded() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let seconds = number_from("ONEBOX_OVERLOAD_SECONDS", 5);
     let folder = TestFolder::new("overload");
     let data = folder.join("data");

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::client::{Connection, Request, text};
 use crate::cluster::Cluster;
 use crate::server::Server;
-use crate::{number_from, turn};
+use crate::{exclusive_turn, number_from};
 
 /// The duration of the writes before and after the leader stops.
 const BEFORE: Duration = Duration::from_millis(300);
@@ -57,7 +57,7 @@ fn table(what: &str, mut waits: Vec<Duration>, quiet: Duration) {
 #[test]
 #[ignore = "it measures: cargo xtask drill pauses"]
 fn pauses_of_a_writing_client() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let trials = number_from("ONEBOX_DRILL_TRIALS", 30);
     let mut cluster = Cluster::start_with("pauses", "20");
     let mut connection = cluster.server(1).connect();

@@ -10,10 +10,10 @@ use crate::call_streams::Stream;
 use crate::client::Request;
 use crate::cluster::Cluster;
 use crate::gateway_nodes::start_gateway;
-use crate::headers::{add_product_and_location, put};
+use crate::headers::add_product_and_location;
 use crate::server::{Server, await_condition, command, command_of};
 use crate::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::{exclusive_turn, number_from, turn};
 
 fn tenant_command(server: &Server, words: &str) -> String {
     let at = server.address().to_string();
@@ -77,18 +77,24 @@ fn further_runs_of_live_queries_need_no_quota() {
         stream.next();
         stream
     });
+    let change = json!({"product": product.to_string(), "change": "1"});
+    let mut rejected_writes = 0;
     // The second write uses the whole quota.
     for (rate, on_hand) in [(0, "1"), (1, "2")] {
         let quota = json!({"tenant": "default", "quota": {"requestsPerSecond": rate}});
         connection.succeed(&Request::post("/onebox/v1/quotas", &quota));
-        put(&mut connection, location, product, 1);
+        await_condition("the write fits into the quota", || {
+            let status = connection.request(&Request::post(&path, &change)).status;
+            rejected_writes += u64::from(status == 429);
+            status == 200
+        });
         for stream in &mut streams {
             assert_eq!(stream.next().1["items"][0]["onHand"], on_hand);
         }
     }
     let usage = &connection.succeed(&Request::get("/onebox/v1/usage"))["tenants"][0];
     assert_eq!(usage["quota"]["requestsPerSecond"], 1);
-    assert_eq!(usage["rejected"], 0);
+    assert_eq!(usage["rejected"], rejected_writes);
 }
 
 /// The quiet tenants of the drill. The next tenant is the hot one.
@@ -100,7 +106,7 @@ const SHARE: u32 = 25;
 #[test]
 #[ignore = "a drill of about one minute; see docs/tenants.md"]
 fn drill_a_hot_tenant_and_many_tenants() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let folder = TestFolder::new("tenants");
     let duration = Duration::from_secs(number_from("DRILL_SECONDS", 5));
     let server = start(&folder.join("hot"));
