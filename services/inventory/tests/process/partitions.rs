@@ -8,9 +8,9 @@ use serde_json::json;
 
 use crate::client::{Connection, Request, number};
 use crate::cluster::Cluster;
+use crate::exclusive_turn;
 use crate::headers::{outcome_of, request_id};
 use crate::server::{Server, await_condition};
-use crate::turn;
 
 const TENANTS: usize = 12;
 /// The total number of writes before and after the loss of a node.
@@ -66,7 +66,7 @@ fn leaders_per_node(cluster: &Cluster) -> Vec<usize> {
 
 #[test]
 fn tenants_and_leaders_are_distributed_and_survive_the_loss_of_a_node() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let mut cluster = Cluster::start_partitioned("partitions", "4");
     let mut connection = cluster.server(0).connect();
     let tenants: Vec<Tenant> =
@@ -262,7 +262,7 @@ fn a_removed_node_leaves_all_partitions(cluster: &Cluster) {
 /// A node without a majority serves stale reads, and reads at a position that it has applied.
 #[test]
 fn a_node_without_a_majority_serves_stale_and_at_least_reads() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let mut cluster = Cluster::start_partitioned("reads", "1");
     let mut connection = cluster.server(2).connect();
     let tenant = Tenant::new(&mut connection, 1);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::client::{Connection, Request, number};
 use crate::server::{Server, await_condition, command_of};
 use crate::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::{exclusive_turn, number_from};
 
 const NODES: usize = 3;
 /// The time limit of an attempt.
@@ -166,7 +166,7 @@ fn reserve(mut client: Client, slot: &Value, stop: &AtomicBool) -> i64 {
 
 #[test]
 fn four_services_in_one_process_survive_the_loss_of_nodes() {
-    let _turn = turn();
+    let _turn = exclusive_turn();
     let mut shop = Shop::start();
     let mut client = Client::new(&shop);
     let account = |id: &str| json!({"id": id, "currency": "EUR", "mayBeNegative": id == "bank"});
