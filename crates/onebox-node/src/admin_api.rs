@@ -91,6 +91,7 @@ impl AdminApi {
         let response = match (request.is_command, &request.name[..]) {
             (false, "cluster") => self.cluster().await,
             (false, "schema") => data::schema(self.schema()),
+            (_, "move") => crate::mover::handle(&self.partitions, &request).await?,
             (false, "rows") => self.read_tenant(request, data::rows).await?,
             (false, "changes") => self.read_tenant(request, data::changes).await?,
             (false, "timers") => self.read_tenant(request, data::timers).await?,

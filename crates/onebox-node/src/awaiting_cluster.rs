@@ -288,6 +288,7 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::SlowRequest(_)
                 | RequestBody::SetApiKey(_)
                 | RequestBody::ApiKeys(())
+                | RequestBody::Move(_)
                 | RequestBody::Timers(_)
                 | RequestBody::Usage(_)
                 | RequestBody::ChangeQuota(_)

@@ -1,7 +1,8 @@
 //! The gateway's backend: sends each request to the partition of its tenant.
 
 pub(crate) mod prepared_call;
-mod usage;
+pub(crate) mod redirects;
+pub(crate) mod usage;
 mod write_batch;
 
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ use onebox_gateway::{
     Page, Pending, Rejection, RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
+use onebox_replica::tenant_move::{Location, Step};
 use onebox_replica::{self as replica, EndedTimelines};
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
 use onebox_service::delivery::{
@@ -27,6 +29,7 @@ use prost::Message;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use self::redirects::{Redirects, is_unknown_tenant};
 use crate::admin_api::AdminApi;
 use crate::authentication::{self, Authentication};
 use crate::client_ids::{ClientIds, EventPosition, Position};
@@ -38,9 +41,12 @@ use crate::metrics::NodeMetrics;
 use crate::outgoing_http::new_secret;
 use crate::partitions::Partitions;
 use crate::traces::RunningCalls;
+use crate::{mover, residences};
 
 /// The interval between two queries for a request status while the partition has no leader.
 const STATUS_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// The time for which the local replicas may disagree about the partition of a tenant.
+const FIND_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The node, as the gateway sees it.
 pub(crate) struct NodeBackend {
@@ -96,12 +102,7 @@ impl Backend for NodeBackend {
         if let Some(steps) = self.service().preparation(call.method) {
             return prepared_call::start(self, steps, call);
         }
-        let handle = self.partitions.of_tenant(&call.tenant);
-        let home = self.partitions.home_of(&call.tenant).partition;
-        if handle.partitions == 1 || handle.partition != home {
-            return send(&handle, call);
-        }
-        send_and_follow_placement(Arc::clone(&self.partitions), handle, call)
+        send_to_tenant(&self.partitions, call)
     }
 
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
@@ -129,14 +130,16 @@ impl Backend for NodeBackend {
         partition: Option<u32>,
         deadline: Duration,
     ) -> Pending<Answer> {
-        let deadline = Instant::now() + deadline;
-        Box::pin(create_tenant(
-            Arc::clone(&self.partitions),
-            caller.name,
-            name,
-            partition,
-            deadline,
-        ))
+        let (partitions, until) = (Arc::clone(&self.partitions), Instant::now() + deadline);
+        Box::pin(async move {
+            let message = format!("tenant {name:?} exists already");
+            let mut answer = create_tenant(partitions, caller.name, name, partition, until).await;
+            // Only a move leaves a placement outside the home partition.
+            if answer.outcome.as_ref().is_err_and(|refusal| refusal.tenant_partition().is_some()) {
+                answer.outcome = Err(Refusal::platform(Code::AlreadyExists, message));
+            }
+            answer
+        })
     }
 
     fn usage(
@@ -206,7 +209,7 @@ impl Backend for NodeBackend {
             {
                 new.secret = new_secret().map_err(internal)?;
             }
-            let (response, _) = deliver(&partitions, &tenant, &command, deadline).await?;
+            let (response, ..) = deliver(&partitions, &tenant, &command, deadline).await?;
             DeliveryResponse::decode(&response[..]).map_err(|error| internal(error.to_string()))
         })
     }
@@ -334,32 +337,29 @@ fn read_position(handle: &PartitionHandle, tenant: &str, token: &str) -> Result<
     Ok(position.index)
 }
 
-/// Sends a command to the leader of a tenant. Returns the response and its position.
+/// Sends a command to the leader of a tenant. Returns the response, its partition and its entry.
 async fn deliver(
     partitions: &Partitions,
     tenant: &str,
     command: &DeliveryCommand,
     deadline: Duration,
-) -> Result<(Vec<u8>, LogIndex), Refusal> {
-    let send = |handle: Arc<PartitionHandle>| async move {
+) -> Result<(Vec<u8>, u32, LogIndex), Refusal> {
+    let send = |handle: Arc<PartitionHandle>, deadline| async move {
         let command =
             Command::Delivery { tenant: tenant.to_owned(), body: command.encode_to_vec() };
         let completed = handle.call(command, deadline).await;
         let Completed { outcome, at, .. } = completed.expect("the client completes every call");
-        outcome.map(|response| (response, at)).map_err(|refusal| match refusal.code {
-            // The usual text refers to a request id, which the sender of a command does not get.
-            code @ (Code::Unknown | Code::DeadlineExceeded) => {
-                Refusal::platform(code, "no leader responded in time; a retry is safe")
+        outcome.map(|response| (response, handle.partition, at)).map_err(|refusal| {
+            match refusal.code {
+                // The usual text refers to a request id, which the sender of a command lacks.
+                code @ (Code::Unknown | Code::DeadlineExceeded) => {
+                    Refusal::platform(code, "no leader responded in time; a retry is safe")
+                }
+                _ => refusal,
             }
-            _ => refusal,
         })
     };
-    match send(partitions.of_tenant(tenant)).await {
-        Err(refusal) if let Some(placed) = partitions.record_tenant_placement(tenant, &refusal) => {
-            send(placed).await
-        }
-        result => result,
-    }
+    redirects::follow(partitions, tenant, deadline, send).await
 }
 
 /// See [`Backend::find_position`].
@@ -373,24 +373,41 @@ async fn find_position(
     let (handle, id) = find_tenant(partitions, tenant).await?;
     // This node may lag. The response of the leader has the position of the newest write.
     let list = DeliveryCommand::new("", Operation::List(()));
-    let (_, last) = deliver(partitions, tenant, &list, deadline).await?;
+    let (_, partition, last) = deliver(partitions, tenant, &list, deadline).await?;
+    if partition != handle.partition {
+        return Err(residences::lagging());
+    }
     let in_future = || {
         let message = format!("the position {start:?} is in the future; use now for new events");
         Err(Refusal::platform(Code::OutOfRange, message))
     };
     if ClientIds::read_event(&start).is_some() {
-        let exists = event_position(&handle, id, &start)?.entry <= last.next();
+        let (of, _, after) = event_position(partitions, tenant, (&handle, id), &start).await?;
+        let exists = of.partition != partition || after.entry <= last.next();
         return if exists { Ok(start) } else { in_future() };
     }
-    let entry = match (&start[..], start.parse::<Timestamp>()) {
-        ("beginning", _) => LogIndex(1),
-        ("now", _) => last.next(),
+    let (handle, id, after) = match (&start[..], start.parse::<Timestamp>()) {
+        ("beginning", _) => first_position(partitions, &handle, id).await?,
+        ("now", _) => (handle, id, EventPosition { entry: last.next(), number: 0 }),
         (_, Ok(time)) => {
             let time = time.to_log_time().unwrap_or_default();
             if time > Clocks::start().read().wall {
                 return in_future();
             }
-            handle.events.first_entry_at(&handle, format, time, last).await?
+            let (mut handle, mut id, _) = first_position(partitions, &handle, id).await?;
+            let last = loop {
+                let residence = residences::of(&handle, id).await?;
+                match residence.next {
+                    Some(next) if residence.left_at < time.0 => {
+                        (handle, id, _) = start_of(partitions, next);
+                    }
+                    Some(_) => break LogIndex(residence.last_entry),
+                    None if handle.partition == partition => break last,
+                    None => return Err(residences::lagging()),
+                }
+            };
+            let entry = handle.events.first_entry_at(&handle, format, time, last).await?;
+            (handle, id, EventPosition { entry, number: 0 })
         }
         (_, Err(_)) => {
             let message = format!(
@@ -400,7 +417,26 @@ async fn find_position(
             return Err(Refusal::platform(Code::InvalidArgument, message));
         }
     };
-    Ok(handle.client_ids.write_event(handle.partition, id, EventPosition { entry, number: 0 }))
+    Ok(handle.client_ids.write_event(handle.partition, id, after))
+}
+
+/// A position in the events that a tenant has under one id in one partition.
+type EventCursor = (Arc<PartitionHandle>, TenantId, EventPosition);
+
+/// Returns the position before the first event of a tenant, in the partition that created it.
+async fn first_position(
+    partitions: &Partitions,
+    handle: &PartitionHandle,
+    id: TenantId,
+) -> Result<EventCursor, Refusal> {
+    let own = Location { partition: handle.partition, tenant: id.0, after_entry: 0 };
+    Ok(start_of(partitions, residences::of(handle, id).await?.origin.unwrap_or(own)))
+}
+
+fn start_of(partitions: &Partitions, location: Location) -> EventCursor {
+    let handle = partitions.get(location.partition).expect("tenants are in existing partitions");
+    let entry = LogIndex(location.after_entry).next();
+    (Arc::clone(handle), location.id(), EventPosition { entry, number: 0 })
 }
 
 /// Returns the partition and the id of a tenant, from the state of this node.
@@ -408,17 +444,19 @@ pub(crate) async fn find_tenant(
     partitions: &Partitions,
     tenant: &str,
 ) -> Result<(Arc<PartitionHandle>, TenantId), Refusal> {
-    let handle = partitions.of_tenant(tenant);
-    match handle.events.tenant(tenant).await {
-        Err(refusal) if let Some(placed) = partitions.record_tenant_placement(tenant, &refusal) => {
-            let id = placed.events.tenant(tenant).await?;
-            Ok((placed, id))
+    let find = |handle: Arc<PartitionHandle>, _| async move {
+        let id = handle.events.tenant(tenant).await;
+        if is_unknown_tenant(&id) && handle.partition != partitions.home_of(tenant).partition {
+            // The local replica may not have applied the tenant's arrival.
+            mover::command(partitions, Step::Status, tenant, 0).await?;
+            return Err(residences::lagging());
         }
-        found => Ok((handle, found?)),
-    }
+        Ok((handle, id?))
+    };
+    redirects::follow(partitions, tenant, FIND_TIME_MAX, find).await
 }
 
-/// Returns the next events of a tenant, from its partition.
+/// Returns the next events of a tenant, from the partition that recorded them.
 async fn read_events(
     partitions: &Partitions,
     format: &EventFormat,
@@ -427,18 +465,34 @@ async fn read_events(
 ) -> Result<EventsPage, Refusal> {
     let EventsQuery { after, types, limit, bytes, wait } = query;
     let (handle, id) = find_tenant(partitions, tenant).await?;
-    let after = match after.as_deref() {
-        None => EventPosition { entry: LogIndex(1), number: 0 },
+    let (mut handle, mut id, mut after) = match after.as_deref() {
+        None => first_position(partitions, &handle, id).await?,
         Some("now") => {
             // A node that has just started does not know yet that its last entries are committed.
             let last = handle.status().map_or(LogIndex(0), |status| status.replica.last);
-            EventPosition { entry: handle.published().max(last).next(), number: 0 }
+            let entry = handle.published().max(last).next();
+            (handle, id, EventPosition { entry, number: 0 })
         }
-        Some(after) => event_position(&handle, id, after)?,
+        Some(after) => event_position(partitions, tenant, (&handle, id), after).await?,
     };
     let (types, wait_until) = (&types[..], Instant::now() + wait);
-    let read = EventsRead { tenant: id, subject: tenant, after, types, limit, bytes, wait_until };
-    handle.events.read(&handle, format, read).await
+    loop {
+        let mut moves = handle.events.residences.changes();
+        let residence = residences::of(&handle, id).await?;
+        let (subject, last) = (tenant, residence.next.map(|_| LogIndex(residence.last_entry)));
+        let read = EventsRead { tenant: id, subject, after, last, types, limit, bytes, wait_until };
+        let page = tokio::select! {
+            page = handle.events.read(&handle, format, read) => page?,
+            _ = moves.changed(), if last.is_none() => continue,
+        };
+        match residence.next {
+            Some(next) if page.is_at_end && page.events.is_empty() => {
+                (handle, id, after) = start_of(partitions, next);
+            }
+            Some(_) => return Ok(EventsPage { is_at_end: false, ..page }),
+            None => return Ok(page),
+        }
+    }
 }
 
 /// Waits for the next event of a tenant after a position. See [`Backend::changed`].
@@ -453,13 +507,19 @@ async fn changed(
     let found = find_tenant(partitions, tenant).await;
     let handle = partitions.of_tenant(tenant);
     let wait_until = Instant::now() + wait;
-    let last = ClientIds::read(position).map_or_else(|| handle.published(), |read| read.index);
+    let position = ClientIds::read(position);
+    if position.is_some_and(|position| position.partition != handle.partition) {
+        // The tenant has moved.
+        return (!handle.is_stopping()).then_some(true);
+    }
+    let last = position.map_or_else(|| handle.published(), |read| read.index);
     let after = EventPosition { entry: last.next(), number: 0 };
     let event = match found {
         Ok((_, id)) => {
             let (subject, types) = (tenant, &[][..]);
-            let (limit, bytes) = (1, 1);
-            let read = EventsRead { tenant: id, subject, after, types, limit, bytes, wait_until };
+            let (limit, bytes, last) = (1, 1, None);
+            let read =
+                EventsRead { tenant: id, subject, after, last, types, limit, bytes, wait_until };
             handle.events.read(&handle, format, read).await.map(|_| ())
         }
         Err(refusal) => Err(refusal),
@@ -471,18 +531,25 @@ async fn changed(
 }
 
 /// Returns the position of an event whose id a client sent.
-fn event_position(
-    handle: &PartitionHandle,
-    tenant: TenantId,
+async fn event_position(
+    partitions: &Partitions,
+    name: &str,
+    (serving, tenant): (&PartitionHandle, TenantId),
     id: &str,
-) -> Result<EventPosition, Refusal> {
+) -> Result<EventCursor, Refusal> {
     let refuse = |code, message| Err(Refusal::platform(code, message));
     let invalid =
         || format!("{id:?} is not the id of an event; use an id that this service returned");
     let Some((Position { timeline, partition, .. }, of, event)) = ClientIds::read_event(id) else {
         return refuse(Code::InvalidArgument, invalid());
     };
-    if (partition, of) != (handle.partition, tenant) {
+    let Some(handle) = partitions.get(partition).cloned() else {
+        return refuse(Code::InvalidArgument, invalid());
+    };
+    let can_move = handle.partitions > 1 && tenant != TenantId::DEFAULT;
+    if (partition, of) != (serving.partition, tenant)
+        && !(can_move && residences::find(&handle, of).await?.0 == name)
+    {
         return refuse(
             Code::InvalidArgument,
             format!("the event {id:?} belongs to another tenant"),
@@ -490,7 +557,7 @@ fn event_position(
     }
     let current = handle.client_ids.timeline;
     if timeline == current {
-        return Ok(event);
+        return Ok((handle, of, event));
     }
     let ended = handle.ended_timelines();
     // The position before the first event of an entry is also the end of the previous entry.
@@ -506,43 +573,60 @@ fn event_position(
         );
         return refuse(Code::FailedPrecondition, message);
     }
-    Ok(event)
+    Ok((handle, of, event))
 }
 
-/// Sends a call to the home partition of its tenant. If the response states that the tenant was
-/// placed in another partition, sends the call to that partition.
+/// Sends a call to the partition of its tenant, and follows redirects.
 ///
 /// The call starts before the function returns, so that the reads of a stream run in parallel.
-fn send_and_follow_placement(
-    partitions: Arc<Partitions>,
-    home: Arc<PartitionHandle>,
-    call: Call,
-) -> Pending<Answer> {
-    let until = Instant::now() + call.deadline;
-    let is_elsewhere =
-        |position: Position| position.partition != home.partition && position.index != LogIndex(0);
-    // If the position belongs to another partition, the tenant may have been placed there, and this
-    // node may not know that yet. It therefore first reads from the home partition, whose refusal
-    // contains the placement.
-    let position_is_elsewhere = match &call.consistency {
-        Consistency::AtLeast(_) if !home.service().schema().info(call.method).read_only => false,
-        Consistency::AtLeast(token) => ClientIds::read(token).is_some_and(is_elsewhere),
-        Consistency::Linearizable | Consistency::Stale | Consistency::Rerun => false,
-    };
-    let first = if position_is_elsewhere {
-        Call { consistency: Consistency::Linearizable, ..call.clone() }
-    } else {
-        call.clone()
-    };
-    let answer = send(&home, first);
-    Box::pin(async move {
-        let answer = answer.await;
-        let placed = partitions.record_placement(&call.tenant, &answer);
-        if placed.is_none() && !position_is_elsewhere {
-            return answer;
+fn send_to_tenant(partitions: &Arc<Partitions>, mut call: Call) -> Pending<Answer> {
+    let mut handle = partitions.of_tenant(&call.tenant);
+    if handle.partitions == 1 {
+        return send(&handle, call);
+    }
+    let is_read = handle.service().schema().info(call.method).read_only;
+    // A position is valid only in its own partition, which either has the tenant or redirects.
+    let named = match &call.consistency {
+        Consistency::AtLeast(token) if is_read && call.tenant != "default" => {
+            ClientIds::read(token)
+                .filter(|position| position.index != LogIndex(0))
+                .and_then(|position| partitions.get(position.partition))
         }
-        let deadline = until.saturating_duration_since(Instant::now());
-        send(&placed.unwrap_or(home), Call { deadline, ..call }).await
+        Consistency::AtLeast(_)
+        | Consistency::Linearizable
+        | Consistency::Stale
+        | Consistency::Rerun => None,
+    };
+    let has_position = named.is_some();
+    handle = named.cloned().unwrap_or(handle);
+    let (mut redirects, partitions) = (Redirects::within(call.deadline), Arc::clone(partitions));
+    let mut pending = send(&handle, call.clone());
+    Box::pin(async move {
+        loop {
+            let mut answer = pending.await;
+            let home = partitions.home_of(&call.tenant);
+            let is_missing = is_read
+                && !matches!(call.consistency, Consistency::Linearizable)
+                && handle.partition != home.partition
+                && is_unknown_tenant(&answer.outcome);
+            if let Some(next) = redirects.next(&partitions, &call.tenant, &mut answer.outcome) {
+                handle = next;
+                if has_position {
+                    // The leader of the next partition has all writes before the move.
+                    call.consistency = Consistency::Linearizable;
+                }
+            } else if is_missing && has_position {
+                // `send` rejects the position, because it belongs to another partition.
+                return send(home, call).await;
+            } else if is_missing {
+                // The replica may not have applied the tenant's arrival.
+                call.consistency = Consistency::Linearizable;
+            } else {
+                return answer;
+            }
+            redirects.wait().await;
+            pending = send(&handle, Call { deadline: redirects.time_left(), ..call.clone() });
+        }
     })
 }
 
@@ -568,8 +652,8 @@ async fn create_tenant(
             Some(handle) if wanted.is_none() => create(&handle).await,
             Some(handle) => {
                 let message = format!(
-                    "the tenant {name:?} belongs to partition {partition}, which cannot change; \
-                     repeat the request with \"partition\": {partition}",
+                    "the tenant {name:?} belongs to partition {partition}; repeat the request \
+                     with \"partition\": {partition}",
                     partition = handle.partition
                 );
                 let refusal = Refusal::platform(Code::FailedPrecondition, message);

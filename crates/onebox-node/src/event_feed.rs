@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use crate::client_ids::{ClientIds, EventPosition};
 use crate::handle::PartitionHandle;
 use crate::peers::lock;
+use crate::residences::Residences;
 
 /// The senders of the requests of each [`Lane`]. No node and no admin client has these ids.
 const READER_IDS: [u64; 2] = [u64::MAX, u64::MAX - 1];
@@ -40,7 +41,7 @@ const CACHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The time after which a search without a result returns how far it came.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
 /// The number of tenants whose ids are in memory.
-const TENANTS_CACHED_MAX: usize = 100_000;
+pub(crate) const TENANTS_CACHED_MAX: usize = 100_000;
 /// The number of tenants whose ids one tick reads from the state. Each read may need the disk.
 const TENANTS_PER_TICK_MAX: usize = 64;
 
@@ -55,6 +56,8 @@ pub(crate) struct EventsRead<'r> {
     pub(crate) subject: &'r str,
     /// Only events after this position.
     pub(crate) after: EventPosition,
+    /// The entry at which the read ends, if the tenant has left the partition.
+    pub(crate) last: Option<LogIndex>,
     /// Only events with these full names. Empty for all.
     pub(crate) types: &'r [String],
     pub(crate) limit: usize,
@@ -74,6 +77,7 @@ pub(crate) struct EventFeed {
     /// does not delay the subscribers of new events.
     lanes: [Lane; 2],
     tenants: Mutex<Tenants>,
+    pub(crate) residences: Residences,
 }
 
 /// Runs one read at a time.
@@ -164,6 +168,9 @@ impl EventFeed {
 
     /// Reads the ids of unknown tenants from the state of the partition.
     pub(crate) fn find_tenants(&self, view: &View) {
+        if self.residences.refresh(view) {
+            lock(&self.tenants).ids.clear();
+        }
         let wanted: Vec<_> = {
             let wanted = &mut lock(&self.tenants).wanted;
             wanted.retain(|(_, sender)| !sender.is_closed());
@@ -217,10 +224,10 @@ impl EventFeed {
             }
             // Under load, the log grows during each read. A page with events does not wait for more.
             if events.is_empty() {
-                committed = handle.published();
+                committed = read.last.unwrap_or_else(|| handle.published());
             }
             let is_at_end = next.entry > committed;
-            if is_at_end && events.is_empty() {
+            if is_at_end && events.is_empty() && read.last.is_none() {
                 let changed = tokio::time::timeout_at(read.wait_until, changes.changed());
                 if matches!(changed.await, Ok(Ok(()))) {
                     continue;
@@ -359,7 +366,7 @@ pub(crate) fn stopping() -> Refusal {
     Refusal::platform(Code::Unavailable, "this node is stopping; use another node")
 }
 
-fn unreadable(fault: onebox_service::Fault) -> Refusal {
+pub(crate) fn unreadable(fault: onebox_service::Fault) -> Refusal {
     Refusal::platform(Code::Unavailable, format!("cannot read the tenant: {fault}"))
 }
 

@@ -218,6 +218,9 @@ pub fn serve(
     partitions.event_requests.set_backend(&backend);
     let destinations = Destinations { own: Arc::clone(&backend), port, http };
     start_dispatchers(destinations, &partitions, &runtime, &events_sender);
+    for source in partitions.all().filter(|handle| handle.partitions > 1) {
+        runtime.spawn(crate::mover::run(Arc::clone(&partitions), Arc::clone(source)));
+    }
     tracing::info!(%address, data = %settings.data.display(), "serving {}", schema.name);
     let serving = runtime.block_on(async { clients.serve_backend(backend, gateway, tls) })?;
     drop(clients);

@@ -51,9 +51,11 @@ pub fn read_offline<T>(
     let mut partition = home_partition(tenant, count);
     let mut opened = open(partition)?;
     let mut id = onebox_replica::tenant(opened.replica.view(), tenant)?;
-    if id.is_none() {
-        // The tenant may be in another partition. In this case its home partition has recorded that
-        // partition.
+    // Placements lead from the home partition to the tenant.
+    for _ in 0..count {
+        if id.is_some() {
+            break;
+        }
         let refusal = absent_tenant(opened.replica.view(), tenant)?;
         let placed = refusal.tenant_partition().filter(|partition| *partition < count);
         partition = placed.ok_or(StartError::Other(refusal.message))?;
@@ -61,6 +63,6 @@ pub fn read_offline<T>(
         id = onebox_replica::tenant(opened.replica.view(), tenant)?;
     }
     let id =
-        id.ok_or_else(|| StartError::Other(format!("the tenant {tenant:?} does not exist")))?;
+        id.ok_or_else(|| StartError::Other(format!("the tenant {tenant:?} was moving; retry")))?;
     Ok((partition, read(opened.replica.view(), id)?))
 }

@@ -324,6 +324,10 @@ impl ReplicaHost {
         let digest = self.replica.digests().1 as u64;
         // A row that cannot be read stops the replica when a request or the scrub reads it.
         let view = self.replica.view();
+        if health.ready && self.effects.handle.published_view().is_none() {
+            // A follower that starts in an idle partition has no new entry to publish.
+            self.effects.handle.publish(view.clone());
+        }
         self.effects.handle.events.find_tenants(view);
         let is_paused = timeline::is_paused(view).unwrap_or(false);
         let ended_timelines = EndedTimelines::read(view).unwrap_or_default();

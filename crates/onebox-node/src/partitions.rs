@@ -3,7 +3,7 @@
 //! Each partition has its own log, state, leader and threads. The number of partitions is fixed
 //! when a cluster is created. A hash of a tenant's name selects its home partition. The tenant
 //! belongs to its home partition, unless that partition has recorded a placement of the tenant in
-//! another partition.
+//! another partition. After moves, placements form a chain that ends at the tenant.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
@@ -209,8 +209,7 @@ impl Partitions {
         &self.handles[home_partition(tenant, self.handles.len() as u32) as usize]
     }
 
-    /// Caches the placement of a tenant if the answer names one. Returns that partition. Placements
-    /// never change.
+    /// Caches the placement of a tenant if the answer names one. Returns that partition.
     pub(crate) fn record_placement(
         &self,
         tenant: &str,

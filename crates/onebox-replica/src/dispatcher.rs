@@ -24,6 +24,7 @@ use onebox_service::{Address, Fault, Keyspace, Refusal, Service, TenantId};
 
 use crate::delivery::shortened;
 use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX};
+use crate::tenant_move::Residence;
 use crate::{requests, rows, timeline};
 
 /// Microseconds until the first retry. Each further retry waits twice as long.
@@ -244,6 +245,9 @@ impl Dispatcher {
                 };
                 let step = match crate::is_removed(state, id.tenant)? {
                     true => Step::End,
+                    false if Residence::of(state, id.tenant)?.is_suspended => {
+                        Step::SleepUntil(now + RETRY_FIRST)
+                    }
                     false => tasks.get_mut(&id).expect("a waiting task exists").step(&context)?,
                 };
                 waiting.pop_first();

@@ -78,6 +78,11 @@ pub enum RecordKind {
     Removal = 18,
     /// Deletes a range of rows of a tenant that was erased or has moved away.
     RemoveRows = 19,
+    /// Writes the platform's rows about a move. `request` contains the encoded
+    /// [`RowChanges`](crate::delivery::RowChanges).
+    MoveTenant = 20,
+    /// Writes rows of a tenant that arrives from another partition. `request` is a batch.
+    ImportRows = 21,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which an erasure keeps.
@@ -601,6 +606,8 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         17 => Ok(RecordKind::SetQuota),
         18 => Ok(RecordKind::Removal),
         19 => Ok(RecordKind::RemoveRows),
+        20 => Ok(RecordKind::MoveTenant),
+        21 => Ok(RecordKind::ImportRows),
         other => Err(format!("unknown record kind {other}")),
     }
 }

@@ -58,7 +58,8 @@ pub(crate) fn status(space: &dyn Keyspace, name: &str) -> Result<ErasureStatus, 
     }
     let names = rows::all::<u64>(space, index::TENANT_NAME)?.into_iter();
     let ids = names.filter(|(_, other)| other == name.as_bytes()).map(|(id, _)| id).collect();
-    Ok(ErasureStatus { ids, ..ErasureStatus::default() })
+    let is_moving = crate::tenant_move::is_moving(space, name)?;
+    Ok(ErasureStatus { ids, is_moving, ..ErasureStatus::default() })
 }
 
 /// Blocks a name, and begins the removal of all its ids. Does nothing if the name is blocked.

@@ -10,6 +10,7 @@
 mod by_record;
 mod delivery;
 mod removal;
+mod tenant_move;
 mod time_reset;
 mod usage;
 
@@ -49,6 +50,8 @@ use crate::requests::{
 use crate::row_hashes::{self, GroupedWrites};
 use crate::samples::{Sampler, Unlogged};
 use crate::slow_requests::SlowRequests;
+use crate::tenant_move::export::Export;
+use crate::tenant_move::{Batch, import};
 use crate::tenant_removal;
 use crate::timeline::{self, EndedTimeline, Fence};
 use crate::watchdog::RunningRequest;
@@ -60,6 +63,8 @@ pub struct Executor {
     pub(crate) state: State,
     pub(crate) requests: RequestTable,
     open: OpenEntry,
+    /// The copy of a tenant that leaves this partition.
+    export: Option<Export>,
     rows_used: u64,
     /// The cost of bytes and script steps.
     other_cost: u64,
@@ -152,6 +157,7 @@ impl Executor {
             state,
             requests: RequestTable::new(limits),
             open: OpenEntry::default(),
+            export: None,
             rows_used: 0,
             other_cost: 0,
             activity: Activity::default(),
@@ -367,7 +373,7 @@ impl Executor {
         };
         self.timers_fired = due;
         let DueTimer { tenant, id, .. } = due;
-        if tenant_removal::is_removed(&self.state, tenant)? {
+        if tenant_removal::is_removed(&self.state, tenant)? || self.are_timers_paused(tenant)? {
             return Ok(Some(FiredTimer { tenant, method: "", failure: None }));
         }
         let timer = timer::get(&self.state, tenant, id)?.ok_or_else(|| {
@@ -603,6 +609,9 @@ impl Executor {
     /// The fault of reading a row.
     pub fn seal_entry(&mut self) -> Result<Vec<u8>, Fault> {
         let (time, retention) = (self.open.time, self.retention());
+        if let Some(export) = &mut self.export {
+            export.end_entry(&self.state);
+        }
         let rows_hash = self.finish_entry(time, retention)?;
         let (data, chain) = self.open.writer.seal(&EntryHeader {
             time,
@@ -644,6 +653,7 @@ impl Executor {
             self.state.rollback_to(start);
         }
         self.open.writer.clear();
+        self.export = None;
         self.sampler.undo();
         self.open.hashed = 0;
         self.open.counted = 0;
@@ -654,6 +664,7 @@ impl Executor {
     /// Undoes the newest sealed entry. There must be no open entry.
     pub fn undo_sealed_entry(&mut self) {
         self.state.undo_entry();
+        self.export = None;
         self.sampler.undo();
         if !mutant("undone timers are lost") {
             self.forget_fired_timers();
@@ -813,6 +824,20 @@ impl Executor {
             }
             RecordKind::Timer | RecordKind::Received => {
                 has_session = false;
+                self.apply_call(index, times, record, private)?;
+            }
+            RecordKind::MoveTenant => {
+                has_session = false;
+                let changes = RowChanges::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "the rows of a move are invalid"))?;
+                changes.apply(&mut self.state).map_err(StopReason::Fault)?;
+            }
+            RecordKind::ImportRows => {
+                has_session = false;
+                let batch = Batch::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "a batch of a move is invalid"))?;
+                import::apply(&mut self.state, &mut self.requests.tenants, record.tenant, &batch)
+                    .map_err(StopReason::Fault)?;
                 self.apply_call(index, times, record, private)?;
             }
             RecordKind::CreateTenant => {
@@ -1001,6 +1026,9 @@ impl Executor {
             let refusal = requests::absent_tenant(&self.state, tenant_name)?;
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         };
+        if let Some(redirect) = self.check_pause(tenant, tenant_name) {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(redirect)));
+        }
         let method_name = self.service.schema().info(method).name;
         let logged_request = self.service.redact_request(method, body);
         let fingerprint = key.map_or(0, |_| match self.service.preparation(method) {
@@ -1255,8 +1283,8 @@ impl Executor {
             }
             Some(current) => {
                 let message = format!(
-                    "tenant {name:?} is assigned to partition {current}, which cannot be changed; \
-                     create it there, or omit the partition"
+                    "tenant {name:?} is assigned to partition {current}; create it there, \
+                     or omit the partition"
                 );
                 return Ok(refuse(Code::FailedPrecondition, message));
             }
@@ -1324,7 +1352,8 @@ impl Executor {
             let fingerprint = record.fingerprint;
             self.requests.apply_key(&mut self.state, key, fingerprint, response, times)?;
         }
-        if !matches!(record.kind, RecordKind::Timer | RecordKind::Received) {
+        if !matches!(record.kind, RecordKind::Timer | RecordKind::Received | RecordKind::ImportRows)
+        {
             self.requests.retain_response(&EffectiveRequest {
                 tenant,
                 session: record.session,
@@ -1393,7 +1422,7 @@ type Call<'a> = (&'a str, MethodId, &'a [u8], Option<&'a str>, &'a Caller);
 pub struct FiredTimer {
     /// The tenant of the timer.
     pub tenant: TenantId,
-    /// The name of the method. Empty if this build does not have it.
+    /// The name of the method. Empty if this build does not have it, or if the timer was skipped.
     pub method: &'static str,
     /// The reason if the request was refused or has failed.
     pub failure: Option<Refusal>,

@@ -12,6 +12,7 @@ use crate::erasure::ErasureCommand;
 use crate::membership::{MembershipChange, PeerId};
 use crate::peer::PeerMessage;
 use crate::slow_requests::SlowRequest;
+use crate::tenant_move::MoveCommand;
 use crate::timeline::{EndedTimeline, Fence};
 use crate::timer_commands::TimerCommand;
 
@@ -81,6 +82,8 @@ pub enum Input {
     SetApiKey(Token, Box<ApiKey>),
     /// Lists, retries or cancels timers.
     TimerCommand(Token, Box<TimerCommand>),
+    /// A command about the move of a tenant. Only the leader accepts it.
+    Move(Token, Box<MoveCommand>),
     /// Changes a quota. Only the leader accepts it.
     ChangeQuota(Token, Box<QuotaChange>),
     /// Queries the usage of tenants. Only the leader accepts it.

@@ -62,6 +62,7 @@ mod snapshot_transfer;
 mod state_comparison;
 pub mod survivor;
 mod sync_stall;
+pub mod tenant_move;
 mod tenant_removal;
 mod tenant_rows;
 pub mod timeline;

@@ -202,6 +202,15 @@ pub const UNCONFIRMED_HASHES_MAX: usize = 65_536;
 /// receiver keeps in memory.
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
 
+/// Rows in one batch of a moving tenant. Requests wait while a leader reads or writes a batch.
+pub const MOVE_BATCH_ROWS_MAX: usize = 1_024;
+/// Bytes of the keys that a moving tenant has changed since their copy. More cancel the move.
+pub const MOVE_CHANGED_BYTES_MAX: usize = 32 * MIB;
+/// Microseconds for which a tenant pauses before its switch. The tenant then writes for as long.
+pub const MOVE_PAUSE_MAX: u64 = SECOND;
+/// Microseconds by which the source's log time may be ahead. The destination adopts that time.
+pub const MOVE_CLOCK_SKEW_MAX: u64 = 4 * CLOCK_SKEW_MAX;
+
 /// Bytes of the request and the result in a sample. Larger requests are not sampled.
 pub const SAMPLE_BYTES_MAX: usize = 64 << 10;
 

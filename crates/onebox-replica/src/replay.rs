@@ -141,7 +141,7 @@ impl Replay<'_> {
             let method = if is_request { record.method } else { "onebox" };
             self.report.add(method, Change::Rows, self.id(origin), || Detail::Text(what));
         }
-        if record.kind == RecordKind::CreateTenant {
+        if matches!(record.kind, RecordKind::CreateTenant | RecordKind::MoveTenant) {
             self.find_tenant(executor).map_err(StopReason::Fault)?;
         }
         Ok(())

@@ -11,6 +11,7 @@
 //! - `replica/fence.rs` stops the work of a cluster that a second site has replaced.
 //! - `replica/tenants.rs` changes quotas and reports the usage of tenants.
 //! - `replica/erasure.rs` deletes the rows of tenants, and destroys their keys.
+//! - `replica/tenant_move.rs` admits the commands that move a tenant.
 //! - `replica/open.rs` opens a replica.
 
 mod cluster;
@@ -19,6 +20,7 @@ mod fence;
 mod maintenance;
 mod open;
 mod read;
+mod tenant_move;
 mod tenants;
 mod write;
 
@@ -238,6 +240,7 @@ impl Replica {
             Input::SetApiKey(token, key) => {
                 self.execute_command(clock, token, |executor| executor.set_api_key(&key))
             }
+            Input::Move(token, command) => self.command_move(clock, token, *command),
             Input::TimerCommand(token, command) => self.command_timer(clock, token, &command),
             Input::ChangeQuota(token, change) => self.change_quota(clock, token, &change),
             Input::Usage(token, query) => self.report_usage(token, &query),
@@ -290,6 +293,7 @@ impl Replica {
         let stalled = self.sync_stall.tick(clock.uptime, is_syncing, stall_max);
         self.effects.notices.extend(stalled);
         self.check_clock_skew(clock);
+        self.executor.end_long_pause(clock.uptime);
         self.executor.slow_requests.expire(clock.uptime);
         if let Err(stop) = self
             .check_divergence()
@@ -330,6 +334,7 @@ impl Replica {
             | Input::ResetTime(token, _)
             | Input::ResumeOutgoing(token)
             | Input::Fence(token, _)
+            | Input::Move(token, _)
             | Input::SetApiKey(token, _)
             | Input::ChangeQuota(token, _)
             | Input::Usage(token, _)

@@ -204,7 +204,7 @@ impl RequestTable {
         name: &str,
     ) -> Result<Option<TenantId>, Fault> {
         let tenant = next_tenant_id(space)?;
-        if tenant.0 > self.limits.tenants_max {
+        if tenant.0 - crate::tenant_move::retired_ids(space)? > self.limits.tenants_max {
             return Ok(None);
         }
         apply_tenant(space, name, tenant)?;

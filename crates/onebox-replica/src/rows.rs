@@ -34,6 +34,11 @@ pub(crate) mod index {
     pub(crate) const REMOVING: u32 = 37;
     pub(crate) const ERASED_NAME: u32 = 38;
     pub(crate) const ERASED: u32 = 39;
+    pub(crate) const DEPARTURE: u32 = 40;
+    pub(crate) const ARRIVAL: u32 = 41;
+    pub(crate) const RESIDENCE: u32 = 42;
+    pub(crate) const RESIDENCES_VERSION: u32 = 43;
+    pub(crate) const RETIRED_IDS: u32 = 44;
 }
 
 /// Returns the key of a row.

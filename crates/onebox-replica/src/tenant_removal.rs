@@ -37,7 +37,6 @@ pub(crate) struct RemovedRange {
 }
 
 /// Begins to remove a tenant that has moved away. Does nothing if the removal has begun.
-#[allow(dead_code)]
 pub(crate) fn begin(space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
     if is_removed(space, tenant)? { Ok(()) } else { begin_for(space, tenant, Reason::Moved) }
 }

@@ -22,6 +22,7 @@ mod invariants;
 pub mod linearizability;
 mod machine;
 mod memory_quorum;
+pub mod moves;
 mod network;
 mod object_store;
 mod operator;

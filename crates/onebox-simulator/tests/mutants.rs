@@ -203,6 +203,23 @@ fn the_simulator_finds_every_mutant() {
 }
 
 #[test]
+fn the_simulation_of_moves_finds_its_mutants() {
+    let run = |seed| onebox_simulator::moves::run(seed, &mut BTreeMap::new());
+    for name in [
+        "writes during the copy of a move lost",
+        "idempotency keys not moved",
+        "late command of a move accepted",
+    ] {
+        enable_mutant(name);
+        let mut verdicts = (1..=100).map(|seed| (seed, run(seed)));
+        let (seed, verdict) = verdicts.find(|(_, it)| *it != Verdict::Passed).expect(name);
+        println!("{name}: seed {seed}: {verdict}");
+        enable_mutant("");
+        assert_eq!(run(seed), Verdict::Passed, "seed {seed}");
+    }
+}
+
+#[test]
 fn the_simulation_of_cluster_formation_finds_its_mutants() {
     for name in ["cluster init not announced", "cluster init ignores unreachable peers"] {
         enable_mutant(name);

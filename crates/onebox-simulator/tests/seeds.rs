@@ -304,6 +304,17 @@ fn a_panic_in_the_workload_is_reported_in_the_verdict() {
 }
 
 #[test]
+fn a_tenant_moves_between_partitions() {
+    let mut counts = onebox_simulator::moves::Counts::new();
+    for seed in 34..=38 {
+        assert_eq!(onebox_simulator::moves::run(seed, &mut counts), Verdict::Passed, "seed {seed}");
+    }
+    for path in ["moves", "cancelled: an operator cancelled it", "erasures", "crashes"] {
+        assert!(counts.contains_key(path), "{path}: {counts:?}");
+    }
+}
+
+#[test]
 fn nodes_form_exactly_one_cluster() {
     for seed in 1..=2_000 {
         assert_eq!(onebox_simulator::formation::run(seed), Verdict::Passed, "seed {seed}");

@@ -124,7 +124,10 @@ impl Step {
         for record in entry.records() {
             let record = record.ok()?;
             // These records have no events, but change rows that `apply` reads.
-            if matches!(record.kind, RecordKind::ActivateVersion | RecordKind::FillIndex) {
+            if matches!(
+                record.kind,
+                RecordKind::ActivateVersion | RecordKind::FillIndex | RecordKind::ImportRows
+            ) {
                 return None;
             }
             if record.event_count == 0 {

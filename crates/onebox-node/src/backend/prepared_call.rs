@@ -12,7 +12,7 @@ use onebox_service::{Code, Entropy, Outcome, Preparation, Refusal};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use super::{NodeBackend, refused_locally, send};
+use super::{NodeBackend, redirects, refused_locally, send_to_tenant};
 use crate::clocks::micros;
 use crate::handle::{PartitionHandle, ReadRequest};
 use crate::identity::entropy;
@@ -40,7 +40,8 @@ pub(super) fn start(backend: &NodeBackend, steps: Preparation, call: Call) -> Pe
         };
         let signer = handle.client_ids.signer(&call.tenant);
         let deadline = until.saturating_duration_since(Instant::now());
-        let answer = send(&handle, Call { body: request.clone(), deadline, ..call }).await;
+        let answer =
+            send_to_tenant(&partitions, Call { body: request.clone(), deadline, ..call }).await;
         let finish =
             |response: Vec<u8>| steps.finish(&**partitions.service(), &request, &response, &signer);
         Answer { outcome: answer.outcome.and_then(finish), ..answer }
@@ -56,12 +57,8 @@ async fn prepare(
 ) -> Outcome<Vec<u8>> {
     let (service, tenant) = (Arc::clone(partitions.service()), &call.tenant);
     let (handle, public) = (partitions.of_tenant(tenant), steps.public_part(&*service, &call.body));
-    let input = match read(&handle, call, public.clone()).await {
-        Err(refusal) if let Some(placed) = partitions.record_tenant_placement(tenant, &refusal) => {
-            read(&placed, call, public).await?
-        }
-        input => input?,
-    };
+    let read = |handle, _| read(handle, call, public.clone());
+    let input = redirects::follow(partitions, tenant, call.deadline, read).await?;
     let (request, signer) = (call.body.clone(), handle.client_ids.signer(tenant));
     let work = move || {
         let seed = entropy::<32>().map_err(unavailable)?;
@@ -72,7 +69,7 @@ async fn prepare(
     threads.run(&format!("{tenant}/{method}"), work).await?
 }
 
-async fn read(handle: &PartitionHandle, call: &Call, body: Vec<u8>) -> Outcome<Vec<u8>> {
+async fn read(handle: Arc<PartitionHandle>, call: &Call, body: Vec<u8>) -> Outcome<Vec<u8>> {
     let read = ReadRequest {
         tenant: call.tenant.clone(),
         method: call.method,

@@ -9,7 +9,7 @@ use onebox_service::{Code, Refusal};
 use prost::Message;
 use tokio::time::Instant;
 
-use super::STATUS_RETRY_INTERVAL;
+use super::{STATUS_RETRY_INTERVAL, redirects};
 use crate::handle::{PartitionHandle, refusal_of};
 use crate::partitions::Partitions;
 use crate::peers::wire::RequestBody;
@@ -53,16 +53,13 @@ pub(super) async fn change_quota(
         }
         return Ok(quota);
     };
-    match send(&partitions.of_tenant(tenant), input, body(), until).await {
-        Err(refusal) if let Some(placed) = partitions.record_tenant_placement(tenant, &refusal) => {
-            send(&placed, input, body(), until).await
-        }
-        result => result,
-    }
+    let send =
+        |handle: Arc<PartitionHandle>, _| async move { send(&handle, input, body(), until).await };
+    redirects::follow(&partitions, tenant, until - Instant::now(), send).await
 }
 
 /// Repeats a command until a leader executes or refuses it.
-async fn send<R: Message + Default>(
+pub(crate) async fn send<R: Message + Default>(
     handle: &PartitionHandle,
     input: impl Fn(Token) -> Input,
     body: RequestBody,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use onebox_gateway::{BatchAnswer, Call, Pending};
 use onebox_service::attempt::Command;
 
+use super::redirects::Redirects;
 use crate::handle::PartitionHandle;
 use crate::partitions::Partitions;
 use crate::traces::RunningCalls;
@@ -18,18 +19,23 @@ pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Ve
         return send_to(partitions.first(), calls);
     }
     let (answers, partitions) = (distribute(partitions, calls.clone()), Arc::clone(partitions));
+    let mut redirects = Redirects::within(calls.first().map(|it| it.deadline).unwrap_or_default());
     Box::pin(async move {
         let mut answers = answers.await;
-        // A home partition refuses the calls of a tenant that was placed in another partition.
-        let is_misplaced = |(answer, call): &(&mut BatchAnswer, Call)| {
-            let placed = |refusal| partitions.record_tenant_placement(&call.tenant, refusal);
-            answer.outcome.as_ref().err().and_then(placed).is_some()
-        };
-        let (refused, calls): (Vec<_>, _) =
-            answers.iter_mut().zip(calls).filter(is_misplaced).unzip();
-        let repeated = distribute(&partitions, calls).await;
-        refused.into_iter().zip(repeated).for_each(|(refused, answer)| *refused = answer);
-        answers
+        let mut open: Vec<_> = answers.iter_mut().zip(calls).collect();
+        loop {
+            open.retain_mut(|(answer, call)| {
+                redirects.next(&partitions, &call.tenant, &mut answer.outcome).is_some()
+            });
+            if open.is_empty() {
+                return answers;
+            }
+            redirects.wait().await;
+            let deadline = redirects.time_left();
+            let calls = open.iter().map(|(_, call)| Call { deadline, ..call.clone() }).collect();
+            let repeated = distribute(&partitions, calls).await;
+            open.iter_mut().zip(repeated).for_each(|((refused, _), answer)| **refused = answer);
+        }
     })
 }
 

@@ -84,6 +84,9 @@ impl PartitionHandle {
             Some(RequestBody::Erasure(command)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Erasure(token, command)))
             }
+            Some(RequestBody::Move(command)) => {
+                self.submit_for_peer(responder, |token| Ok(Input::Move(token, command)))
+            }
             Some(RequestBody::Usage(query)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Usage(token, query)))
             }

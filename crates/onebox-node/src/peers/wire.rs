@@ -7,6 +7,7 @@
 use onebox_replica::api_keys::ApiKey;
 use onebox_replica::erasure::ErasureCommand;
 use onebox_replica::refusal_message::RefusalMessage;
+use onebox_replica::tenant_move::MoveCommand;
 use onebox_replica::timer_commands::TimerCommand;
 use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
@@ -116,7 +117,7 @@ pub(crate) struct PeerRequest {
     pub(crate) partition: u32,
     #[prost(
         oneof = "RequestBody",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24"
     )]
     pub(crate) body: Option<RequestBody>,
 }
@@ -153,6 +154,8 @@ pub(crate) enum RequestBody {
     /// Lists, retries or cancels timers. Goes to the leader.
     #[prost(message, tag = "12")]
     Timers(TimerCommand),
+    #[prost(message, tag = "24")]
+    Move(Box<MoveCommand>),
     #[prost(message, tag = "13")]
     LeaderStatus(LeaderStatusRequest),
     #[prost(message, tag = "14")]

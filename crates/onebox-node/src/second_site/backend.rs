@@ -196,8 +196,14 @@ impl Reads {
         if onebox_replica::tenant(&self.view(first), tenant)?.is_some() {
             return Ok(first);
         }
-        let placed = absent_tenant(&self.view(home), tenant)?.tenant_partition();
-        Ok(placed.filter(|placed| *placed < count).unwrap_or(home))
+        let mut partition = home;
+        for _ in 0..count {
+            match absent_tenant(&self.view(partition), tenant)?.tenant_partition() {
+                Some(placed) if placed < count => partition = placed,
+                Some(_) | None => break,
+            }
+        }
+        Ok(partition)
     }
 
     fn view(&self, partition: u32) -> View {

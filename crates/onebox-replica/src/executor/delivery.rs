@@ -58,6 +58,9 @@ impl Executor {
             }
             return refused(requests::absent_tenant(&self.state, tenant_name)?);
         };
+        if let Some(redirect) = self.check_pause(tenant, tenant_name) {
+            return refused(redirect);
+        }
         if body.len() > COMMAND_BYTES_MAX {
             let message = format!("the delivery exceeds the limit of {COMMAND_BYTES_MAX} bytes");
             return refused(Refusal::platform(Code::ResourceExhausted, message));

@@ -20,6 +20,7 @@ impl Replica {
         let (Input::Read(Read { token, consistency: Consistency::Linearizable, .. })
         | Input::ActivateVersion(token)
         | Input::ResumeOutgoing(token)
+        | Input::Move(token, _)
         | Input::SetApiKey(token, _)
         | Input::ChangeQuota(token, _)
         | Input::Erasure(token, ErasureCommand { begins: true, .. })

@@ -202,7 +202,7 @@ impl Replica {
 
     /// Returns true while too many rows wait for a flush, or too many responses are held. Requests
     /// then fill the queue, and further requests are rejected.
-    fn must_pause_execution(&self) -> bool {
+    pub(super) fn must_pause_execution(&self) -> bool {
         self.executor.state.dirty_bytes() > self.limits.dirty_bytes_max
             || self
                 .leader()

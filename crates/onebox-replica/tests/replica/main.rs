@@ -19,6 +19,7 @@ mod second_site;
 mod service;
 mod slow_requests;
 mod speculation;
+mod tenant_moves;
 mod tenants;
 mod time_reset;
 mod timers;

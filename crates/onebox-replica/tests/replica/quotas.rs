@@ -18,7 +18,10 @@ use crate::replay::{record, replay};
 use crate::service::Replay;
 use crate::tenants::with_tenants;
 
-fn command<R: Message + Default>(harness: &mut Harness, input: impl FnOnce(Token) -> Input) -> R {
+pub(crate) fn command<R: Message + Default>(
+    harness: &mut Harness,
+    input: impl FnOnce(Token) -> Input,
+) -> R {
     let token = harness.token();
     harness.inputs.push(input(token));
     harness.run_until_idle();

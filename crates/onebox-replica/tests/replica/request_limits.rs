@@ -78,7 +78,7 @@ fn a_tenant_is_either_created_here_or_assigned_to_another_partition() {
     assert_refused(
         &harness.execute(place_tenant(session, 5, "there", 6)),
         Code::FailedPrecondition,
-        "is assigned to partition 5, which cannot be changed",
+        "is assigned to partition 5; create it there",
     );
     let (create, call) = (
         harness.execute(create_tenant(session, 6, "there")),

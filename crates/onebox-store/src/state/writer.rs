@@ -98,6 +98,11 @@ impl State {
         &self.open.hashes
     }
 
+    /// Returns the keys of all writes in the open entry, in order. Empty during replay.
+    pub fn written_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.open.writes.iter().map(|write| self.active.key(write.row))
+    }
+
     /// Returns the bytes by which the open entry has enlarged the [counted](usage::is_counted) rows.
     pub fn growth(&self) -> i64 {
         self.open.growth

@@ -17,7 +17,7 @@ use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
 use onebox_simulator::{
     ArchiveCounts, ArchivePath, Durability, FAULTS, Fault, Options, PARTITIONS_MAX, Report,
-    Verdict, Workload, panics, run, shrink, trace_page,
+    Verdict, Workload, moves, panics, run, shrink, trace_page,
 };
 use onebox_spec::{Catalogue, catalogue, text};
 
@@ -32,6 +32,24 @@ const NOT_APPLICABLE_MAX: u64 = 100;
 const BUDGET_DEFAULT: Duration = Duration::from_secs(30);
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
+/// The options that the simulation of moves does not have.
+const NOT_WITH_MOVES: [&str; 15] = [
+    "duration",
+    "nodes",
+    "partitions",
+    "durability",
+    "archive",
+    "rate",
+    "jobs",
+    "twice",
+    "faults",
+    "keep",
+    "specs",
+    "hash",
+    "trace",
+    "shrink",
+    "html",
+];
 /// The units of durations, in seconds.
 const UNITS: [(char, u64); 4] = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
 /// The longest duration. Sums of such durations in microseconds do not overflow.
@@ -81,6 +99,10 @@ pub(crate) fn command() -> Command {
             "registers",
             "Simulate the built-in register service and check its linearizability",
         ))
+        .arg(
+            flag("moves", "Simulate a tenant of the register service that moves between partitions")
+                .conflicts_with_all(NOT_WITH_MOVES),
+        )
         .arg(flag("specs", "Send the requests of the service's specs instead of its workload"))
         .arg(flag(
             "hash",
@@ -130,6 +152,9 @@ pub(crate) fn run_command(
 ) -> Result<ExitCode, String> {
     let name = service.schema().name;
     let job = parse(arguments)?;
+    if arguments.get_flag("moves") {
+        return simulate_moves(name, &job);
+    }
     let registers = || Box::new(RegisterWorkload::default()) as Box<dyn Workload>;
     let specs =
         || SpecWorkload::new(Arc::clone(service)).map(|specs| Box::new(specs) as Box<dyn Workload>);
@@ -202,6 +227,22 @@ pub(crate) fn run_command(
     }
     write_page(name, &job, arguments, drawn.as_ref())?;
     Ok(ExitCode::FAILURE)
+}
+
+fn simulate_moves(name: &str, job: &Job) -> Result<ExitCode, String> {
+    panics::install_hook();
+    let (began, mut counts) = (Instant::now(), moves::Counts::new());
+    for index in (0..job.seeds).take_while(|_| !job.is_over_budget(began)) {
+        let seed = job.options.seed.wrapping_add(index);
+        let verdict = moves::run(seed, &mut counts);
+        if verdict != Verdict::Passed {
+            let replay = format!("{name} simulate --moves --seed {seed} --seeds 1");
+            print(&format!("seed {seed}: {verdict}\nreplay: {replay}\n"))?;
+            return Ok(ExitCode::FAILURE);
+        }
+    }
+    counts.iter().try_for_each(|(what, count)| print(&format!("{count:>9} {what}\n")))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Runs seeds in parallel until one fails, all are done, or the budget is used up.

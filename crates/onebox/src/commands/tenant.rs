@@ -1,4 +1,6 @@
-//! `tenant`: lists the usage of tenants, and changes their quotas.
+//! `tenant`: lists the usage of tenants, changes their quotas, and moves them.
+
+mod moves;
 
 use std::process::ExitCode;
 
@@ -37,11 +39,11 @@ pub(crate) fn command() -> Command {
         .arg(flag("reset").help("Removes all earlier limits, so that the default applies"))
         .args(limits);
     Command::new("tenant")
-        .about("Lists tenants, and changes their quotas")
+        .about("Lists tenants, changes their quotas, and moves them")
         .args(admin_api::arguments())
         .mut_arg("tenant", |argument| argument.hide(true))
         .subcommand_required(true)
-        .subcommands([list, quota, super::keyring::erase_command()])
+        .subcommands([list, quota, moves::command(), super::keyring::erase_command()])
 }
 
 pub(crate) fn run(
@@ -51,6 +53,7 @@ pub(crate) fn run(
 ) -> Result<ExitCode, String> {
     match arguments.subcommand().expect("clap requires a subcommand") {
         ("erase", arguments) => super::keyring::erase(schema, settings, arguments),
+        ("move", arguments) => moves::run(settings, arguments),
         ("list", arguments) => list(settings, arguments),
         (_, arguments) => change_quota(settings, arguments),
     }

@@ -52,6 +52,7 @@ mod shutdown;
 mod startup;
 mod stress;
 mod subscriptions;
+mod tenant_moves;
 mod tenants;
 mod test_folder;
 mod traces;

@@ -262,7 +262,8 @@ pub(crate) fn command(settings: &[(&str, &str)]) -> Command {
 
 /// Like [`command`], with a command prefix that runs it on another machine.
 pub(crate) fn command_after(before: &[String], settings: &[(&str, &str)]) -> Command {
-    command_of(before, env!("CARGO_BIN_EXE_inventory"), settings)
+    let binary = std::env::var("DRILL_BINARY").unwrap_or(env!("CARGO_BIN_EXE_inventory").into());
+    command_of(before, &binary, settings)
 }
 
 /// Like [`command_after`], for another binary.

@@ -19,7 +19,7 @@ use crate::test_folder::TestFolder;
 use crate::{number_from, turn};
 
 /// Runs `inventory subscription` with these words. Returns its output.
-fn subscription(server: &Server, words: &str) -> String {
+pub(crate) fn subscription(server: &Server, words: &str) -> String {
     let mut run = command(&[]);
     run.arg("subscription").args(words.split(' ')).args(["--at", &server.address().to_string()]);
     let output = run.output().expect("the command can be started");
@@ -34,7 +34,7 @@ fn add_product(number: u64) -> Request {
 }
 
 /// A webhook receiver. It verifies each signature.
-struct Receiver {
+pub(crate) struct Receiver {
     address: SocketAddr,
     key: OnceLock<Webhook>,
     /// The sequences of all requests, and whether the receiver accepted them.
@@ -49,7 +49,7 @@ const RESTARTS: u16 = 2;
 
 impl Receiver {
     /// Starts a receiver, and creates the subscription `hook` for it.
-    fn subscribe(
+    pub(crate) fn subscribe(
         server: &Server,
         options: &str,
         status: impl Fn(u64) -> u16 + Send + Sync + 'static,
@@ -109,7 +109,7 @@ impl Receiver {
         None
     }
 
-    fn accepted(&self) -> Vec<u64> {
+    pub(crate) fn accepted(&self) -> Vec<u64> {
         let received = self.received.lock().expect("no thread has panicked");
         received.iter().filter(|(_, is_accepted)| *is_accepted).map(|(number, _)| *number).collect()
     }

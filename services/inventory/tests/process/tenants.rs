@@ -11,11 +11,11 @@ use crate::client::Request;
 use crate::cluster::Cluster;
 use crate::gateway_nodes::start_gateway;
 use crate::headers::add_product_and_location;
-use crate::server::{Server, await_condition, command, command_of};
+use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
 use crate::{exclusive_turn, number_from, turn};
 
-fn tenant_command(server: &Server, words: &str) -> String {
+pub(crate) fn tenant_command(server: &Server, words: &str) -> String {
     let at = server.address().to_string();
     let output = command(&[]).arg("tenant").args(words.split(' ')).args(["--at", &at]).output();
     let output = output.expect("the command can be started");
@@ -148,8 +148,7 @@ fn drill_a_hot_tenant_and_many_tenants() {
 }
 
 fn start(data: &Path) -> Server {
-    let binary = std::env::var("DRILL_BINARY").unwrap_or(env!("CARGO_BIN_EXE_inventory").into());
-    let mut serve = command_of(&[], &binary, &[("ONEBOX_TENANTS_MAX", "1000000")]);
+    let mut serve = command(&[("ONEBOX_TENANTS_MAX", "1000000")]);
     serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data);
     let started = Instant::now();
     let mut server = Server::run_until_it_listens(serve);

@@ -1,0 +1,102 @@
+//! Sends the commands of [a move](onebox_replica::tenant_move) to the leaders of its partitions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use onebox_gateway::AdminRequest;
+use onebox_replica::Input;
+use onebox_replica::tenant_move::{Move, MoveCommand, Phase, Step};
+use onebox_service::{Code, Outcome, Refusal};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::backend::{redirects, usage};
+use crate::handle::PartitionHandle;
+use crate::partitions::Partitions;
+use crate::peers::wire::RequestBody;
+
+/// The interval between two searches for a move.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The deadline of a command.
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Relays the commands of the moves out of a partition, while this node leads that partition.
+pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle>) {
+    while !source.is_stopping() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let Some(view) = source.view_of_leader() else { continue };
+        let first = match tokio::task::spawn_blocking(move || MoveCommand::first(&view)).await {
+            Ok(Ok(Some(first))) => first,
+            Ok(Err(fault)) => return source.report_fault(fault),
+            Ok(Ok(None)) | Err(_) => continue,
+        };
+        let (tenant, to) = (first.state.name.clone(), first.state.destination.partition);
+        match relay(&partitions, first).await {
+            // Another mover has overtaken this one.
+            Ok(end) if end.name.is_empty() => {}
+            Ok(end) if end.error.is_empty() => tracing::info!(tenant, to, "a tenant has moved"),
+            Ok(end) => tracing::warn!(tenant, to, reason = end.error, "a move was cancelled"),
+            Err(refusal) => {
+                tracing::warn!(tenant, to, reason = refusal.message, "a move is delayed");
+                tokio::time::sleep(10 * POLL_INTERVAL).await;
+            }
+        }
+    }
+}
+
+async fn relay(partitions: &Partitions, mut command: MoveCommand) -> Outcome<Move> {
+    while let Some(handle) = command.recipient().and_then(|number| partitions.get(number)) {
+        command = send(handle, command, COMMAND_TIME_MAX).await?;
+    }
+    Ok(command.state)
+}
+
+/// Executes the operation `move` of the admin API.
+pub(crate) async fn handle(partitions: &Partitions, request: &AdminRequest) -> Outcome<Value> {
+    let last = partitions.first().partitions - 1;
+    let (step, destination) = match (request.get("action"), request.get("partition").parse()) {
+        _ if !request.is_command => (Step::Status, 0),
+        ("cancel", _) => (Step::Cancel, 0),
+        ("start", Ok(partition)) if partition <= last => (Step::Start, partition),
+        _ => {
+            let message = format!("start a move to a partition from 0 to {last}, or cancel a move");
+            return Err(Refusal::platform(Code::InvalidArgument, message));
+        }
+    };
+    let tenant = request.get("tenant");
+    if request.is_command {
+        tracing::info!(caller = request.caller, tenant, ?step, "executing a command for a move");
+    }
+    let state = command(partitions, step, tenant, destination).await?;
+    Ok(json!({
+        "partition": state.source.partition,
+        "movingTo": (state.phase() == Phase::Copying).then_some(state.destination.partition),
+        "rows": state.rows,
+        "percent": state.percent,
+        "error": state.error,
+    }))
+}
+
+/// Sends the command of an operator to the partition of a tenant.
+pub(crate) async fn command(
+    partitions: &Partitions,
+    step: Step,
+    tenant: &str,
+    destination: u32,
+) -> Outcome<Move> {
+    redirects::follow(partitions, tenant, COMMAND_TIME_MAX, |handle, timeout| async move {
+        let command = MoveCommand::of_operator(step, tenant, (handle.partition, destination));
+        Ok(send(&handle, command, timeout).await?.state)
+    })
+    .await
+}
+
+async fn send(
+    to: &PartitionHandle,
+    command: MoveCommand,
+    timeout: Duration,
+) -> Outcome<MoveCommand> {
+    let command = Box::new(command);
+    let input = |token| Input::Move(token, command.clone());
+    usage::send(to, input, RequestBody::Move(command.clone()), Instant::now() + timeout).await
+}
