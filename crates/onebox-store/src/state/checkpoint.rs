@@ -24,7 +24,7 @@ use super::encoding::{
     CHECKPOINT_FILE, CHECKSUM_BYTES, corruption, decode_record, describe, encode_record, foreign,
     verified, with_checksum,
 };
-use super::encrypted_block::{decrypt, encrypt};
+use super::encrypted_block::{RecentBlocks, decrypt, encrypt};
 use super::layer::{FilterKey, LayerIndex, NewBlocks};
 use super::regions::{Directory, IndexCache, Region, RegionIndex};
 use super::row_buffer::decode_rows;
@@ -81,6 +81,7 @@ pub(crate) struct CheckpointReader {
     node: NodeId,
     metadata: CheckpointMetadata,
     keys: Keys,
+    recent: Box<RecentBlocks>,
     checkpoint: Arc<Checkpoint>,
 }
 
@@ -143,6 +144,7 @@ impl CheckpointReader {
             node,
             metadata,
             keys,
+            recent: Box::default(),
             checkpoint,
         })
     }
@@ -157,7 +159,7 @@ impl CheckpointReader {
     }
 
     pub(crate) fn set_keys(&mut self, keys: Keys) {
-        self.keys = keys;
+        (self.keys, self.recent) = (keys, Box::default());
     }
 
     pub(crate) fn node(&self) -> NodeId {
@@ -226,7 +228,7 @@ impl CheckpointReader {
         let name = || format!("block {number} with the rows near {}", describe(near));
         let found = self.checkpoint.run_redb("read", &name, || {
             Ok(match self.blocks.get(number)? {
-                Some(stored) => Block::open(&self.keys, number, stored)
+                Some(stored) => Block::open(self, number, stored)
                     .ok_or_else(|| corruption("read", format!("checksum mismatch in {}", name()))),
                 None => Err(corruption("read", format!("{} is missing", name()))),
             })
@@ -262,6 +264,7 @@ impl CheckpointReader {
             node,
             metadata,
             keys: self.keys.clone(),
+            recent: Box::default(),
             checkpoint,
         })
     }
@@ -321,18 +324,18 @@ struct Compacted {
 /// A verified block.
 pub(crate) enum Block {
     Stored(AccessGuard<'static, &'static [u8]>),
-    Decrypted(Vec<u8>),
+    Decrypted(Arc<Vec<u8>>),
 }
 
 impl Block {
     fn open(
-        keys: &Keys,
+        reader: &CheckpointReader,
         number: u64,
         stored: AccessGuard<'static, &'static [u8]>,
     ) -> Option<Block> {
         let content = verified(number, stored.value())?;
-        match keys.is_enabled() {
-            true => decrypt(keys, Context::Block(number), content).map(Block::Decrypted),
+        match reader.keys.is_enabled() {
+            true => reader.recent.decrypt(&reader.keys, number, content).map(Block::Decrypted),
             false => Some(Block::Stored(stored)),
         }
     }

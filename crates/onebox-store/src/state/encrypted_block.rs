@@ -4,10 +4,38 @@
 //! of its tenant, also where an index or a region repeats its key. An unreadable section becomes one
 //! tombstone, which keeps the rows sorted.
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use onebox_service::TenantId;
 
 use super::row_buffer::{decode_row, encode_row};
 use crate::keys::{Context, Keys, owner_of, placeholder};
+
+/// The number of decrypted blocks that a reader keeps, and the size of each.
+const RECENT_BLOCKS_MAX: usize = 32;
+const RECENT_BLOCK_BYTES_MAX: usize = 8 << 10;
+
+/// The blocks that were decrypted last. The scans for timers and deliveries repeat at each tick.
+#[derive(Default)]
+pub(crate) struct RecentBlocks([Mutex<Option<RecentBlock>>; RECENT_BLOCKS_MAX]);
+
+type RecentBlock = (u64, Arc<Vec<u8>>);
+
+impl RecentBlocks {
+    /// Returns `None` if the block is damaged. All calls must have the same keys.
+    pub(crate) fn decrypt(&self, keys: &Keys, number: u64, stored: &[u8]) -> Option<Arc<Vec<u8>>> {
+        let slot = &self.0[number as usize % RECENT_BLOCKS_MAX];
+        let lock = || slot.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, block)) = lock().as_ref().filter(|(cached, _)| *cached == number) {
+            return Some(Arc::clone(block));
+        }
+        let block = Arc::new(decrypt(keys, Context::Block(number), stored)?);
+        if block.len() <= RECENT_BLOCK_BYTES_MAX {
+            *lock() = Some((number, Arc::clone(&block)));
+        }
+        Some(block)
+    }
+}
 
 /// The layout of a block or a region.
 #[derive(Debug, Clone, Copy)]
