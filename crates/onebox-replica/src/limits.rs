@@ -97,6 +97,9 @@ pub struct Limits {
     pub idempotency_keys_max: u64,
     /// Microseconds for which an idempotency key and its response are retained.
     pub idempotency_retention: u64,
+    /// See [`EXPIRED_PER_ENTRY_MAX`]. Only simulations change it, because all replicas and all
+    /// replays of a log need the same value.
+    pub expired_per_entry_max: usize,
     /// Bytes of entries in one message to a peer, unless a single entry is larger. The actual limit
     /// is at most a quarter of the largest log frame.
     pub message_bytes_max: u64,
@@ -297,6 +300,7 @@ impl Default for Limits {
             session_window_max: 64 * KIB as u64,
             idempotency_keys_max: 10_000_000,
             idempotency_retention: 24 * HOUR,
+            expired_per_entry_max: EXPIRED_PER_ENTRY_MAX,
             message_bytes_max: MIB as u64,
             messages_in_flight_max: 256,
             entries_unapplied_max: 1_024,

@@ -109,6 +109,8 @@ pub(crate) struct RequestTable {
     next_session_expiry: Time,
     /// The time of the last finished entry.
     finished_at: Time,
+    /// The open entry removes all expired keys and sessions, instead of a limited number.
+    expires_all: bool,
 }
 
 #[derive(Debug)]
@@ -165,6 +167,7 @@ impl RequestTable {
             next_key_expiry: Time(0),
             next_session_expiry: Time(0),
             finished_at: Time(0),
+            expires_all: false,
         }
     }
 
@@ -172,6 +175,7 @@ impl RequestTable {
     pub(crate) fn clear_cache(&mut self) {
         self.sessions.clear();
         self.additions.clear();
+        self.expires_all = false;
         if !mutant("event numbers not undone") {
             self.tenants.clear();
         }
@@ -185,6 +189,12 @@ impl RequestTable {
     pub(crate) fn forget_tenant(&mut self, tenant: TenantId) {
         self.tenants.forget(tenant);
         self.sessions.clear();
+    }
+
+    /// Makes the open entry remove all expired keys and sessions. The progress of the expiry differs
+    /// between [partial](crate::erasure) states, and must be equal after an erasure.
+    pub(crate) fn expire_all(&mut self) {
+        self.expires_all = true;
     }
 
     /// Returns true if the open entry has responses of a tenant.
@@ -429,6 +439,19 @@ impl RequestTable {
             self.finish_session(space, session, (now, retention.session_idle_micros))?;
         }
         self.finished_at = now;
+        self.expire_and_write_tenants(space, now)?;
+        while self.expires_all && self.has_expired_rows() {
+            self.expire_and_write_tenants(space, now)?;
+        }
+        self.expires_all = false;
+        Ok(())
+    }
+
+    fn expire_and_write_tenants(
+        &mut self,
+        space: &mut dyn KeyspaceMut,
+        now: Time,
+    ) -> Result<(), Fault> {
         if now >= self.next_key_expiry {
             self.next_key_expiry = self.remove_expired_keys(space, now)?;
         }
@@ -547,7 +570,7 @@ impl RequestTable {
     fn expired_sessions(&self, space: &dyn Keyspace, now: Time) -> Result<Expired<u64>, Fault> {
         let times = (self.next_session_expiry, now);
         let of = (TenantId::PLATFORM, index::SESSION_EXPIRY);
-        expired(space, of, times, EXPIRED_PER_ENTRY_MAX, |fields| unpack(fields))
+        expired(space, of, times, self.limits.expired_per_entry_max, |fields| unpack(fields))
     }
 
     /// Removes expired keys, at most [`EXPIRED_PER_ENTRY_MAX`] in total. Returns a time before
@@ -557,7 +580,7 @@ impl RequestTable {
         space: &mut dyn KeyspaceMut,
         now: Time,
     ) -> Result<Time, Fault> {
-        let mut left = EXPIRED_PER_ENTRY_MAX;
+        let mut left = self.limits.expired_per_entry_max;
         let of = (TenantId::PLATFORM, index::NEXT_KEY_EXPIRY);
         let times = (self.next_key_expiry, now);
         let (tenants, mut next) =
@@ -596,7 +619,7 @@ impl RequestTable {
         now: Time,
     ) -> Result<Time, Fault> {
         let (expired, next) = self.expired_sessions(space, now)?;
-        let mut rows_left = EXPIRED_PER_ENTRY_MAX;
+        let mut rows_left = self.limits.expired_per_entry_max;
         for (time, session) in expired {
             let key = key(TenantId::PLATFORM, index::SESSION, &session);
             let Some(value) = space.get(&key)? else { continue };

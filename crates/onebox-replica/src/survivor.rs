@@ -14,7 +14,7 @@ use bytes::Bytes;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Time};
 use onebox_store::log::{self, LogOptions, LogReader};
-use onebox_store::state::{SnapshotSource, install_snapshot};
+use onebox_store::state::{CheckpointMetadata, SnapshotSource, install_snapshot};
 use onebox_store::{Disk, LogIndex, Term};
 
 use crate::consensus::membership_after;
@@ -23,6 +23,7 @@ use crate::encryption::decrypt_entry;
 use crate::entry::{Entry, KIND_DATA, RecordKind};
 use crate::erasure::erased_key;
 use crate::membership::{Membership, PeerId};
+use crate::peer::SnapshotChunk;
 use crate::restore::RestoredPartition;
 use crate::snapshot_transfer::read_chunk;
 use crate::timeline::fence_key;
@@ -181,9 +182,14 @@ impl Survivor {
         mut partition: RestoredPartition,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<LogIndex, Fault> {
+        let readable = self.readable_rows()?;
         let (mut after, mut copied, mut is_last) = (Bytes::new(), 0, false);
         while !is_last {
-            let chunk = read_chunk(&self.rows, after, COPY_BYTES)?;
+            let chunk = SnapshotChunk {
+                digest: Bytes::copy_from_slice(&readable.digest.0.to_le_bytes()),
+                rows_total: readable.rows,
+                ..read_chunk(&self.rows, after, COPY_BYTES)?
+            };
             after = chunk.rows.last().map_or_else(Bytes::new, |row| row.key.clone());
             copied += chunk.rows.len() as u64;
             is_last = chunk.is_last;
@@ -201,6 +207,17 @@ impl Survivor {
             partition.add_entries(entries)?;
         }
         partition.finish()
+    }
+
+    /// Describes the rows to copy. The keyring may be from a node that has erased more tenants. The
+    /// copy is then a [partial](crate::erasure) state.
+    fn readable_rows(&self) -> Result<CheckpointMetadata, Fault> {
+        for tenant in self.rows.keys().destroyed() {
+            if !self.rows.contains(&erased_key(tenant))? {
+                return self.rows.readable_metadata();
+            }
+        }
+        Ok(self.rows.metadata())
     }
 }
 

@@ -48,7 +48,7 @@ impl Executor {
         let Some(range) =
             next(&self.removed_until)?.map_or_else(|| next(&[]), |it| Ok(Some(it)))?
         else {
-            // A partial state has fewer rows to expire. It equals this one only if none are waiting.
+            // The end of an erasure removes all expired rows at once, so few of them may be waiting.
             let must_wait = tenant_removal::reason(&self.state, tenant)? == Reason::Erased
                 && (self.requests.has_new_responses(tenant) || self.requests.has_expired_rows());
             let finished = (!must_wait).then_some(tenant.0);
@@ -77,6 +77,7 @@ impl Executor {
         }
         if let Some(id) = change.erased {
             tenant_removal::begin_for(&mut self.state, TenantId(id), Reason::Erased)?;
+            self.skip_in_fills(TenantId(id))?;
         }
         let Some(tenant) = change.finished.map(TenantId) else { return Ok(()) };
         if self.erasures.unreadable().contains(&tenant) {
@@ -85,6 +86,18 @@ impl Executor {
         self.requests.forget_tenant(tenant);
         if tenant_removal::finish(&mut self.state, tenant)? == Reason::Erased {
             self.erasures.removed(tenant);
+            self.requests.expire_all();
+        }
+        Ok(())
+    }
+
+    /// Moves the fills of indexes past a tenant without rows. A partial state has this position only
+    /// if it began with a checkpoint from that part of the fill.
+    fn skip_in_fills(&mut self, tenant: TenantId) -> Result<(), Fault> {
+        for index in self.service.schema().tables.iter().flat_map(|table| table.added_indexes) {
+            if index.next_tenant(&self.state)? == Some(tenant) {
+                index.fill(&mut self.state, tenant, index.step(1, 1))?;
+            }
         }
         Ok(())
     }

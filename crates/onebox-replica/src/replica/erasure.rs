@@ -91,8 +91,9 @@ impl Replica {
     /// idle node of a restore may be in this condition, until it begins its timeline.
     pub(super) fn check_keyring(&self) -> Result<(), Fault> {
         let Some(tenant) = self.executor.erasures.unreadable().first() else { return Ok(()) };
-        let is_idle = self.executor.is_empty() && self.leader().is_some_and(|it| it.is_idle());
-        if is_idle && self.consensus.is_sole_voter() {
+        let has_requests =
+            self.leader().is_some_and(|it| !it.queue.is_empty() || !it.reads.is_empty());
+        if !has_requests && self.executor.is_empty() && self.consensus.is_sole_voter() {
             return Ok(());
         }
         let detail = format!(

@@ -95,6 +95,19 @@ impl SnapshotSource {
         Ok(false)
     }
 
+    /// Returns the description of the rows whose keys are not destroyed. Reads all rows.
+    ///
+    /// # Errors
+    /// Returns the fault if a block cannot be read.
+    pub fn readable_metadata(&self) -> Result<CheckpointMetadata, Fault> {
+        let (mut totals, mut scratch) = (RowTotals::default(), Vec::new());
+        let mut scan = self.checkpoint.scan(&[], None);
+        while let Some(row) = scan.next()? {
+            totals.add(row_hash(row.key(), row.value(), &mut scratch));
+        }
+        Ok(CheckpointMetadata { digest: totals.digest, rows: totals.rows, ..self.metadata() })
+    }
+
     /// Returns true if a row has this key.
     ///
     /// # Errors
