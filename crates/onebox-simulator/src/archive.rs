@@ -146,7 +146,7 @@ impl Simulation {
     pub(crate) fn check_uploads(&mut self, partition: usize) -> Result<(), Violation> {
         let Some(archive) = &self.archive else { return Ok(()) };
         let Partition { archived, checker, .. } = &mut self.partitions[partition];
-        archived.read_new(&archive.reliable(partition), &checker.entries)
+        archived.read_new(&archive.reliable(partition), &checker.keys, &checker.entries)
     }
 
     /// Checks a completed trim.

@@ -4,15 +4,18 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::AppliedEntry;
+use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, Private, Record, RecordKind};
 use onebox_service::Event;
 use onebox_service::attempt::{RequestId, RequestStatus};
 use onebox_service::message::DeliveryRefused;
 use onebox_service::timer::TimerFailed;
 use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 
 use crate::invariants::applied_by_a_majority::AppliedPositions;
+use crate::invariants::erased_tenants_are_gone::{FIRST_SHORT_LIVED, ShortLivedTenants};
 use crate::invariants::events_are_numbered::EventNumbers;
 use crate::invariants::messages_execute_once::{Messages, position_of};
 use crate::invariants::one_leader_per_term::Leaders;
@@ -38,6 +41,9 @@ pub(crate) struct Checker {
     pub(crate) timers: Timers,
     pub(crate) messages: Messages,
     pub(crate) webhook: Webhook,
+    /// All keys, including those that the machines have destroyed.
+    pub(crate) keys: Keys,
+    pub(crate) short_lived: ShortLivedTenants,
 }
 
 impl Checker {
@@ -60,6 +66,18 @@ impl Checker {
         Ok(())
     }
 
+    /// Replaces the digest of a partial state by that of the whole state. After the last erasure,
+    /// no state may be partial, so the entry stays unchanged.
+    pub(crate) fn with_whole_digest(&self, entry: AppliedEntry) -> AppliedEntry {
+        let may_differ = entry.is_partial && !self.short_lived.erased_after(entry.index).is_empty();
+        let known = may_differ.then(|| self.entries.get(entry.index)).flatten();
+        known.map_or(entry, |known| AppliedEntry {
+            digest: known.digest,
+            is_partial: false,
+            ..entry
+        })
+    }
+
     /// Checks an entry that a replica applied.
     pub(crate) fn entry_applied(
         &mut self,
@@ -67,7 +85,7 @@ impl Checker {
         entry: AppliedEntry,
         workloads: &mut [Box<dyn Workload>],
     ) -> Result<(), Violation> {
-        if !self.entries.add(machine, entry)? {
+        if !self.entries.add(machine, self.with_whole_digest(entry))? {
             // The requests of this entry were checked when the first replica applied it.
             return Ok(());
         }
@@ -80,11 +98,16 @@ impl Checker {
             return Ok(());
         }
         let undecodable = |message| ("entries can be decoded", message);
-        let decoded = Entry::decode(&data).map_err(undecodable)?;
+        let decrypted = decrypt_entry(&self.keys, &data).map_err(undecodable)?;
+        let decoded = Entry::decode(&decrypted).map_err(undecodable)?;
         for record in decoded.records() {
             let record = record.map_err(undecodable)?;
             self.event_numbers.add(entry.index, &record)?;
             let private = record.private().map_err(undecodable)?;
+            self.short_lived.add((entry.index, &data), &record, &private)?;
+            if record.tenant >= FIRST_SHORT_LIVED {
+                continue;
+            }
             self.timers.add(decoded.header.time, &record, &private)?;
             self.messages.add(&record, &private);
             self.webhook.add(&record, &private)?;

@@ -16,6 +16,7 @@ use onebox_service::message::Receipt;
 use onebox_service::timer::AnyRequest;
 use prost::Message;
 
+use crate::invariants::erased_tenants_are_gone::FIRST_SHORT_LIVED;
 use crate::invariants::messages_execute_once::{self, position_of, route};
 use crate::invariants::{Violation, webhooks_get_all_events};
 use crate::machine::ReplicaId;
@@ -78,6 +79,9 @@ impl Simulation {
 
     /// Performs an action that has reached its destination.
     pub(crate) fn perform_action(&mut self, origin: Origin, action: Action) {
+        if origin.task.tenant >= FIRST_SHORT_LIVED {
+            return self.deliver_for_short_lived(origin.replica.partition, origin, action);
+        }
         let sender = (origin.replica.partition, position_of(origin.task.tenant));
         let service = self.service.schema().name;
         let completion = match action {

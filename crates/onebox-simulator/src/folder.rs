@@ -1,22 +1,34 @@
-//! A folder that acts as a disk. Partitions that share a machine have one folder each.
+//! The disk of a partition, with its keys. Partitions that share a machine have one folder each.
 
 use std::sync::Arc;
 
-use onebox_service::Fault;
+use onebox_service::{Fault, TenantId};
+use onebox_store::keys::Keys;
 use onebox_store::{Disk, DiskFile, OpenMode};
+
+use crate::keyring::Keyring;
 
 #[derive(Debug)]
 pub(crate) struct FolderDisk {
     disk: Arc<dyn Disk>,
-    /// Ends in `/`.
+    /// Empty, or ends in `/`.
     folder: String,
+    keyring: Keyring,
+    partition: usize,
 }
 
 impl FolderDisk {
     /// Opens a folder of a disk, and creates it if it does not exist.
-    pub(crate) fn new(disk: Arc<dyn Disk>, folder: String) -> Result<FolderDisk, Fault> {
-        disk.make_folder(folder.trim_end_matches('/'))?;
-        Ok(FolderDisk { disk, folder })
+    pub(crate) fn new(
+        disk: Arc<dyn Disk>,
+        folder: String,
+        keyring: Keyring,
+        partition: usize,
+    ) -> Result<FolderDisk, Fault> {
+        if !folder.is_empty() {
+            disk.make_folder(folder.trim_end_matches('/'))?;
+        }
+        Ok(FolderDisk { disk, folder, keyring, partition })
     }
 
     fn path(&self, path: &str) -> String {
@@ -51,5 +63,13 @@ impl Disk for FolderDisk {
 
     fn free_bytes(&self) -> Result<u64, Fault> {
         self.disk.free_bytes()
+    }
+
+    fn keys(&self) -> Keys {
+        self.keyring.keys(self.partition)
+    }
+
+    fn destroy_keys(&self, tenants: &[TenantId]) -> Result<(), Fault> {
+        self.keyring.destroy(self.partition, tenants)
     }
 }

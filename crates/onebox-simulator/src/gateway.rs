@@ -121,6 +121,13 @@ impl Gateway {
         self.client.pending()
     }
 
+    /// Restarts an idle gateway. Its old session stays in the state until it expires.
+    pub(crate) fn abandon_session(&mut self, machines: usize) {
+        if self.pending() == 0 {
+            self.client = NetworkClient::new((0..machines as u64).collect());
+        }
+    }
+
     /// Draws the consistency of the next read: half of the reads are linearizable, the others see
     /// at least what this gateway has seen, or any state.
     pub(crate) fn draw_consistency(&mut self) -> Consistency {
@@ -191,7 +198,7 @@ impl Gateway {
         self.actions(effects)
     }
 
-    /// Sends a command about messages or subscriptions.
+    /// Sends a command. Only a dispatcher, which `origin` names, receives the result.
     pub(crate) fn send_command(
         &mut self,
         now: u64,
@@ -314,6 +321,7 @@ impl Gateway {
         result: CallResult,
     ) -> Option<GatewayAction> {
         if let Some(origin) = self.commands.remove(&number) {
+            let origin = origin?;
             let completion = match result {
                 CallResult::Done(response) => dispatcher::Completion::Executed(
                     DeliveryResponse::decode(&response[..]).expect("the response is valid"),
@@ -321,7 +329,7 @@ impl Gateway {
                 CallResult::Refused(refusal) => refusal.into(),
                 CallResult::Unknown => dispatcher::Completion::Failed("timeout".to_owned()),
             };
-            return Some(GatewayAction::CompleteAction(origin?, completion));
+            return Some(GatewayAction::CompleteAction(origin, completion));
         }
         let (operation, required) =
             self.operations.remove(&number).expect("a request is completed once");

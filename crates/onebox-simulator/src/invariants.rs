@@ -5,6 +5,7 @@ pub(crate) mod acknowledged_writes_survive;
 pub(crate) mod applied_by_a_majority;
 pub(crate) mod archive_has_committed_entries;
 pub(crate) mod bytes_are_counted;
+pub(crate) mod erased_tenants_are_gone;
 pub(crate) mod events_are_kept;
 pub(crate) mod events_are_numbered;
 pub(crate) mod messages_execute_once;

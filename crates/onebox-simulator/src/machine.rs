@@ -22,6 +22,7 @@ use crate::endless::{EndlessTurn, ReceivedReports};
 use crate::folder::FolderDisk;
 use crate::invariants::Violation;
 use crate::invariants::promises_are_kept::Promises;
+use crate::keyring::Keyring;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::turn_effects::TurnEffects;
@@ -47,6 +48,9 @@ impl Build {
 
 pub(crate) struct Machine {
     pub(crate) disk: MemoryDisk,
+    pub(crate) keyring: Keyring,
+    /// The operator has installed a keyring that may lack keys which a checkpoint needs.
+    pub(crate) has_replaced_keyring: bool,
     /// The identity of the node whose data is on the disk.
     pub(crate) node: NodeId,
     pub(crate) bootstrap: Bootstrap,
@@ -225,6 +229,8 @@ pub(crate) enum PendingCaller {
     Read { gateway: usize, number: u64 },
     /// The simulation, which queries the status of a request.
     RequestStatus(RequestId),
+    /// The operator, who queries the status of an erasure.
+    ErasureStatus,
     /// The operator.
     Operator,
 }
@@ -233,6 +239,8 @@ impl Machine {
     pub(crate) fn new(seed: u64, number: usize, node: NodeId, bootstrap: Bootstrap) -> Machine {
         Machine {
             disk: MemoryDisk::new(),
+            keyring: Keyring::default(),
+            has_replaced_keyring: false,
             node,
             bootstrap,
             archive: None,
@@ -286,7 +294,7 @@ impl Machine {
     pub(crate) fn disk_of(&self, partition: usize, plan: &Plan) -> Result<Arc<dyn Disk>, Fault> {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let folder = plan.folder(partition);
-        Ok(if folder.is_empty() { disk } else { Arc::new(FolderDisk::new(disk, folder)?) })
+        Ok(Arc::new(FolderDisk::new(disk, folder, self.keyring.clone(), partition)?))
     }
 
     /// Starts a process with the data on the disk.
@@ -435,6 +443,10 @@ impl Machine {
         (self.corrupted, self.checkpoint_corrupted) = (false, false);
         self.has_lost_writes = false;
         self.copy = None;
+        (self.keyring, self.has_replaced_keyring) = (self.keyring.original(), false);
+        if self.keyring.is_outdated() && self.random.one_in(2) {
+            self.keyring.update();
+        }
         self.promises.clear();
         self.committed.clear();
         self.received_reports = ReceivedReports::default();

@@ -31,6 +31,7 @@ impl Simulation {
                 self.add_followed_events(partition);
                 self.operate_webhook(partition);
                 self.change_quota(partition);
+                self.operate_erasures(partition);
             }
         }
     }

@@ -9,6 +9,7 @@ use onebox_replica::Membership;
 use onebox_service::execute::{self, Context};
 use onebox_service::{Budget, Failure, Reader, TenantId};
 use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
 use onebox_store::state::View;
 
 use crate::checker::Checker;
@@ -43,8 +44,13 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
-    pub(crate) fn new(members: Membership, workloads: Vec<Box<dyn Workload>>) -> Partition {
+    pub(crate) fn new(
+        members: Membership,
+        workloads: Vec<Box<dyn Workload>>,
+        keys: Keys,
+    ) -> Partition {
         let mut checker = Checker::default();
+        checker.keys = keys;
         checker.positions.set_membership(members.clone());
         Partition {
             members: (LogIndex(0), members),

@@ -7,6 +7,7 @@ use onebox_replica::Bootstrap;
 use onebox_replica::limits::REQUEST_RESTART_AFTER;
 use onebox_service::buggify::FireCounts;
 use onebox_service::{added_index, version};
+use onebox_store::LogIndex;
 
 use crate::faults::Fault;
 use crate::gateway::Gateway;
@@ -20,6 +21,8 @@ use crate::workload::{CallResult, Operation};
 /// The cluster must recover within this many election timeouts. Afterwards, all replicas must catch
 /// up within the same number.
 const RECOVERY_ELECTIONS: u64 = 10;
+/// Ticks that a replica may need for several attempts to write its keyring.
+const KEYRING_RETRIES_TICKS: u64 = 1_000;
 /// The invariant that fails if the cluster does not recover, or replicas do not catch up.
 const RECOVERS: &str = "the cluster recovers";
 /// The invariant that fails if a broken minority stops the cluster.
@@ -72,7 +75,7 @@ impl Simulation {
             }
             Phase::CatchingUp { since } => {
                 let limit = self.recovery_limit() + self.plan.request_timeout + self.fetch_limit();
-                if self.has_caught_up() && self.check_archive_caught_up().is_ok() {
+                if self.has_caught_up() && self.check_background_work().is_ok() {
                     self.phase = Phase::Done;
                     self.check_whole_run();
                 } else if self.now > since + limit {
@@ -82,7 +85,7 @@ impl Simulation {
                         return self.violated(invariant, message);
                     }
                     if self.has_caught_up()
-                        && let Err((invariant, message)) = self.check_archive_caught_up()
+                        && let Err((invariant, message)) = self.check_background_work()
                     {
                         return self.stuck(invariant, message);
                     }
@@ -118,6 +121,12 @@ impl Simulation {
     fn fetch_limit(&self) -> u64 {
         let entries = self.partitions.iter().map(|partition| partition.checker.entries.last().0);
         4 * self.plan.tick * entries.sum::<u64>()
+            + if self.plan.is_encrypted { KEYRING_RETRIES_TICKS * self.plan.tick } else { 0 }
+    }
+
+    fn check_background_work(&mut self) -> Result<(), Violation> {
+        self.check_erasures_completed()?;
+        self.check_archive_caught_up()
     }
 
     fn has_caught_up(&self) -> bool {
@@ -255,6 +264,7 @@ impl Simulation {
             }
         }
         let checkers = || self.partitions.iter().map(|partition| &partition.checker);
+        let erased = checkers().flat_map(|it| it.short_lived.erased_after(LogIndex(0))).count();
         Report {
             verdict,
             machines: self.machines.len(),
@@ -273,6 +283,7 @@ impl Simulation {
             entries: checkers().map(|checker| checker.entries.last().0).sum(),
             messages: (self.network.sent, self.network.lost, self.network.duplicated),
             archive: self.store().map(|store| store.counts().clone()),
+            erasures: self.plan.is_encrypted.then_some(erased as u64),
             faults: self.fault_counts,
             buggified,
             trace_hash: self.trace.hash(),

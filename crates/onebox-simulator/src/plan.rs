@@ -29,6 +29,8 @@ pub struct Options {
     pub durability: Durability,
     /// True if the cluster has an archive with any seed, and not only with a third of the seeds.
     pub archive: bool,
+    /// Whether the run encrypts its data and erases tenants; `None` selects a quarter of the seeds.
+    pub erasures: Option<bool>,
     /// The kinds of faults that may be injected.
     pub faults: Vec<Fault>,
     /// The numbers of the faults to inject, of all faults that are drawn from the seed. `None`
@@ -57,6 +59,7 @@ impl Options {
             partitions: None,
             durability: Durability::Disk,
             archive: false,
+            erasures: None,
             faults,
             keep: None,
             requests_per_second: 60,
@@ -82,6 +85,10 @@ pub(crate) struct Plan {
     /// The second tenant of each partition has a subscription with a webhook.
     pub(crate) has_webhooks: bool,
     pub(crate) has_archive: bool,
+    /// The machines have keyrings, and the operator erases short-lived tenants.
+    pub(crate) is_encrypted: bool,
+    /// Idempotency keys expire within seconds. Only short-lived tenants use them.
+    pub(crate) has_short_retention: bool,
     /// Microseconds from an input to the next turn. The turn processes all inputs that have arrived
     /// by then.
     pub(crate) turn_delay: u64,
@@ -149,6 +156,8 @@ impl Plan {
         if let Some(keep) = &options.keep {
             injections.retain(|injection| keep.contains(&injection.number));
         }
+        let mut encryption = Random::stream(options.seed, "encryption", 0);
+        let is_encrypted = options.erasures.unwrap_or(encryption.one_in(4));
         let mut plan = Plan {
             machines,
             gateways: random.between(2, 5) as usize,
@@ -195,6 +204,8 @@ impl Plan {
             },
             has_webhooks: random.one_in(3),
             has_archive,
+            is_encrypted,
+            has_short_retention: is_encrypted && encryption.one_in(2),
             durability: options.durability,
             spares_majority: options.durability == Durability::Memory && !random.one_in(4),
         };
@@ -205,6 +216,11 @@ impl Plan {
         plan.limits.entries_pipelined_max = random.choose(&[1, 6, 32]);
         plan.limits.pipeline_interval_min = random.choose(&[0, 10_000]);
         plan.limits.unsynced_bytes_max = random.choose(&[KIB, 1024 * KIB, 1024 * KIB]) as u64;
+        if plan.has_short_retention {
+            plan.limits.idempotency_retention = encryption.choose(&[SECOND, 3 * SECOND]);
+            plan.limits.session_idle_max = 5 * SECOND;
+            plan.limits.expired_per_entry_max = encryption.choose(&[1, 1, 4]);
+        }
         plan.gateways = plan.gateways.max(plan.partitions);
         plan
     }

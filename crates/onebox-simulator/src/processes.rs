@@ -27,6 +27,7 @@ impl Simulation {
             (Build::Old, Some(previous)) => Arc::clone(previous),
             (Build::Old | Build::New, _) => Arc::clone(&self.service),
         };
+        self.replace_keyring(machine);
         let (now, plan) = (self.now, self.plan.clone());
         if plan.injections.iter().any(|injection| injection.fault == faults::Fault::OldCopy) {
             let disk = &self.machines[machine].disk;
@@ -106,7 +107,8 @@ impl Simulation {
         self.machines[machine].kill();
         let damaged = &self.machines[machine];
         let is_checkpoint = fault.file.contains("checkpoint.redb");
-        if !(damaged.corrupted || damaged.checkpoint_corrupted && is_checkpoint) {
+        let lacks_key = damaged.has_replaced_keyring && fault.detail.contains("key is destroyed");
+        if !(damaged.corrupted || damaged.checkpoint_corrupted && is_checkpoint || lacks_key) {
             return self.violated("corruption has a cause", fault.to_string());
         }
         let disk = self.machines[machine].disk_of(replica.partition, &self.plan);
@@ -140,6 +142,9 @@ impl Simulation {
         let delay = match stop {
             Some(StopReason::Diverged { .. } | StopReason::CannotApply { .. }) => {
                 return self.violated("replicas agree", reason);
+            }
+            Some(StopReason::Fault(fault)) if fault.kind == FaultKind::Keyring => {
+                return self.violated("a node recognizes its files", reason);
             }
             Some(StopReason::Fault(_)) => 500_000,
             Some(StopReason::SnapshotReceived | StopReason::Reopen) | None => 1_000,

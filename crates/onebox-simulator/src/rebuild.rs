@@ -62,6 +62,7 @@ impl Simulation {
     pub(crate) fn finish(&mut self, has_wrong_hashes: bool) -> Verdict {
         let check = || {
             self.check_time()?;
+            self.check_erased_content()?;
             self.check_archive(has_wrong_hashes)?;
             self.check_rebuild(has_wrong_hashes)
         };
@@ -113,6 +114,7 @@ impl Simulation {
         };
         let mut copy = Machine::new(0, 0, original.node, original.bootstrap.clone());
         copy.archive = original.archive.as_ref().map(|archive| archive.copy(OLD_TIMELINE));
+        copy.keyring = original.keyring.newest();
         copy.disk = original.disk.crash_image(0, CrashKind::KeepAll);
         for file in copy.disk.files().iter().filter(|file| file.ends_with("checkpoint.redb")) {
             copy.disk.remove(file).map_err(|fault| (INVARIANT, fault.to_string()))?;
@@ -125,11 +127,13 @@ impl Simulation {
             let is_archived =
                 partition.archived.newest_checkpoint() >= started.replica.status().local_from;
             let known = partition.checker.entries.get(index);
-            if is_archived && known.is_some_and(|known| known.digest != digest) {
+            let is_partial = partition.checker.short_lived.is_partial(&started.disk.keys(), index);
+            if is_archived && !is_partial && known.is_some_and(|known| known.digest != digest) {
                 return Err((INVARIANT, format!("the archive does not restore entry {index}")));
             }
             let compare = &mut |effects: &mut TurnEffects| {
                 for entry in effects.applied.drain(..) {
+                    let entry = partition.checker.with_whole_digest(entry);
                     let known = partition.checker.entries.add(machine, entry);
                     known.map_err(|(_, message)| message)?;
                 }

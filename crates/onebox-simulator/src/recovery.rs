@@ -22,6 +22,7 @@ use onebox_store::{Disk, LogIndex, NodeId};
 
 use crate::checker::Checker;
 use crate::invariants::Violation;
+use crate::keyring::Keyring;
 use crate::machine::{Machine, RunningReplica};
 use crate::panics::catch;
 use crate::plan::Plan;
@@ -85,6 +86,7 @@ impl Simulation {
             let images: Vec<(MemoryDisk, NodeId)> = images.collect();
             let lost = Lost {
                 plan: &self.plan,
+                keyring: &self.erasures.keyring,
                 partition: number,
                 checker: &partition.checker,
                 rebuilds: random.one_in(2),
@@ -103,6 +105,7 @@ impl Simulation {
 /// A partition that has lost its majority.
 struct Lost<'s> {
     plan: &'s Plan,
+    keyring: &'s Keyring,
     partition: usize,
     checker: &'s Checker,
     /// Discard the recovered checkpoint, so that the recovered log must rebuild the state.
@@ -120,7 +123,7 @@ impl Lost<'_> {
         // A replica without a state, which waits for its first snapshot, cannot be recovered from.
         let open = |(disk, node): &(MemoryDisk, NodeId)| {
             let mut machine = Machine::new(0, 0, *node, Bootstrap::Join);
-            machine.disk = disk.clone();
+            (machine.disk, machine.keyring) = (disk.clone(), self.keyring.newest());
             let disk = machine.disk_of(self.partition, self.plan).ok()?;
             Survivor::open(&disk, self.options(*node)).ok()
         };
@@ -130,6 +133,7 @@ impl Lost<'_> {
         let (Some(held), Some(selected)) = (held, most_complete(&logs)) else { return Ok(None) };
 
         let mut machine = Machine::new(0, 0, NODE, Bootstrap::Single);
+        machine.keyring = self.keyring.newest();
         let disk = machine.disk_of(self.partition, self.plan).map_err(fault)?;
         let restored = RestoredPartition::new(disk, self.options(NODE));
         let survivor = survivors.swap_remove(selected);
@@ -178,6 +182,7 @@ impl Lost<'_> {
         held: LogIndex,
     ) -> Result<(), Violation> {
         for entry in entries.iter().filter(|entry| entry.index <= held) {
+            let entry = &self.checker.with_whole_digest(*entry);
             if self.checker.entries.get(entry.index).is_some_and(|known| known != entry) {
                 let message = format!("entry {} has another result than before", entry.index);
                 return Err((LOSS, message));

@@ -1,17 +1,15 @@
 //! Verifies the archive at the end of a run, and restores random moments from a copy of the store,
 //! as `archive verify` and `restore --at` do. Store faults and power losses interrupt the restores.
 
-use std::sync::Arc;
-
 use onebox_replica::archive::{self, Archive, ArchivedState, Moment, RebuildOptions, Verified};
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership};
 use onebox_service::Fault;
-use onebox_store::memory::MemoryDisk;
-use onebox_store::{Disk, LogIndex};
+use onebox_store::LogIndex;
 
 use crate::archive::{ArchivePath, ClusterArchive};
 use crate::faults::{self, OF_STORE};
-use crate::invariants::Violation;
+use crate::invariants::{Violation, erased_tenants_are_gone};
+use crate::keyring::Keyring;
 use crate::machine::Machine;
 use crate::random::Random;
 use crate::recovery::{NEW_TIMELINE, NODE, OLD_TIMELINE, Recovered};
@@ -41,7 +39,9 @@ impl Simulation {
             if last == LogIndex(0) || has_wrong_hashes {
                 continue;
             }
-            let verified = self.verify(&archive, partition).map_err(|what| (VERIFIES, what))?;
+            let verified = self
+                .verify(&archive, &self.erasures.keyring, partition)
+                .map_err(|what| (VERIFIES, what))?;
             self.compare_state(partition, (verified.last.index, verified.digest.0), last)
                 .map_err(|what| (VERIFIES, what))?;
             let index = LogIndex(random.between(1, last.0));
@@ -61,10 +61,17 @@ impl Simulation {
         Ok(())
     }
 
-    fn verify(&self, archive: &ClusterArchive, partition: usize) -> Result<Verified, String> {
-        let scratch: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
-        let config = Machine::new(0, 0, NODE, Bootstrap::Single).replica_config(&self.plan);
+    fn verify(
+        &self,
+        archive: &ClusterArchive,
+        keyring: &Keyring,
+        partition: usize,
+    ) -> Result<Verified, String> {
+        let mut machine = Machine::new(0, 0, NODE, Bootstrap::Single);
+        machine.keyring = keyring.newest();
+        let config = machine.replica_config(&self.plan);
         let verified = open(archive, partition).and_then(|opened| {
+            let scratch = machine.disk_of(partition, &self.plan)?;
             archive::verify(opened, &scratch, &self.service, (&config).into(), None, &mut |_| {})
         });
         verified.map_err(|fault| fault.to_string())
@@ -78,7 +85,8 @@ impl Simulation {
         expected: LogIndex,
     ) -> Result<(), String> {
         let known = self.partitions[partition].checker.entries.get(expected);
-        if known.is_some_and(|known| (known.index, known.digest) == (index, digest)) {
+        let is_equal = known.is_some_and(|known| known.digest == digest);
+        if index == expected && (is_equal || self.is_partial(partition, index)) {
             return Ok(());
         }
         Err(format!("found entry {index} with digest {digest}, expected {known:?}"))
@@ -93,6 +101,7 @@ impl Simulation {
         random: &mut Random,
     ) -> Result<Recovered, String> {
         let mut machine = Machine::new(random.next_u64(), 0, NODE, Bootstrap::Single);
+        machine.keyring = self.erasures.keyring.newest();
         let members = Some(Membership::of_voters([machine.id()]));
         let options = RebuildOptions { members, ..(&machine.replica_config(&self.plan)).into() };
         let attempt = |machine: &Machine| {
@@ -131,6 +140,10 @@ impl Simulation {
         restored.take_turns()?;
         let ended = EndedTimeline { id: OLD_TIMELINE, last };
         restored.send(|token| Input::BeginTimeline(token, ended))?;
+        for tenant in restored.machine.keyring.keys(partition).destroyed() {
+            erased_tenants_are_gone::check_restored(&restored.machine, partition, tenant)
+                .map_err(|(_, what)| what)?;
+        }
         Ok(restored)
     }
 
@@ -140,7 +153,8 @@ impl Simulation {
         let (archive, partition) = (archive.copy(NEW_TIMELINE), node.partition);
         let local_from = node.running().replica.status().local_from;
         node.running_mut().replica.set_archive(archive.config(partition));
-        let verified = upload_all(node).and_then(|()| self.verify(&archive, partition));
+        let verified =
+            upload_all(node).and_then(|()| self.verify(&archive, &node.machine.keyring, partition));
         let Verified { first, last, digest, .. } = verified.map_err(|what| (CONTINUES, what))?;
         let is_complete = local_from <= self.partitions[partition].archived.last().next();
         let state = node.running().state();

@@ -25,9 +25,11 @@ use crate::archive::{ArchiveCounts, ClusterArchive};
 use crate::connections::{Connections, Link, SocketEvent};
 use crate::deliveries::Origin;
 use crate::endless::take_endless_call;
+use crate::erasures::Erasures;
 use crate::faults::{Counts, Fault};
 use crate::gateway::{Gateway, ReadRequest};
 use crate::invariants::Verdict;
+use crate::keyring::Keyring;
 use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
 use crate::network::Network;
 use crate::operator::OPERATOR_INTERVAL;
@@ -152,6 +154,7 @@ pub(crate) struct Simulation {
     pub(crate) machines: Vec<Machine>,
     pub(crate) network: Network,
     pub(crate) archive: Option<ClusterArchive>,
+    pub(crate) erasures: Erasures,
     pub(crate) connections: Connections,
     pub(crate) fault_counts: Counts,
     pub(crate) partitions: Vec<Partition>,
@@ -236,6 +239,8 @@ pub struct Report {
     pub buggified: FireCounts,
     /// How often each rare path of the archive was reached; `None` without an archive.
     pub archive: Option<ArchiveCounts>,
+    /// The number of erased tenants; `None` without encryption.
+    pub erasures: Option<u64>,
     /// A hash of everything that happened. Equal runs have equal hashes.
     pub trace_hash: u64,
     /// The events of the run.
@@ -293,9 +298,11 @@ impl Simulation {
         let voters: Vec<PeerId> = nodes.iter().map(|node| PeerId::of(*node)).collect();
         let build = if plan.upgrades { Build::Old } else { Build::New };
         let archive = plan.has_archive.then(|| ClusterArchive::draw(options.seed, plan.partitions));
+        let keyring = Keyring::create(plan.is_encrypted);
         let machine = |(number, node): (usize, &NodeId)| Machine {
             build,
             archive: archive.clone(),
+            keyring: keyring.original(),
             ..Machine::new(options.seed, number, *node, Bootstrap::Voters(voters.clone()))
         };
         Simulation {
@@ -306,11 +313,20 @@ impl Simulation {
             connections: Connections::new(options.seed, plan.machines),
             fault_counts: Counts::default(),
             partitions: (0..plan.partitions)
-                .map(|_| {
+                .map(|number| {
                     let workloads = workloads.by_ref().take(TENANTS.len()).collect();
-                    Partition::new(Membership::of_voters(voters.clone()), workloads)
+                    Partition::new(
+                        Membership::of_voters(voters.clone()),
+                        workloads,
+                        keyring.keys(number),
+                    )
                 })
                 .collect(),
+            erasures: Erasures::new(
+                options.seed,
+                keyring,
+                workloads.next().expect("the workloads never end"),
+            ),
             trace: Trace::new(options.trace),
             service: Arc::clone(&service),
             previous_service,

@@ -1,10 +1,12 @@
 //! A subscriber of each partition. It reads the committed entries from one machine after the other,
 //! as clients that follow the events of a service do.
 
+use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{AppliedEntry, Input, PeerMessage};
 use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
 
 use crate::archive::ArchivePath;
 use crate::invariants::Violation;
@@ -70,7 +72,10 @@ impl Simulation {
         for entry in &chunk.entries {
             let committed = partition.checker.entries.get(LogIndex(entry.index));
             let is_next = entry.index == partition.next_read.0;
-            if !is_next || !committed.is_some_and(|committed| is_equal(entry, committed)) {
+            if !is_next
+                || !committed
+                    .is_some_and(|committed| is_equal(&partition.checker.keys, entry, committed))
+            {
                 let message = format!(
                     "machine {} sent entry {} of term {} instead of entry {}: {committed:?}",
                     sender.machine, entry.index, entry.term, partition.next_read
@@ -87,8 +92,8 @@ impl Simulation {
     }
 }
 
-pub(crate) fn is_equal(entry: &RaftEntry, committed: &AppliedEntry) -> bool {
+pub(crate) fn is_equal(keys: &Keys, entry: &RaftEntry, committed: &AppliedEntry) -> bool {
     let has_records = entry.kind == u32::from(KIND_DATA) && !entry.data.is_empty();
-    let chain = || Entry::decode(&entry.data).and_then(|entry| entry.chain_after());
+    let chain = || Entry::decode(&decrypt_entry(keys, &entry.data)?)?.chain_after();
     entry.term == committed.term.0 && (!has_records || chain() == Ok(committed.chain))
 }

@@ -178,7 +178,7 @@ impl Simulation {
     }
 
     /// Registers a caller of a replica. Returns its token, or `None` if the process is not running.
-    fn register(&mut self, replica: ReplicaId, caller: PendingCaller) -> Option<Token> {
+    pub(crate) fn register(&mut self, replica: ReplicaId, caller: PendingCaller) -> Option<Token> {
         self.last_token += 1;
         self.machines[replica.machine]
             .running_mut(replica.partition)?
@@ -235,6 +235,7 @@ impl Simulation {
             }
             // The replica cannot report a status now. The query is not repeated.
             PendingCaller::RequestStatus(_) => {}
+            PendingCaller::ErasureStatus => self.erasure_reported(replica, &reply),
             PendingCaller::Operator => {
                 let note = TraceEventKind::Note(format!("reply to the operator: {reply:?}"));
                 self.trace.add(self.now, self.location(replica), note);
@@ -304,6 +305,9 @@ impl Simulation {
         let next = self.now + 1 + sender.random.below(2 * interval + 1);
         sender.next_operation_at = next;
         self.at(next, Event::BeginOperation(gateway));
+        if !is_ineffective && self.gateways[gateway].pending() < PENDING_MAX {
+            self.call_short_lived_tenant(gateway);
+        }
         let sender = &mut self.gateways[gateway];
         if sender.pending() >= PENDING_MAX {
             return;
@@ -322,11 +326,11 @@ impl Simulation {
         let call = ineffective.unwrap_or_else(|| workload.next_call(gateway, &mut sender.random));
         let operation = operations.len();
         // A refusal with a key is stored in the log, which the old leader cannot commit.
-        let key =
-            (!call.read_only && !is_ineffective && sender.random.one_in(KEYED_ONE_IN)).then(|| {
-                partition.keys_used[tenant] += 1;
-                format!("key {}", partition.keys_used[tenant])
-            });
+        let may_have_key = !call.read_only && !is_ineffective && !self.plan.has_short_retention;
+        let key = (may_have_key && sender.random.one_in(KEYED_ONE_IN)).then(|| {
+            partition.keys_used[tenant] += 1;
+            format!("key {}", partition.keys_used[tenant])
+        });
         let consistency =
             if call.read_only { sender.draw_consistency() } else { Consistency::Linearizable };
         let gives_up = key.is_some() && sender.random.one_in(2);
@@ -611,7 +615,7 @@ impl Simulation {
         self.begin_request(gateway, actions);
     }
 
-    fn begin_request(&mut self, gateway: usize, actions: Vec<GatewayAction>) {
+    pub(crate) fn begin_request(&mut self, gateway: usize, actions: Vec<GatewayAction>) {
         if self.gateways[gateway].next_tick_at > self.now + GATEWAY_TICK {
             self.schedule_gateway_tick(gateway, self.now + GATEWAY_TICK);
         }

@@ -89,6 +89,14 @@ const ARCHIVE_MUTANTS: &[(&str, u64)] = &[
     ("restore passes its moment", 10),
 ];
 
+/// The mutants that need encryption and erasures. Their runs also have an archive.
+const ERASURE_MUTANTS: &[(&str, u64)] = &[
+    ("private parts under the platform's key", 10),
+    ("another tenant's key destroyed", 10),
+    ("key destroyed before the flush", 30),
+    ("sessions refer to an erased tenant", 10),
+];
+
 /// The mutants that need a quorum in memory.
 const MEMORY_MUTANTS: &[(&str, u64)] = &[
     ("unclean stop ignored", 30),
@@ -117,6 +125,8 @@ const SAMPLE: &[&str] = &[
     "apply is not deterministic",
     "history file deleted",
     "restore passes its moment",
+    "private parts under the platform's key",
+    "sessions refer to an erased tenant",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.
@@ -140,7 +150,8 @@ fn setting(name: &str, default: u64) -> u64 {
 fn the_simulator_finds_every_mutant() {
     let (searches, seeds_max) = (setting("MUTANT_RUNS", 1), setting("MUTANT_SEEDS", 2_000));
     let (only, wants_all) = (std::env::var("MUTANT").ok(), setting("MUTANT_ALL", 0) == 1);
-    let mutants = || MUTANTS.iter().chain(MEMORY_MUTANTS).chain(ARCHIVE_MUTANTS);
+    let mutants =
+        || MUTANTS.iter().chain(MEMORY_MUTANTS).chain(ARCHIVE_MUTANTS).chain(ERASURE_MUTANTS);
     let is_selected = |name: &str| match &only {
         Some(only) => only == name,
         None => wants_all || SAMPLE.contains(&name),
@@ -161,7 +172,10 @@ fn the_simulator_finds_every_mutant() {
             let found = (1..=seeds_max).find_map(|number| {
                 let mut options = Options::of_seed(1_000_000 * (search + 1) + number);
                 options.micros = seconds * 1_000_000;
-                options.archive = ARCHIVE_MUTANTS.iter().any(|(mutant, _)| mutant == name);
+                let erases = ERASURE_MUTANTS.iter().any(|(mutant, _)| mutant == name);
+                options.erasures = Some(erases);
+                options.archive =
+                    erases || ARCHIVE_MUTANTS.iter().any(|(mutant, _)| mutant == name);
                 if let Some((_, faults)) = NEEDED_FAULTS.iter().find(|(mutant, _)| mutant == name) {
                     options.faults = faults.to_vec();
                 }

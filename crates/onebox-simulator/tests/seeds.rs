@@ -9,8 +9,10 @@ use onebox_simulator::{
     ArchivePath, Call, Durability, Fault, Options, Random, Report, Verdict, Workload, panics, run,
 };
 
+/// Encrypts only on request, because the cipher is slow in the build of the tests.
 fn simulate(options: &Options) -> Report {
-    run(options, &mut || Box::<RegisterWorkload>::default())
+    let options = Options { erasures: options.erasures.or(Some(false)), ..options.clone() };
+    run(&options, &mut || Box::<RegisterWorkload>::default())
 }
 
 /// Runs a seed with all faults, which must pass.
@@ -19,7 +21,7 @@ fn check_seed(seed: u64) -> Report {
     assert_eq!(
         report.verdict,
         Verdict::Passed,
-        "seed {seed}; replay: inventory simulate --registers --seed {seed} --seeds 1 --trace"
+        "replay: inventory simulate --registers --no-erasures --seed {seed} --seeds 1 --trace"
     );
     report
 }
@@ -108,6 +110,18 @@ fn runs_with_an_archive_reach_its_rare_paths() {
         }
     }
     panic!("never reached: {missing:?}");
+}
+
+#[test]
+fn tenants_are_erased_under_faults() {
+    let mut erased = 0;
+    for seed in 1..=4 {
+        let (erasures, archive, micros) = (Some(true), seed % 2 == 0, 10_000_000);
+        let report = simulate(&Options { erasures, archive, micros, ..Options::of_seed(seed) });
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        erased += report.erasures.expect("the run is encrypted");
+    }
+    assert!(erased > 4, "{erased} erasures");
 }
 
 #[test]

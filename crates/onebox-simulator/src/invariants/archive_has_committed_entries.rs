@@ -1,9 +1,11 @@
 //! The archive contains only committed entries, without gaps, and each entry in one chunk.
 
 use onebox_replica::archive::{Archive, ArchiveConfig};
-use onebox_replica::entry::{Entry, KIND_DATA};
+use onebox_replica::encryption::entry_time;
+use onebox_replica::entry::KIND_DATA;
 use onebox_service::{Fault, Time};
 use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
 
 use super::Violation;
 use super::replicas_agree::AppliedEntries;
@@ -25,6 +27,7 @@ impl ArchivedEntries {
     pub(crate) fn read_new(
         &mut self,
         config: &ArchiveConfig,
+        keys: &Keys,
         committed: &AppliedEntries,
     ) -> Result<(), Violation> {
         if self.archive.is_none() {
@@ -41,10 +44,13 @@ impl ArchivedEntries {
             for entry in entries {
                 let (index, term) = (entry.index, entry.term.0);
                 let has_requests = entry.kind == KIND_DATA && !entry.data.is_empty();
-                let decoded = Entry::decode(&entry.data).ok().filter(|_| has_requests);
-                let time = decoded.map(|entry| entry.header.time).or(self.times.last().copied());
+                let time =
+                    entry_time(&entry.data).filter(|_| has_requests).or(self.times.last().copied());
                 self.times.push(time.unwrap_or_default());
-                if !committed.get(self.last()).is_some_and(|known| is_equal(&entry.into(), known)) {
+                if !committed
+                    .get(self.last())
+                    .is_some_and(|known| is_equal(keys, &entry.into(), known))
+                {
                     let what =
                         format!("the archived entry {index} of term {term} is not committed");
                     return Err((INVARIANT, what));

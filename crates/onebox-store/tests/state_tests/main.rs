@@ -3,6 +3,7 @@
 mod compaction;
 mod corruption;
 mod crash;
+mod erasure;
 mod fixture;
 
 mod format;

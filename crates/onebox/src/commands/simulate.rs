@@ -84,6 +84,8 @@ pub(crate) fn command() -> Command {
                 .default_value("disk"),
         )
         .arg(flag("archive", "Give every run an archive [default: a third of the seeds]"))
+.arg(flag("erasures", "Encrypt every run, and erase tenants [default: a quarter of the seeds]"))
+.arg(flag("no-erasures", "Encrypt no run").conflicts_with("erasures"))
         .arg(number("rate", "N", "Requests per virtual second").default_value("60"))
         .arg(number("jobs", "N", "Number of seeds to run in parallel").default_value("1"))
         .arg(
@@ -299,6 +301,8 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
         options.durability = Durability::Memory;
     }
     options.archive = arguments.get_flag("archive");
+    let erases = arguments.get_flag("erasures");
+    options.erasures = (erases || arguments.get_flag("no-erasures")).then_some(erases);
     options.requests_per_second = number("rate").unwrap_or(60);
     options.trace = arguments.get_flag("trace") || arguments.get_one::<String>("html").is_some();
     match arguments.get_one::<String>("faults").map_or("all", String::as_str) {
@@ -384,6 +388,8 @@ struct Summary {
     /// The number of runs with an archive.
     archive_runs: u64,
     archive: ArchiveCounts,
+    encrypted_runs: u64,
+    erasures: u64,
     /// The hash of each seed's run.
     hashes: BTreeMap<u64, u64>,
     failed: Option<(Options, Report)>,
@@ -403,6 +409,8 @@ impl Summary {
         self.hashes.insert(options.seed, report.trace_hash);
         self.undecided += report.undecided;
         self.recoveries += u64::from(report.needs_recovery);
+        self.encrypted_runs += u64::from(report.erasures.is_some());
+        self.erasures += report.erasures.unwrap_or(0);
         self.archive_runs += u64::from(report.archive.is_some());
         for (path, count) in report.archive.iter().flatten() {
             *self.archive.entry(*path).or_default() += count;
@@ -520,6 +528,11 @@ impl Summary {
                 }
             );
         }
+        if self.encrypted_runs > 0 {
+            let (runs, erasures) = (self.encrypted_runs, self.erasures);
+            let _ =
+                writeln!(out, "{runs:>9} runs with encryption, which erased {erasures} tenants");
+        }
         if self.archive_runs > 0 {
             let _ = writeln!(out, "{:>9} runs with an archive", self.archive_runs);
             for path in ArchivePath::ALL {
@@ -593,6 +606,9 @@ fn replay_command(name: &str, job: &Job, options: &Options) -> String {
     }
     if options.durability == Durability::Memory {
         out.push_str(" --durability memory");
+    }
+    if let Some(erases) = options.erasures {
+        out.push_str(if erases { " --erasures" } else { " --no-erasures" });
     }
     if options.archive {
         out.push_str(" --archive");
