@@ -91,6 +91,8 @@ pub struct ClusterStatus {
     pub archived: Option<u64>,
     /// Failed attempts to use the archive since the last success.
     pub archive_failures: u32,
+    /// Grows when a tenant arrives or departs.
+    pub residences_version: u64,
 }
 
 impl ClusterStatus {
@@ -393,7 +395,7 @@ pub fn command_timers(
         let client = AdminClient { security: &security, schema, partition: 0 };
         let partitions = client.status(address).await?.partitions;
         let mut partition = home_partition(&command.tenant, partitions);
-        loop {
+        for _ in 0..CHANGE_QUERIES_MAX {
             let client = AdminClient { partition, ..client };
             match client.ask_leader(address, &RequestBody::Timers(command.clone())).await? {
                 ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
@@ -407,7 +409,9 @@ pub fn command_timers(
                 }
                 other => return Err(format!("the leader sent an unexpected reply: {other:?}")),
             }
+            tokio::time::sleep(STATUS_INTERVAL).await;
         }
+        Err("the tenant is moving to another partition; retry".to_owned())
     })
 }
 
@@ -682,6 +686,7 @@ fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
         is_rejoining: status.is_rejoining,
         archived: status.archived,
         archive_failures: status.archive_failures,
+        residences_version: status.residences_version,
     }
 }
 

@@ -387,19 +387,19 @@ async fn find_position(
         return if exists { Ok(start) } else { in_future() };
     }
     let (handle, id, after) = match (&start[..], start.parse::<Timestamp>()) {
-        ("beginning", _) => first_position(partitions, &handle, id).await?,
+        ("beginning", _) => first_position(partitions, tenant, &handle, id).await?,
         ("now", _) => (handle, id, EventPosition { entry: last.next(), number: 0 }),
         (_, Ok(time)) => {
             let time = time.to_log_time().unwrap_or_default();
             if time > Clocks::start().read().wall {
                 return in_future();
             }
-            let (mut handle, mut id, _) = first_position(partitions, &handle, id).await?;
+            let (mut handle, mut id, _) = first_position(partitions, tenant, &handle, id).await?;
             let last = loop {
                 let residence = residences::of(&handle, id).await?;
                 match residence.next {
                     Some(next) if residence.left_at < time.0 => {
-                        (handle, id, _) = start_of(partitions, next);
+                        (handle, id, _) = start_of(partitions, tenant, next).await?;
                     }
                     Some(_) => break LogIndex(residence.last_entry),
                     None if handle.partition == partition => break last,
@@ -426,17 +426,30 @@ type EventCursor = (Arc<PartitionHandle>, TenantId, EventPosition);
 /// Returns the position before the first event of a tenant, in the partition that created it.
 async fn first_position(
     partitions: &Partitions,
+    tenant: &str,
     handle: &PartitionHandle,
     id: TenantId,
 ) -> Result<EventCursor, Refusal> {
     let own = Location { partition: handle.partition, tenant: id.0, after_entry: 0 };
-    Ok(start_of(partitions, residences::of(handle, id).await?.origin.unwrap_or(own)))
+    start_of(partitions, tenant, residences::of(handle, id).await?.origin.unwrap_or(own)).await
 }
 
-fn start_of(partitions: &Partitions, location: Location) -> EventCursor {
+async fn start_of(
+    partitions: &Partitions,
+    tenant: &str,
+    location: Location,
+) -> Result<EventCursor, Refusal> {
     let handle = partitions.get(location.partition).expect("tenants are in existing partitions");
+    // After a restore, another tenant can have the id.
+    if residences::find(handle, location.id()).await?.0 != tenant {
+        let message = format!(
+            "a restore has discarded the events of {tenant:?} in partition {}; read from now",
+            location.partition
+        );
+        return Err(Refusal::platform(Code::FailedPrecondition, message));
+    }
     let entry = LogIndex(location.after_entry).next();
-    (Arc::clone(handle), location.id(), EventPosition { entry, number: 0 })
+    Ok((Arc::clone(handle), location.id(), EventPosition { entry, number: 0 }))
 }
 
 /// Returns the partition and the id of a tenant, from the state of this node.
@@ -466,7 +479,7 @@ async fn read_events(
     let EventsQuery { after, types, limit, bytes, wait } = query;
     let (handle, id) = find_tenant(partitions, tenant).await?;
     let (mut handle, mut id, mut after) = match after.as_deref() {
-        None => first_position(partitions, &handle, id).await?,
+        None => first_position(partitions, tenant, &handle, id).await?,
         Some("now") => {
             // A node that has just started does not know yet that its last entries are committed.
             let last = handle.status().map_or(LogIndex(0), |status| status.replica.last);
@@ -487,7 +500,7 @@ async fn read_events(
         };
         match residence.next {
             Some(next) if page.is_at_end && page.events.is_empty() => {
-                (handle, id, after) = start_of(partitions, next);
+                (handle, id, after) = start_of(partitions, tenant, next).await?;
             }
             Some(_) => return Ok(EventsPage { is_at_end: false, ..page }),
             None => return Ok(page),

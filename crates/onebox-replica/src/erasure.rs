@@ -16,6 +16,7 @@ use onebox_store::state::{CHECKPOINT_FILE, State};
 use prost::Message;
 
 use crate::rows::{self, index};
+use crate::tenant_move::MoveCommand;
 use crate::tenant_removal::{self, Reason};
 
 const PLATFORM: TenantId = TenantId::PLATFORM;
@@ -46,7 +47,7 @@ pub struct ErasureStatus {
     /// The id of this node's keyring; 0 for none.
     #[prost(fixed64, tag = "4")]
     pub keyring: u64,
-    /// The tenant is moving from or to this partition.
+    /// The tenant is leaving this partition.
     #[prost(bool, tag = "5")]
     pub is_moving: bool,
 }
@@ -58,7 +59,8 @@ pub(crate) fn status(space: &dyn Keyspace, name: &str) -> Result<ErasureStatus, 
     }
     let names = rows::all::<u64>(space, index::TENANT_NAME)?.into_iter();
     let ids = names.filter(|(_, other)| other == name.as_bytes()).map(|(id, _)| id).collect();
-    let is_moving = crate::tenant_move::is_moving(space, name)?;
+    // A restore can leave an arrival without its source, so only a departure counts.
+    let is_moving = MoveCommand::first(space)?.is_some_and(|next| next.state.name == name);
     Ok(ErasureStatus { ids, is_moving, ..ErasureStatus::default() })
 }
 

@@ -211,6 +211,8 @@ pub const MOVE_BATCH_ROWS_MAX: usize = 1_024;
 pub const MOVE_CHANGED_BYTES_MAX: usize = 32 * MIB;
 /// Microseconds for which a tenant pauses before its switch. The tenant then writes for as long.
 pub const MOVE_PAUSE_MAX: u64 = SECOND;
+/// The pauses of that length after which a move is cancelled.
+pub const MOVE_LONG_PAUSES_MAX: u32 = 10;
 /// Microseconds by which the source's log time may be ahead. The destination adopts that time.
 pub const MOVE_CLOCK_SKEW_MAX: u64 = 4 * CLOCK_SKEW_MAX;
 

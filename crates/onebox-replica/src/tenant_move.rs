@@ -117,7 +117,7 @@ pub struct Move {
     /// The part of the tenant's counted bytes that was read, from 0 to 100.
     #[prost(uint64, tag = "10")]
     pub percent: u64,
-    /// The source's log time at the last batch, or at the switch.
+    /// The sender's log time at the last batch, or at the switch.
     #[prost(fixed64, tag = "11")]
     pub time: u64,
     /// The reason why the move was cancelled.

@@ -95,6 +95,18 @@ pub fn backup(
     let mut writer = BackupWriter::create(to, header.clone())?;
     let fetched =
         admin::block_on(fetch_all(schema, settings, at, &committed, &mut writer, progress));
+    // Each partition has its own moment, so a tenant that moves could be in two of them, or in none.
+    let fetched = fetched.and_then(|partitions| {
+        let version = |status: &ClusterStatus| status.residences_version;
+        match admin::statuses(schema, settings, at)?
+            .iter()
+            .map(version)
+            .eq(before.iter().map(version))
+        {
+            true => Ok(partitions),
+            false => Err("a tenant has moved during the backup; repeat the backup".to_owned()),
+        }
+    });
     match fetched {
         Ok(partitions) => {
             let bytes = writer.finish()?;

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use onebox_replica::tenant_move::residences_version;
 use onebox_replica::timeline::Fence;
 use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
 use onebox_service::attempt::Reply;
@@ -177,6 +178,10 @@ impl PartitionHandle {
             is_rejoining: replica.is_rejoining,
             archived: replica.archive.map(|archive| archive.end.index.0),
             archive_failures: replica.archive.unwrap_or_default().failures,
+            residences_version: self
+                .published_view()
+                .and_then(|view| residences_version(&view).ok())
+                .unwrap_or(0),
         }
     }
 

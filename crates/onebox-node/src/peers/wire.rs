@@ -439,6 +439,9 @@ pub(crate) struct StatusMessage {
     /// Failed attempts to use the archive since the last success.
     #[prost(uint32, tag = "19")]
     pub(crate) archive_failures: u32,
+    /// Grows when a tenant arrives or departs.
+    #[prost(uint64, tag = "20")]
+    pub(crate) residences_version: u64,
 }
 
 /// A node in the peer registry of another node.

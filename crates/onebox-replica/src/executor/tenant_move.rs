@@ -74,8 +74,8 @@ impl Executor {
         self.add_record(record, &RecordedEvents::default())
     }
 
-    /// Returns the redirect for a write during the pause of a move. The destination redirects the
-    /// write back until it serves the tenant.
+    /// Returns the redirect for a write during the pause of a move. It names this partition, because
+    /// the destination may never respond.
     pub(super) fn check_pause(&self, tenant: TenantId, name: &str) -> Option<Refusal> {
         Some(Refusal::wrong_partition(name, self.export.as_ref()?.paused_for(tenant)?))
     }

@@ -52,6 +52,7 @@ pub(crate) fn admit_batch(
     if is_first && last.phase() == Phase::Copying {
         retire(space, last.destination.id())?;
     }
+    sent.time = context.now.0;
     store(space, Phase::Copying, &sent)?;
     Ok((MoveCommand::new(Step::Export, sent), true))
 }
@@ -77,6 +78,9 @@ fn allocate(
 
 pub(crate) fn activate(space: &mut dyn KeyspaceMut, sent: Move) -> Result<MoveCommand, Fault> {
     let last: Move = read(space, index::ARRIVAL, &sent.source.partition)?;
+    if requests::tenant(space, &sent.name)? == Some(sent.destination.id()) {
+        return Ok(MoveCommand::new(Step::Finish, sent));
+    }
     if (last.epoch, last.batches) != (sent.epoch, sent.batches) || last.phase() == Phase::Cancelled
     {
         return Ok(abort(sent, COPY_LOST));

@@ -14,7 +14,9 @@ use onebox_store::state::State;
 
 use super::{Batch, Move, MoveCommand, Step, platform_index, prefix};
 use crate::delivery::RowChange;
-use crate::limits::{MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_PAUSE_MAX};
+use crate::limits::{
+    MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_LONG_PAUSES_MAX, MOVE_PAUSE_MAX,
+};
 use crate::rows::index;
 
 /// The tenant pauses if the changed keys have not become fewer in this number of batches.
@@ -37,6 +39,7 @@ pub(crate) struct Export {
     read_bytes: u64,
     was_drained: bool,
     pause: Pause,
+    long_pauses: u32,
 }
 
 /// The times are uptimes.
@@ -59,6 +62,7 @@ impl Export {
             read_bytes: 0,
             was_drained: false,
             pause: Pause::AllowedFrom(0),
+            long_pauses: 0,
         }
     }
 
@@ -89,9 +93,9 @@ impl Export {
         self.tracked_writes = 0;
     }
 
-    /// Returns true if changes are missing, so that the export cannot continue.
+    /// Returns true if the copy cannot catch up. Changes may be missing then.
     pub(super) fn has_overflowed(&self) -> bool {
-        self.changed_bytes > MOVE_CHANGED_BYTES_MAX
+        self.changed_bytes > MOVE_CHANGED_BYTES_MAX || self.long_pauses >= MOVE_LONG_PAUSES_MAX
     }
 
     /// Returns true if the batches so far contain the current state of the tenant.
@@ -186,16 +190,16 @@ impl Export {
     pub(crate) fn end_long_pause(&mut self, uptime: u64) -> bool {
         let is_over = matches!(self.pause, Pause::Until(until) if until <= uptime);
         if is_over {
+            self.long_pauses += 1;
             self.pause = Pause::AllowedFrom(uptime + MOVE_PAUSE_MAX);
         }
         is_over
     }
 
-    /// Returns the destination if the writes of this tenant are paused.
+    /// Returns the source partition if the writes of this tenant are paused.
     pub(crate) fn paused_for(&self, tenant: TenantId) -> Option<u32> {
-        let Move { source, destination, .. } = self.pending.state;
-        (source.id() == tenant && matches!(self.pause, Pause::Until(_)))
-            .then_some(destination.partition)
+        let source = self.pending.state.source;
+        (source.id() == tenant && matches!(self.pause, Pause::Until(_))).then_some(source.partition)
     }
 }
 

@@ -11,6 +11,7 @@ use super::{
     write,
 };
 use crate::delivery::{CommandError, refuse};
+use crate::limits::MOVE_CLOCK_SKEW_MAX;
 use crate::requests;
 use crate::rows::index;
 use crate::tenant_rows::TenantRows;
@@ -108,6 +109,10 @@ impl Source<'_> {
         let row = Move { time: self.context.now.0, ..imported };
         if crate::is_removed(self.space, row.source.id())? {
             return self.cancel(row, ERASED);
+        }
+        if imported.time > row.time + MOVE_CLOCK_SKEW_MAX {
+            // The idempotency keys of the tenant would expire early.
+            return self.cancel(row, "the destination's log time is far ahead; correct the clocks");
         }
         if export.has_overflowed() {
             let error = "the tenant changes too many rows during the copy; lower its rate with \

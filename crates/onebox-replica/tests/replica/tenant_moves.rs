@@ -1,7 +1,8 @@
 //! Tests of the limits of a move, and of cases that its simulation does not have.
 
 use onebox_replica::limits::{
-    MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_CLOCK_SKEW_MAX, MOVE_PAUSE_MAX,
+    MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_CLOCK_SKEW_MAX, MOVE_LONG_PAUSES_MAX,
+    MOVE_PAUSE_MAX,
 };
 use onebox_replica::tenant_move::{MoveCommand, Step};
 use onebox_replica::{Input, Limits};
@@ -112,4 +113,28 @@ fn the_source_takes_a_tenant_back_from_a_destination_without_its_copy() {
     moving.run_until(Step::Activate);
     moving.partitions[1] = Harness::new(Limits::default());
     moving.assert_is_cancelled("lacks a part of the copy");
+}
+
+#[test]
+fn a_destination_with_a_later_time_cancels_a_move() {
+    let mut moving = Moving::start();
+    moving.partitions[1].advance_clock(MOVE_CLOCK_SKEW_MAX + SECOND);
+    moving.assert_is_cancelled("far ahead");
+}
+
+#[test]
+fn repeated_long_pauses_cancel_a_move() {
+    let mut moving = Moving::start();
+    for _ in 0..MOVE_LONG_PAUSES_MAX {
+        while was_repeated(&moving.write("a", 1)).is_ok() {
+            moving.run_until(Step::Import);
+        }
+        for _ in 0..2 {
+            for partition in &mut moving.partitions {
+                partition.advance_clock(MOVE_PAUSE_MAX);
+                partition.tick();
+            }
+        }
+    }
+    moving.assert_is_cancelled("changes too many rows");
 }
