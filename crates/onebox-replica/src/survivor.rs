@@ -80,13 +80,6 @@ impl Survivor {
             let detail = "there is no checkpoint; recover from another node";
             Fault::new(FaultKind::Corruption, "open", "checkpoint.redb", detail)
         })?;
-        for tenant in rows.keys().destroyed() {
-            if !rows.contains(&erased_key(tenant))? && rows.has_unreadable_rows(tenant)? {
-                let detail =
-                    format!("the key of {tenant} is destroyed; use this node's own keyring");
-                return Err(Fault::new(FaultKind::Keyring, "open", "checkpoint.redb", detail));
-            }
-        }
         let applied = rows.metadata().applied;
         let opened = log::open(Arc::clone(disk), options, applied.index, applied.term, None)?;
         let mut log = opened.reader;
