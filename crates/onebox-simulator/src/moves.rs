@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use onebox_replica::erasure::{self, ErasureCommand};
 use onebox_replica::tenant_move::{MoveCommand, Step};
-use onebox_replica::{Bootstrap, Input, PeerId, Token};
+use onebox_replica::{Bootstrap, Input, Limits, PeerId, Token};
 use onebox_service::attempt::Reply;
 use onebox_store::NodeId;
 use prost::Message;
@@ -19,6 +19,7 @@ use prost::Message;
 use self::checks::History;
 use self::traffic::Gateway;
 use crate::invariants::{FailedInvariant, Verdict, Violation};
+use crate::keyring::Keyring;
 use crate::machine::{Build, Machine, ReplicaId};
 use crate::network::{Disturbance, Network};
 use crate::panics::{InRun, catch};
@@ -87,11 +88,15 @@ impl World {
         let mut plan = Plan::draw(&options, true);
         // Few ids suffice, because the ids that moves leave behind do not count.
         plan.limits.tenants_max = 4;
+        // The check of repeated writes requires that no idempotency key expires.
+        plan.limits.idempotency_retention = Limits::default().idempotency_retention;
+        let keyring = Keyring::create(plan.is_encrypted);
         let nodes = (1..=MACHINES as u128).map(NodeId);
         let voters = Bootstrap::Voters(nodes.clone().map(PeerId::of).collect());
         let machine = |(number, node)| Machine {
             build: if plan.upgrades { Build::Old } else { Build::New },
             clock_ahead: random.below(SECOND / 5) as i64,
+            keyring: keyring.original(),
             ..Machine::new(seed, number, node, voters.clone())
         };
         World {
@@ -104,7 +109,7 @@ impl World {
             movers: BTreeMap::new(),
             gateways: (0..GATEWAYS).map(|_| Gateway::new(plan.partitions)).collect(),
             workload: RegisterWorkload::default(),
-            history: History::default(),
+            history: History::new(keyring.original()),
             erases: random.one_in(5),
             counts: Counts::new(),
             violation: None,

@@ -133,6 +133,7 @@ fn repeated_long_pauses_cancel_a_move() {
             for partition in &mut moving.partitions {
                 partition.advance_clock(MOVE_PAUSE_MAX);
                 partition.tick();
+                partition.turn();
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::tenant_move::{Location, Residence, is_moving};
 use onebox_service::{Keyspace, TenantId, Time, execute, keyspace};
@@ -16,6 +17,7 @@ use crate::invariants::messages_execute_once::{self, Messages};
 use crate::invariants::replicas_agree::AppliedEntries;
 use crate::invariants::timers_fire_once::Timers;
 use crate::invariants::{Violation, bytes_are_counted, responses_are_linearizable};
+use crate::keyring::Keyring;
 use crate::machine::{ReplicaId, START};
 use crate::turn_effects::TurnEffects;
 use crate::workload::{Operation, Workload};
@@ -37,9 +39,15 @@ pub(super) struct History {
     /// The partition, the id and the entry of each record of the tenant that has events.
     records: Vec<(u32, TenantId, u64)>,
     time: Time,
+    /// Keeps the keys of erased tenants.
+    keyring: Keyring,
 }
 
 impl History {
+    pub(super) fn new(keyring: Keyring) -> History {
+        History { keyring, ..History::default() }
+    }
+
     pub(super) fn observe(
         &mut self,
         id: ReplicaId,
@@ -61,7 +69,9 @@ impl History {
 
     fn committed(&mut self, partition: u32, index: LogIndex, data: &[u8]) -> Result<(), Violation> {
         let undecodable = |message| ("entries can be decoded", message);
-        let entry = Entry::decode(data).map_err(undecodable)?;
+        let data =
+            decrypt_entry(&self.keyring.keys(partition as usize), data).map_err(undecodable)?;
+        let entry = Entry::decode(&data).map_err(undecodable)?;
         for record in entry.records() {
             let mut record = record.map_err(undecodable)?;
             let private = record.private().map_err(undecodable)?;
