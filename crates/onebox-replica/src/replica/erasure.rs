@@ -65,7 +65,8 @@ impl Replica {
 
     /// Begins to destroy the keys that the checkpoint no longer needs.
     pub(super) fn destroy_keys(&mut self) -> Result<(), Fault> {
-        if self.ticks < self.removals.keys_at {
+        // A snapshot that is on its way replaces the checkpoint, and may be older than the erasure.
+        if self.ticks < self.removals.keys_at || self.snapshot_receiver.progress().is_some() {
             return Ok(());
         }
         let tenants = self.executor.erasures.destroyable(&mut self.executor.state)?;
