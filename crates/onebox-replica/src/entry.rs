@@ -273,7 +273,7 @@ pub struct EntryHeader {
 }
 
 /// The entry format version of this build. It changes when the same entry would write other rows.
-pub const APPLY_VERSION: u32 = 2;
+pub const APPLY_VERSION: u32 = 3;
 
 /// Encodes the records of the open entry.
 #[derive(Debug, Default)]
