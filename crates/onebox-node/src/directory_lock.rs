@@ -15,6 +15,8 @@ const LOCK: &str = "lock";
 const RESTORING: &str = "restoring";
 /// The file that exists in the directory of a second site until its promotion is complete.
 pub(crate) const FOLLOWING: &str = "following";
+/// The file that exists in the directory of a mirror.
+const MIRROR: &str = "mirror";
 /// A folder that some file systems have in their root.
 const LOST_AND_FOUND: &str = "lost+found";
 
@@ -39,6 +41,10 @@ impl DirectoryLock {
                  `promote` first",
                 data.display()
             ));
+        }
+        if data.join(MIRROR).exists() {
+            let shown = data.display();
+            return Err(format!("the data directory {shown} belongs to a mirror; use another one"));
         }
         if data.join(RESTORING).exists() {
             return Err(format!(
@@ -97,19 +103,29 @@ impl DirectoryLock {
     /// The directory has other content, or is in use.
     pub(crate) fn acquire_second_site(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
         let (lock, shown) = (DirectoryLock::lock(data, purpose)?, data.display());
-        let is_content = |file: fs::DirEntry| {
-            let path = file.path();
-            ![LOCK, LOST_AND_FOUND, FOLLOWING]
-                .iter()
-                .any(|name| path.file_stem() == Some(name.as_ref()))
-        };
-        let files = fs::read_dir(data).map_err(|error| format!("cannot read {shown}: {error}"))?;
-        if !data.join(FOLLOWING).exists() && files.flatten().any(is_content) {
+        if !is_marked_or_empty(data, FOLLOWING)? {
             return Err(format!(
                 "the data directory {shown} is not empty, and does not belong to a second site; if \
                  it was promoted, run `serve` without --follow"
             ));
         }
+        Ok(lock)
+    }
+
+    /// Locks the data directory of a mirror, or an empty one.
+    ///
+    /// # Errors
+    /// The directory has other content, or is in use.
+    pub(crate) fn acquire_mirror(data: &Path) -> Result<DirectoryLock, String> {
+        let (lock, shown) = (DirectoryLock::lock(data, "mirroring")?, data.display());
+        if !is_marked_or_empty(data, MIRROR)? {
+            return Err(format!(
+                "the data directory {shown} is not empty, and does not belong to a mirror; use \
+                 another --data"
+            ));
+        }
+        write_durably(data, MIRROR, "A mirror keeps its rows here. Nodes do not start here.\n")
+            .map_err(|error| format!("cannot write to {shown}: {error}"))?;
         Ok(lock)
     }
 
@@ -150,6 +166,17 @@ impl DirectoryLock {
         self.file.write_all(line.as_bytes())?;
         self.file.set_len(line.len() as u64)
     }
+}
+
+/// Returns true if a directory has the file `marker`, or no content.
+fn is_marked_or_empty(data: &Path, marker: &str) -> Result<bool, String> {
+    let is_content = |file: fs::DirEntry| {
+        let path = file.path();
+        ![LOCK, LOST_AND_FOUND, marker].iter().any(|name| path.file_stem() == Some(name.as_ref()))
+    };
+    let files =
+        fs::read_dir(data).map_err(|error| format!("cannot read {}: {error}", data.display()))?;
+    Ok(data.join(marker).exists() || !files.flatten().any(is_content))
 }
 
 /// A data directory that a restore writes. Everybody else rejects it until [`Restoring::finish`].

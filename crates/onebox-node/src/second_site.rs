@@ -5,7 +5,7 @@
 //! complete.
 
 mod backend;
-mod primary;
+pub(crate) mod primary;
 
 use std::fs::{self, File};
 use std::io::ErrorKind;

@@ -251,6 +251,12 @@ pub const ELECTION_TICKS_MIN: usize = 3;
 /// Upper bound for the bytes of an entry's header, and of its last record without request, response
 /// and events.
 const ENTRY_OVERHEAD_BYTES: usize = MIB;
+/// Bytes of entries after which a mirror flushes. A restart fetches about as many again.
+pub const MIRROR_REPLAY_BYTES_MAX: u64 = 4 * MIB as u64;
+/// Rows that a mirror passes to its database at once.
+pub const MIRROR_WRITE_ROWS_MAX: u64 = 2_000;
+/// Bytes of rows after which a mirror passes them to its database.
+pub const MIRROR_WRITE_BYTES_MAX: usize = MIB;
 /// Bytes of a row's key. Keys are held in memory and compared often.
 pub const KEY_BYTES_MAX: u32 = 1024;
 /// Microseconds by which a leader's clock may differ from the median clock of the voters.

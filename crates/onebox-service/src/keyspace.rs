@@ -8,7 +8,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use foundationdb_tuple::TuplePack;
+use foundationdb_tuple::{PackResult, TupleDepth, TuplePack, TupleUnpack};
 
 use crate::{Fault, TenantId};
 
@@ -78,6 +78,21 @@ pub fn tenant_of(key: &[u8]) -> Option<TenantId> {
 pub fn pack_onto<T: TuplePack>(value: &T, out: &mut Vec<u8>) {
     // Packing fails only for incomplete versionstamps, which keys never contain.
     let _ = foundationdb_tuple::pack_into(value, out);
+}
+
+/// Decodes a value or tuple at the beginning of `key`, and removes it. Returns `None` if the key
+/// begins with another type.
+pub fn unpack_first<'k, T: TupleUnpack<'k>>(key: &mut &'k [u8]) -> Option<T> {
+    // The library decodes only complete keys, so this type consumes the rest.
+    struct First<'k, T>(&'k [u8], T);
+    impl<'k, T: TupleUnpack<'k>> TupleUnpack<'k> for First<'k, T> {
+        fn unpack(input: &'k [u8], depth: TupleDepth) -> PackResult<(&'k [u8], Self)> {
+            T::unpack(input, depth).map(|(rest, value)| (&[][..], First(rest, value)))
+        }
+    }
+    let First(rest, value) = foundationdb_tuple::unpack(key).ok()?;
+    *key = rest;
+    Some(value)
 }
 
 /// Returns the encoded key of a row or an index entry.

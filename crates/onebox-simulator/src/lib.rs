@@ -24,6 +24,7 @@ mod keyring;
 pub mod linearizability;
 mod machine;
 mod memory_quorum;
+pub mod mirror;
 pub mod moves;
 mod network;
 mod object_store;

@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 
 use onebox_replica::erasure::{self, ErasureCommand};
 use onebox_replica::tenant_move::{MoveCommand, Step};
-use onebox_replica::{Bootstrap, Input, Limits, PeerId, Token};
+use onebox_replica::{Bootstrap, Input, Limits, PeerId, ReplicaConfig, Token};
 use onebox_service::attempt::Reply;
 use onebox_store::NodeId;
+use onebox_store::log::LogEntry;
 use prost::Message;
 
 use self::checks::History;
@@ -78,6 +79,27 @@ pub fn run(seed: u64, counts: &mut Counts) -> Verdict {
             Verdict::Violated(FailedInvariant { invariant, message, at: world.now })
         }
     }
+}
+
+/// The result of a run, for the simulation of a mirror.
+pub(crate) struct CommittedLogs {
+    pub(crate) seed: u64,
+    pub(crate) partitions: usize,
+    pub(crate) keyring: Keyring,
+    pub(crate) config: ReplicaConfig,
+    /// The entries with requests and their partitions, in the order of their commits.
+    pub(crate) entries: Vec<(usize, LogEntry)>,
+}
+
+/// Executes a seed, and returns its logs. [`run`] reports the failures of the seed.
+pub(crate) fn committed_logs(seed: u64) -> CommittedLogs {
+    let (_in_run, mut world) = (InRun::begin(), World::new(seed));
+    let _ = catch(|| world.run());
+    world.machines.iter_mut().for_each(Machine::kill);
+    let (keyring, config) =
+        (Keyring::create(world.plan.is_encrypted), world.machines[0].replica_config(&world.plan));
+    let (partitions, entries) = (world.plan.partitions, world.history.entries);
+    CommittedLogs { seed, partitions, keyring, config, entries }
 }
 
 impl World {

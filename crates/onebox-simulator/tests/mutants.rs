@@ -234,6 +234,23 @@ fn the_simulation_of_moves_finds_its_mutants() {
 }
 
 #[test]
+fn the_simulation_of_a_mirror_finds_its_mutants() {
+    for name in [
+        "mirror does not compare the positions",
+        "mirror ignores a gap",
+        "mirror follows a former owner",
+    ] {
+        enable_mutant(name);
+        // The test `seeds` runs the first seeds without a mutant.
+        let run = |seed| (seed, onebox_simulator::mirror::run(seed, &mut BTreeMap::new()));
+        let (seed, verdict) =
+            (34..=35).map(run).find(|(_, it)| *it != Verdict::Passed).expect(name);
+        println!("{name}: seed {seed}: {verdict}");
+    }
+    enable_mutant("");
+}
+
+#[test]
 fn the_simulation_of_cluster_formation_finds_its_mutants() {
     for name in ["cluster init not announced", "cluster init ignores unreachable peers"] {
         enable_mutant(name);

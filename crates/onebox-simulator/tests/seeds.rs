@@ -329,6 +329,29 @@ fn a_tenant_moves_between_partitions() {
 }
 
 #[test]
+fn a_mirror_has_the_rows_at_its_positions() {
+    let mut counts = onebox_simulator::moves::Counts::new();
+    for seed in 34..=35 {
+        let verdict = onebox_simulator::mirror::run(seed, &mut counts);
+        assert_eq!(verdict, Verdict::Passed, "seed {seed}");
+    }
+    for path in [
+        "commits without a reply",
+        "kills",
+        "lost directories",
+        "moved tenants",
+        "new timelines",
+        "power losses",
+        "removed tenants",
+        "replaced mirrors",
+        "restored databases",
+        "trimmed logs",
+    ] {
+        assert!(counts.contains_key(path), "{path}: {counts:?}");
+    }
+}
+
+#[test]
 fn nodes_form_exactly_one_cluster() {
     for seed in 1..=2_000 {
         assert_eq!(onebox_simulator::formation::run(seed), Verdict::Passed, "seed {seed}");

@@ -121,6 +121,11 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
             name,
             with_settings(&|settings| commands::export::run(&service, settings, arguments)),
         ),
+        #[cfg(any(feature = "postgres", feature = "sqlite"))]
+        Some(("mirror", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::mirror::run(&service, settings, arguments)),
+        ),
         Some(("demo", arguments)) => {
             exit_code(name, commands::demo::run(&service, load, arguments))
         }
@@ -283,6 +288,8 @@ pub(crate) fn command(name: &'static str) -> Command {
             Command::new("schema")
                 .about("Prints the methods, events, refusals and tables of the service"),
         );
+    #[cfg(any(feature = "postgres", feature = "sqlite"))]
+    let command = command.subcommand(commands::mirror::command());
     #[cfg(feature = "sqlite")]
     let writing_databases = [commands::explore::command(), commands::export::command()];
     #[cfg(not(feature = "sqlite"))]

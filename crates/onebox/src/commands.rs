@@ -9,6 +9,8 @@ pub(crate) mod call;
 mod call_stream;
 pub(crate) mod client;
 pub(crate) mod cluster;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod columns;
 pub(crate) mod demo;
 pub(crate) mod events;
 #[cfg(feature = "sqlite")]
@@ -21,6 +23,10 @@ pub(crate) mod keys;
 mod local_node;
 pub(crate) mod log;
 pub(crate) mod messages;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+pub(crate) mod mirror;
+#[cfg(feature = "parquet")]
+mod parquet;
 mod remote_specs;
 pub(crate) mod replay;
 pub(crate) mod run_specs;

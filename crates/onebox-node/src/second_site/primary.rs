@@ -1,4 +1,4 @@
-//! The connections of a second site to the leaders of its primary.
+//! The connections of a second site or a mirror to the leaders of its primary.
 //!
 //! Only a leader of the followed timeline counts, because other nodes may lag without noticing.
 
@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use onebox_replica::archive::follower::Primary;
+use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
 use onebox_replica::{PeerId, TimelineId};
 use onebox_service::Schema;
 use onebox_store::LogIndex;
@@ -26,7 +27,7 @@ const SKIP_FACTOR: u32 = 10;
 /// The length of a pause between two attempts of a promotion.
 const PAUSE_HEARTBEATS: u64 = 5;
 
-pub(super) struct Leaders {
+pub(crate) struct Leaders {
     schema: &'static Schema,
     settings: Settings,
     timeline: TimelineId,
@@ -41,7 +42,7 @@ pub(super) struct Leaders {
 }
 
 impl Leaders {
-    pub(super) fn new(
+    pub(crate) fn new(
         schema: &'static Schema,
         settings: &Settings,
         timeline: TimelineId,
@@ -99,6 +100,23 @@ impl Leaders {
         let errors = errors.iter().map(|(address, error)| format!("{address}: {error}"));
         let errors = errors.reduce(|all, error| format!("{all}; {error}"));
         Err(errors.unwrap_or_else(|| "--primary is not set".to_owned()))
+    }
+
+    /// Returns the requested chunk of the leader's snapshot, or the first chunk of another one.
+    pub(crate) fn snapshot_chunk(
+        &mut self,
+        partition: u32,
+        request: SnapshotRequest,
+    ) -> Result<SnapshotChunk, String> {
+        let address = self.leaders.get(&partition).ok_or("the leader is unknown")?.clone();
+        let body = PeerBody::SnapshotRequest(request.clone());
+        let take = |body| {
+            let PeerBody::SnapshotChunk(chunk) = body else { return Ok(None) };
+            let is_same = chunk.snapshot_index == request.snapshot_index;
+            let after_key = if is_same { &request.after_key[..] } else { &[] };
+            Ok((chunk.after_key == after_key).then_some(chunk))
+        };
+        self.request(&address, async |leader| leader.request(partition, body, take).await)
     }
 
     /// Sends a request. A failure closes the connection.

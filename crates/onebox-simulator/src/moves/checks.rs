@@ -7,6 +7,7 @@ use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::tenant_move::{Location, Residence, is_moving};
 use onebox_service::{Keyspace, TenantId, Time, execute, keyspace};
+use onebox_store::log::LogEntry;
 use onebox_store::state::View;
 use onebox_store::{LogIndex, Term};
 
@@ -30,6 +31,8 @@ const MOVES_END: &str = "moves end, and leave one copy";
 pub(super) struct History {
     pub(super) operations: Vec<Operation>,
     pub(super) messages: Messages,
+    /// The committed entries with requests, and their partitions.
+    pub(super) entries: Vec<(usize, LogEntry)>,
     logged: BTreeMap<(usize, LogIndex, Term), Vec<u8>>,
     applied: BTreeMap<usize, AppliedEntries>,
     event_numbers: EventNumbers,
@@ -62,6 +65,8 @@ impl History {
                 && let Some(data) = self.logged.remove(&(id.partition, entry.index, entry.term))
             {
                 self.committed(id.partition as u32, entry.index, &data)?;
+                let (index, term) = (entry.index, entry.term);
+                self.entries.push((id.partition, LogEntry { index, term, kind: KIND_DATA, data }));
             }
         }
         Ok(())

@@ -103,6 +103,15 @@ impl State {
         self.open.writes.iter().map(|write| self.active.key(write.row))
     }
 
+    /// Returns the keys of all writes in the entries in flight, in order. Empty during replay.
+    pub fn sealed_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.in_flight.iter().flat_map(|entry| {
+            let previous = self.previous.as_ref().filter(|it| it.number == entry.memtable);
+            let memtable = previous.map_or(&self.active, |previous| &*previous.rows);
+            entry.writes.iter().map(move |write| memtable.key(write.row))
+        })
+    }
+
     /// Returns the bytes by which the open entry has enlarged the [counted](usage::is_counted) rows.
     pub fn growth(&self) -> i64 {
         self.open.growth

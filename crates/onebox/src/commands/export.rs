@@ -1,10 +1,11 @@
-//! `export`: writes the rows of a running cluster, or of an archived moment, to a SQLite database.
+//! `export`: writes the rows of a running cluster, or of an archived moment, to a SQLite database
+//! or to Parquet files.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::archive::{RestoreOptions, Target};
 use onebox_node::{Settings, backup};
 use onebox_service::Service;
@@ -20,14 +21,14 @@ const ARCHIVE_FLAGS: [&str; 3] = ["target", "from", "timeline"];
 
 pub(crate) fn command() -> Command {
     Command::new("export")
-        .about("Writes the current or former rows of a tenant to a SQLite database")
+        .about("Writes the current or former rows of a tenant to SQLite or Parquet")
         .arg(
             Arg::new("out")
                 .long("out")
                 .value_name("FILE")
                 .required(true)
                 .value_parser(value_parser!(PathBuf))
-                .help("The database file; FILE.data is a temporary directory"),
+                .help("The database, or a new directory for --parquet; FILE.data is temporary"),
         )
         .arg(
             Arg::new("tenant")
@@ -36,6 +37,18 @@ pub(crate) fn command() -> Command {
                 .default_value("default")
                 .help("Tenant whose rows are written"),
         )
+        .args([
+            Arg::new("parquet")
+                .long("parquet")
+                .action(ArgAction::SetTrue)
+                .help("Writes one Parquet file for each table"),
+            Arg::new("all-tenants")
+                .long("all-tenants")
+                .action(ArgAction::SetTrue)
+                .requires("parquet")
+                .conflicts_with("tenant")
+                .help("Writes the rows of all tenants"),
+        ])
         .arg(at().conflicts_with_all(ARCHIVE_FLAGS))
         .args([
             archive::target("until").help("Reads this moment from the archive, see `restore --at`"),
@@ -51,7 +64,16 @@ pub(crate) fn run(
 ) -> Result<ExitCode, String> {
     let out = arguments.get_one::<PathBuf>("out").expect("clap requires it");
     let tenant = arguments.get_one::<String>("tenant").expect("it has a default");
+    // Without its last slash, a directory is not the parent of the temporary one.
+    let out = &out.components().collect::<PathBuf>();
     let data = &PathBuf::from(format!("{}.data", out.display()));
+    let is_parquet = arguments.get_flag("parquet");
+    if is_parquet && !cfg!(feature = "parquet") {
+        return Err("--parquet needs the feature \"parquet\" of onebox in Cargo.toml".to_owned());
+    }
+    if is_parquet && out.exists() {
+        return Err(format!("{} exists already; choose another --out", out.display()));
+    }
     if data.exists() {
         return Err(format!(
             "{} exists already, perhaps from an interrupted export; remove it, or choose another \
@@ -69,7 +91,14 @@ pub(crate) fn run(
             report.print(|| describe_progress(progress));
         })
     };
-    let written = copied.and_then(|()| write(service, settings, tenant, (data, out)));
+    let written = copied.and_then(|()| {
+        #[cfg(feature = "parquet")]
+        if is_parquet {
+            let tenant = (!arguments.get_flag("all-tenants")).then_some(&tenant[..]);
+            return write_parquet(service, settings, tenant, (data, out));
+        }
+        write(service, settings, tenant, (data, out))
+    });
     let removed = if data.exists() { std::fs::remove_dir_all(data) } else { Ok(()) };
     print(&format!("wrote {}: {}\n", out.display(), written?))?;
     removed.map_err(|error| format!("cannot remove {}: {error}", data.display()))?;
@@ -89,4 +118,34 @@ fn write(
     let (_, (entry, rows)) = read.map_err(|error| error.to_string())?;
     sqlite::write(out, &sqlite::tables(&Catalogue::new(service.schema()), &rows)?)?;
     Ok(format!("{} rows as of entry {entry}, of the tenant {tenant}", grouped(rows.len() as u64)))
+}
+
+/// Writes the rows of a tenant, or of all tenants, to Parquet files. Returns a summary.
+#[cfg(feature = "parquet")]
+fn write_parquet(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    tenant: Option<&str>,
+    (data, out): (&Path, &Path),
+) -> Result<String, String> {
+    let mut files = super::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
+    let (mut tenants, mut report) = (0, Report::begin());
+    let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
+        tenants += 1;
+        files.add(space, (name, id), &mut |rows| {
+            report.print(|| format!("{} rows written\n", grouped(rows)));
+        })
+    };
+    let read = match tenant {
+        Some(name) => onebox_node::read_offline(service, data, settings, name, |view, id| {
+            Ok(add(view, name, id))
+        })
+        .and_then(|(_, added)| Ok(added?)),
+        None => onebox_node::read_all_offline(service, data, settings, |view, name, id| {
+            add(view, name, id)
+        }),
+    };
+    read.map_err(|error| error.to_string())?;
+    let of = tenant.map_or_else(|| format!("{tenants} tenants"), |it| format!("the tenant {it}"));
+    Ok(format!("{} rows of {of}", grouped(files.finish(out)?)))
 }

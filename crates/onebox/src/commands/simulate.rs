@@ -105,6 +105,11 @@ pub(crate) fn command() -> Command {
             flag("moves", "Simulate a tenant of the register service that moves between partitions")
                 .conflicts_with_all(NOT_WITH_MOVES),
         )
+        .arg(
+            flag("mirror", "Simulate a SQL mirror of the register service")
+                .conflicts_with_all(NOT_WITH_MOVES)
+                .conflicts_with("moves"),
+        )
         .arg(flag("specs", "Send the requests of the service's specs instead of its workload"))
         .arg(flag(
             "hash",
@@ -155,7 +160,10 @@ pub(crate) fn run_command(
     let name = service.schema().name;
     let job = parse(arguments)?;
     if arguments.get_flag("moves") {
-        return simulate_moves(name, &job);
+        return simulate_apart(name, &job, "moves", moves::run);
+    }
+    if arguments.get_flag("mirror") {
+        return simulate_apart(name, &job, "mirror", onebox_simulator::mirror::run);
     }
     let registers = || Box::new(RegisterWorkload::default()) as Box<dyn Workload>;
     let specs =
@@ -231,14 +239,20 @@ pub(crate) fn run_command(
     Ok(ExitCode::FAILURE)
 }
 
-fn simulate_moves(name: &str, job: &Job) -> Result<ExitCode, String> {
+/// Runs a simulation that has a flag of its own.
+fn simulate_apart(
+    name: &str,
+    job: &Job,
+    flag: &str,
+    run: fn(u64, &mut moves::Counts) -> Verdict,
+) -> Result<ExitCode, String> {
     panics::install_hook();
     let (began, mut counts) = (Instant::now(), moves::Counts::new());
     for index in (0..job.seeds).take_while(|_| !job.is_over_budget(began)) {
         let seed = job.options.seed.wrapping_add(index);
-        let verdict = moves::run(seed, &mut counts);
+        let verdict = run(seed, &mut counts);
         if verdict != Verdict::Passed {
-            let replay = format!("{name} simulate --moves --seed {seed} --seeds 1");
+            let replay = format!("{name} simulate --{flag} --seed {seed} --seeds 1");
             print(&format!("seed {seed}: {verdict}\nreplay: {replay}\n"))?;
             return Ok(ExitCode::FAILURE);
         }

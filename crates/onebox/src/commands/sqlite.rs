@@ -1,7 +1,7 @@
 //! Writes the rows of a tenant to a SQLite database, with one table for each table of the schema.
 //!
 //! Integers are INTEGER. A column with a value above 2^63 - 1 is TEXT. Lists, maps and messages are
-//! JSON. An absent field is NULL.
+//! JSON. Times are text in the format of RFC 3339. An absent field is NULL.
 
 use std::fs;
 use std::path::Path;
@@ -9,11 +9,11 @@ use std::path::Path;
 use onebox_service::keyspace;
 use onebox_service::service::TableInfo;
 use onebox_spec::Catalogue;
-use onebox_spec::catalogue::decode;
 use onebox_spec::sandbox::TenantRows;
-use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
 use rusqlite::Connection;
-use rusqlite::types::Value as Cell;
+use rusqlite::types::Value;
+
+use super::columns::{Cell, ColumnType, Layout, quoted};
 
 /// Marks the databases that this module writes ("1box"), so that it overwrites no others.
 const APPLICATION_ID: i32 = 0x3162_6f78;
@@ -24,7 +24,7 @@ const APPLICATION_ID_OFFSET: usize = 68;
 pub(crate) struct SqlTable {
     info: &'static TableInfo,
     columns: Vec<(String, &'static str)>,
-    rows: Vec<Vec<Cell>>,
+    rows: Vec<Vec<Value>>,
 }
 
 /// Returns the tables of a tenant.
@@ -40,88 +40,49 @@ fn table(
     info: &'static TableInfo,
     rows: &TenantRows,
 ) -> Result<SqlTable, String> {
-    let message = catalogue.message(info.row);
-    let mut fields: Vec<FieldDescriptor> = message.fields().collect();
-    fields.sort_by_key(FieldDescriptor::number);
+    let layout = Layout::new(catalogue, info);
     let mut head = Vec::new();
     // Index 0 of a table holds its rows.
     keyspace::pack_onto(&(info.id, 0_u32), &mut head);
     let own = rows.iter().filter(|(key, _)| key.starts_with(&head));
-    let decoded =
-        own.map(|(_, value)| decode(message.clone(), value)).collect::<Result<Vec<_>, _>>()?;
-    let is_large = |field: &FieldDescriptor| {
-        decoded.iter().any(|row| match &*row.get_field(field) {
-            Value::U64(number) => i64::try_from(*number).is_err(),
-            _ => false,
-        })
-    };
-    let large: Vec<bool> = fields.iter().map(is_large).collect();
-    let columns = fields.iter().zip(&large).map(|(field, large)| {
-        (field.name().to_owned(), if *large { "TEXT" } else { type_of(field) })
+    let decoded = own.map(|(_, row)| layout.cells(row)).collect::<Result<Vec<_>, _>>()?;
+    let is_large = |cell: &Cell| matches!(cell, Cell::Unsigned(it) if i64::try_from(*it).is_err());
+    let has_large = |at: usize| decoded.iter().any(|row| is_large(&row[at]));
+    let large: Vec<bool> = (0..layout.columns.len()).map(has_large).collect();
+    let columns = layout.columns.iter().zip(&large).map(|(column, large)| {
+        (column.field.name().to_owned(), if *large { "TEXT" } else { type_name(column.kind) })
     });
-    let row = |row: &DynamicMessage| {
-        fields.iter().zip(&large).map(|(field, large)| cell(row, field, *large)).collect()
+    let cell = |(cell, large): (Cell, &bool)| match cell {
+        Cell::Unsigned(number) if *large => Value::Text(number.to_string()),
+        cell => value(cell),
     };
-    Ok(SqlTable { info, columns: columns.collect(), rows: decoded.iter().map(row).collect() })
+    let rows = decoded.into_iter().map(|row| row.into_iter().zip(&large).map(cell).collect());
+    Ok(SqlTable { info, columns: columns.collect(), rows: rows.collect() })
 }
 
-fn type_of(field: &FieldDescriptor) -> &'static str {
-    if field.is_list() || field.is_map() {
-        return "TEXT";
-    }
-    match field.kind() {
-        Kind::Double | Kind::Float => "REAL",
-        Kind::String | Kind::Enum(_) | Kind::Message(_) => "TEXT",
-        Kind::Bytes => "BLOB",
-        Kind::Bool
-        | Kind::Int32
-        | Kind::Int64
-        | Kind::Uint32
-        | Kind::Uint64
-        | Kind::Sint32
-        | Kind::Sint64
-        | Kind::Fixed32
-        | Kind::Fixed64
-        | Kind::Sfixed32
-        | Kind::Sfixed64 => "INTEGER",
+pub(crate) fn type_name(kind: ColumnType) -> &'static str {
+    match kind {
+        ColumnType::Bool | ColumnType::Int32 | ColumnType::Int64 | ColumnType::Uint64 => "INTEGER",
+        ColumnType::Float | ColumnType::Double => "REAL",
+        ColumnType::Text | ColumnType::Time | ColumnType::Json => "TEXT",
+        ColumnType::Bytes => "BLOB",
     }
 }
 
-fn cell(row: &DynamicMessage, field: &FieldDescriptor, large: bool) -> Cell {
-    if field.supports_presence() && !row.has_field(field) {
-        return Cell::Null;
+pub(crate) fn value(cell: Cell) -> Value {
+    match cell {
+        Cell::Null => Value::Null,
+        Cell::Bool(value) => Value::Integer(value.into()),
+        Cell::Integer(number) => Value::Integer(number),
+        // An INTEGER column would round the digits of a large number if they were text.
+        Cell::Unsigned(number) => i64::try_from(number)
+            .map_or_else(|_| Value::Blob(number.to_string().into_bytes()), Value::Integer),
+        Cell::Real(number) => Value::Real(number),
+        Cell::Text(text) => Value::Text(text),
+        Cell::Bytes(bytes) => Value::Blob(bytes),
+        Cell::Time(time) => Value::Text(time.to_string()),
+        Cell::Json(value) => Value::Text(value.to_string()),
     }
-    match &*row.get_field(field) {
-        Value::Bool(value) => Cell::Integer(i64::from(*value)),
-        Value::I32(value) => Cell::Integer(i64::from(*value)),
-        Value::I64(value) => Cell::Integer(*value),
-        Value::U32(value) => Cell::Integer(i64::from(*value)),
-        Value::U64(value) if large => Cell::Text(value.to_string()),
-        Value::U64(value) => {
-            Cell::Integer(i64::try_from(*value).expect("a column with a larger number is text"))
-        }
-        Value::F32(value) => Cell::Real(f64::from(*value)),
-        Value::F64(value) => Cell::Real(*value),
-        Value::String(value) => Cell::Text(value.clone()),
-        Value::Bytes(value) => Cell::Blob(value.to_vec()),
-        Value::EnumNumber(number) => match field.kind() {
-            Kind::Enum(kind) => Cell::Text(
-                kind.get_value(*number)
-                    .map_or_else(|| number.to_string(), |value| value.name().to_owned()),
-            ),
-            _ => Cell::Integer(i64::from(*number)),
-        },
-        Value::Message(_) | Value::List(_) | Value::Map(_) => Cell::Text(json(row, field)),
-    }
-}
-
-/// Returns the JSON value of a field.
-fn json(row: &DynamicMessage, field: &FieldDescriptor) -> String {
-    let mut alone = DynamicMessage::new(prost_reflect::ReflectMessage::descriptor(row));
-    alone.set_field(field, row.get_field(field).into_owned());
-    let whole = serde_json::to_value(&alone).unwrap_or_default();
-    let empty = if field.is_list() { "[]" } else { "{}" };
-    whole.get(field.json_name()).map_or_else(|| empty.to_owned(), ToString::to_string)
 }
 
 /// Writes a database. Replaces a file only if this function wrote it.
@@ -235,16 +196,12 @@ impl SqlTable {
     }
 }
 
-fn cell_text(cell: &Cell) -> String {
+fn cell_text(cell: &Value) -> String {
     match cell {
-        Cell::Null => "NULL".to_owned(),
-        Cell::Integer(number) => number.to_string(),
-        Cell::Real(number) => number.to_string(),
-        Cell::Text(text) => text.replace(['\n', '\r'], " "),
-        Cell::Blob(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+        Value::Null => "NULL".to_owned(),
+        Value::Integer(number) => number.to_string(),
+        Value::Real(number) => number.to_string(),
+        Value::Text(text) => text.replace(['\n', '\r'], " "),
+        Value::Blob(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
     }
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }

@@ -1,20 +1,24 @@
-//! Takes the place of `explore` and `export` in a binary without the feature `sqlite`.
+//! Takes the place of `explore`, `export` and `mirror` in a binary without the feature `sqlite`.
 
 use std::process::ExitCode;
 
 use clap::{Arg, Command};
 
 /// The commands that write a SQLite database.
-pub(crate) const NAMES: [&str; 2] = ["explore", "export"];
+pub(crate) const NAMES: &[&str] = match cfg!(feature = "postgres") {
+    true => &["explore", "export"],
+    false => &["explore", "export", "mirror"],
+};
 
 pub(crate) fn commands() -> impl Iterator<Item = Command> {
     let rest = Arg::new("arguments").num_args(0..).allow_hyphen_values(true).trailing_var_arg(true);
-    NAMES.into_iter().map(move |name| Command::new(name).hide(true).arg(rest.clone()))
+    NAMES.iter().map(move |name| Command::new(*name).hide(true).arg(rest.clone()))
 }
 
 pub(crate) fn run(name: &str) -> Result<ExitCode, String> {
+    let other = if name == "mirror" { ". PostgreSQL needs the feature \"postgres\"" } else { "" };
     Err(format!(
         "`{name}` writes a SQLite database, and this binary was built without SQLite. Add the \
-         feature to Cargo.toml: onebox = {{ ..., features = [\"sqlite\"] }}"
+         feature to Cargo.toml: onebox = {{ ..., features = [\"sqlite\"] }}{other}"
     ))
 }

@@ -35,6 +35,7 @@ mod load;
 mod logins;
 mod memory_quorum;
 mod messages;
+mod mirror;
 mod network;
 mod new_cluster;
 mod next_version;

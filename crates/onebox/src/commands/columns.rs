@@ -1,0 +1,210 @@
+//! Maps the tables of a schema to typed columns, for SQLite, PostgreSQL and Parquet.
+//!
+//! Invariant: different primary keys have different cells, and none of these cells is NULL.
+
+use std::ops::RangeInclusive;
+
+use onebox_service::keyspace::unpack_first as next;
+use onebox_service::service::TableInfo;
+use onebox_spec::Catalogue;
+use onebox_spec::catalogue::decode;
+use prost_reflect::prost_types::Timestamp;
+use prost_reflect::{
+    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value,
+};
+
+/// The column with the name of the tenant.
+pub(crate) const TENANT: &str = "tenant";
+/// The names of the tenant's column and of the system columns of PostgreSQL.
+const RESERVED_COLUMNS: [&str; 7] = [TENANT, "tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
+/// PostgreSQL truncates longer names.
+const NAME_BYTES_MAX: usize = 63;
+/// The seconds of the years 1 to 9999, which are valid in a `google.protobuf.Timestamp`.
+const VALID_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ColumnType {
+    Bool,
+    Int32,
+    Int64,
+    Uint64,
+    Float,
+    Double,
+    Text,
+    Bytes,
+    Time,
+    Json,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Cell {
+    Null,
+    Bool(bool),
+    Integer(i64),
+    Unsigned(u64),
+    Real(f64),
+    Text(String),
+    Bytes(Vec<u8>),
+    Time(Timestamp),
+    Json(serde_json::Value),
+}
+
+pub(crate) struct Column {
+    pub(crate) field: FieldDescriptor,
+    /// A name that is valid beside the column [`TENANT`].
+    pub(crate) name: String,
+    pub(crate) kind: ColumnType,
+    is_key: bool,
+}
+
+/// The columns of a table, in the order of their field numbers.
+pub(crate) struct Layout {
+    pub(crate) info: &'static TableInfo,
+    pub(crate) columns: Vec<Column>,
+    message: MessageDescriptor,
+}
+
+impl Layout {
+    pub(crate) fn new(catalogue: &Catalogue, info: &'static TableInfo) -> Layout {
+        let message = catalogue.message(info.row);
+        let mut fields: Vec<FieldDescriptor> = message.fields().collect();
+        fields.sort_by_key(FieldDescriptor::number);
+        let mut taken = RESERVED_COLUMNS.map(str::to_owned).to_vec();
+        let column = |field: FieldDescriptor| {
+            let is_key = info.key.iter().any(|key| key.name == field.name());
+            let name = free_name(field.name(), field.number(), &mut taken);
+            Column { name, kind: type_of(&field, is_key), field, is_key }
+        };
+        Layout { info, columns: fields.into_iter().map(column).collect(), message }
+    }
+
+    /// Returns the columns of the primary key, in its order.
+    pub(crate) fn key(&self) -> impl Iterator<Item = &Column> {
+        let column = |name| self.columns.iter().find(move |column| column.field.name() == name);
+        self.info.key.iter().filter_map(move |key| column(key.name))
+    }
+
+    /// Returns the cells of an encoded row.
+    pub(crate) fn cells(&self, row: &[u8]) -> Result<Vec<Cell>, String> {
+        let row = decode(self.message.clone(), row)?;
+        Ok(self.columns.iter().map(|column| column.cell(&row)).collect())
+    }
+
+    /// Returns the cells of an encoded primary key.
+    pub(crate) fn key_cells(&self, mut key: &[u8]) -> Result<Vec<Cell>, String> {
+        let cell = |column: &Column| {
+            let value = unpack(&column.field.kind(), &mut key)
+                .ok_or_else(|| format!("cannot decode a key of {}", self.info.name))?;
+            let mut row = DynamicMessage::new(self.message.clone());
+            row.set_field(&column.field, value);
+            Ok(column.cell(&row))
+        };
+        self.key().map(cell).collect()
+    }
+}
+
+/// Returns `name`, or its beginning and `number` if the name is taken or too long.
+pub(crate) fn free_name(name: &str, number: u32, taken: &mut Vec<String>) -> String {
+    let (mut free, mut suffix) = (name.to_owned(), String::new());
+    // SQLite ignores the case of names.
+    while free.len() > NAME_BYTES_MAX || taken.iter().any(|it| it.eq_ignore_ascii_case(&free)) {
+        suffix += &format!("_{number}");
+        let kept = name.floor_char_boundary(NAME_BYTES_MAX.saturating_sub(suffix.len()));
+        free = format!("{}{suffix}", &name[..kept]);
+    }
+    taken.push(free.clone());
+    free
+}
+
+/// Returns a name as an identifier of SQL.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+fn type_of(field: &FieldDescriptor, is_key: bool) -> ColumnType {
+    match field.kind() {
+        _ if field.is_list() || field.is_map() => ColumnType::Json,
+        Kind::Bool => ColumnType::Bool,
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => ColumnType::Int32,
+        Kind::Uint32 | Kind::Fixed32 | Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
+            ColumnType::Int64
+        }
+        Kind::Uint64 | Kind::Fixed64 => ColumnType::Uint64,
+        Kind::Float => ColumnType::Float,
+        Kind::Double => ColumnType::Double,
+        Kind::String | Kind::Enum(_) => ColumnType::Text,
+        Kind::Bytes => ColumnType::Bytes,
+        // The time types have microseconds, in which two keys could be equal.
+        Kind::Message(_) if is_key => ColumnType::Text,
+        Kind::Message(it) if it.full_name() == "google.protobuf.Timestamp" => ColumnType::Time,
+        Kind::Message(_) => ColumnType::Json,
+    }
+}
+
+impl Column {
+    fn cell(&self, row: &DynamicMessage) -> Cell {
+        let field = &self.field;
+        if field.supports_presence() && !row.has_field(field) && !self.is_key {
+            return Cell::Null;
+        }
+        match &*row.get_field(field) {
+            Value::Bool(value) => Cell::Bool(*value),
+            Value::I32(value) => Cell::Integer(i64::from(*value)),
+            Value::I64(value) => Cell::Integer(*value),
+            Value::U32(value) => Cell::Integer(i64::from(*value)),
+            Value::U64(value) => Cell::Unsigned(*value),
+            Value::F32(value) => Cell::Real(f64::from(*value)),
+            Value::F64(value) => Cell::Real(*value),
+            Value::String(value) => Cell::Text(value.clone()),
+            Value::Bytes(value) => Cell::Bytes(value.to_vec()),
+            Value::EnumNumber(number) => {
+                let value = field.kind().as_enum().and_then(|kind| kind.get_value(*number));
+                Cell::Text(value.map_or_else(|| number.to_string(), |it| it.name().to_owned()))
+            }
+            Value::Message(time) if self.kind != ColumnType::Json => {
+                let time: Timestamp = time.transcode_to().unwrap_or_default();
+                let is_valid = VALID_SECONDS.contains(&time.seconds)
+                    && (0..1_000_000_000).contains(&time.nanos);
+                match (self.is_key, is_valid) {
+                    (false, true) => Cell::Time(time),
+                    (false, false) => Cell::Null,
+                    (true, true) => Cell::Text(time.to_string()),
+                    (true, false) => Cell::Text(format!("{}s {}ns", time.seconds, time.nanos)),
+                }
+            }
+            Value::Message(_) | Value::List(_) | Value::Map(_) => json(row, field),
+        }
+    }
+}
+
+/// Returns the JSON value of a field, or NULL if it has none, like a time after the year 9999.
+fn json(row: &DynamicMessage, field: &FieldDescriptor) -> Cell {
+    let mut alone = DynamicMessage::new(row.descriptor());
+    alone.set_field(field, row.get_field(field).into_owned());
+    let Ok(mut whole) = serde_json::to_value(&alone) else { return Cell::Null };
+    let empty = || if field.is_list() { serde_json::json!([]) } else { serde_json::json!({}) };
+    Cell::Json(whole.get_mut(field.json_name()).map_or_else(empty, serde_json::Value::take))
+}
+
+/// Removes the first field from an encoded key.
+fn unpack(kind: &Kind, key: &mut &[u8]) -> Option<Value> {
+    Some(match kind {
+        Kind::Bool => Value::Bool(next(key)?),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Value::I32(next(key)?),
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(next(key)?),
+        Kind::Uint32 | Kind::Fixed32 => Value::U32(next(key)?),
+        Kind::Uint64 | Kind::Fixed64 => Value::U64(next(key)?),
+        Kind::Float => Value::F32(next(key)?),
+        Kind::Double => Value::F64(next(key)?),
+        Kind::String => Value::String(next(key)?),
+        Kind::Bytes => Value::Bytes(next::<Vec<u8>>(key)?.into()),
+        Kind::Enum(_) => Value::EnumNumber(next(key)?),
+        // The only message in keys is `google.protobuf.Timestamp`.
+        Kind::Message(message) => {
+            let mut time = DynamicMessage::new(message.clone());
+            time.set_field_by_number(1, Value::I64(next(key)?));
+            time.set_field_by_number(2, Value::I32(next(key)?));
+            Value::Message(time)
+        }
+    })
+}

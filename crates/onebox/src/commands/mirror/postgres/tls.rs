@@ -1,0 +1,96 @@
+//! The options `sslmode` and `sslrootcert` of a PostgreSQL URL.
+//!
+//! As in libpq, `prefer` and `require` accept any certificate unless `sslrootcert` is set.
+
+use std::sync::Arc;
+
+use hyper_rustls::ConfigBuilderExt;
+use percent_encoding::percent_decode_str;
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::{
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+
+/// Returns the URL without the options that tokio-postgres lacks, and the configuration for them.
+pub(super) fn split_options(url: &str) -> Result<(String, ClientConfig), String> {
+    let (credentials, rest) = url.split_at(url.find('@').unwrap_or(0));
+    let (address, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let (mut kept, mut must_verify, mut authorities) = (Vec::new(), false, None);
+    for option in query.split('&').filter(|option| !option.is_empty()) {
+        match option.split_once('=') {
+            Some(("sslmode", "verify-full" | "verify-ca")) | Some(("sslrootcert", "system")) => {
+                must_verify = true;
+            }
+            Some(("sslrootcert", file)) => authorities = Some(read_authorities(file)?),
+            Some(_) | None => kept.push(option),
+        }
+    }
+    kept.extend(must_verify.then_some("sslmode=require"));
+    let builder = ClientConfig::builder();
+    let builder = match authorities {
+        Some(authorities) => builder.with_root_certificates(authorities),
+        None if must_verify => builder.with_native_roots().map_err(|error| {
+            format!("cannot read the system's certificates: {error}; set sslrootcert in --to")
+        })?,
+        None => {
+            let algorithms = builder.crypto_provider().signature_verification_algorithms;
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer(algorithms)))
+        }
+    };
+    Ok((format!("{credentials}{address}?{}", kept.join("&")), builder.with_no_client_auth()))
+}
+
+fn read_authorities(file: &str) -> Result<RootCertStore, String> {
+    let file = percent_decode_str(file).decode_utf8_lossy();
+    let failed = |error: &dyn std::fmt::Display| format!("cannot read sslrootcert {file}: {error}");
+    let mut authorities = RootCertStore::empty();
+    for certificate in CertificateDer::pem_file_iter(&*file).map_err(|error| failed(&error))? {
+        let certificate = certificate.map_err(|error| failed(&error))?;
+        authorities.add(certificate).map_err(|error| failed(&error))?;
+    }
+    if authorities.is_empty() { Err(failed(&"it has no PEM certificate")) } else { Ok(authorities) }
+}
+
+/// Checks only that the server has the key of its certificate.
+#[derive(Debug)]
+struct AnyServer(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for AnyServer {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
