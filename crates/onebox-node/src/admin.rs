@@ -46,7 +46,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 const ALREADY_ACTIVE: &str = "is already active";
 
 /// The status of one partition of a cluster, as one node reports it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterStatus {
     /// The name of the cluster.
     pub cluster: String,

@@ -4,6 +4,7 @@
 
 #[cfg(feature = "cloud")]
 mod cloud_store;
+pub mod compaction;
 mod folder_store;
 pub mod replay;
 mod restore;

@@ -293,6 +293,7 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::Usage(_)
                 | RequestBody::ChangeQuota(_)
                 | RequestBody::Erasure(_)
+                | RequestBody::Migrate(_)
                 | RequestBody::Report(())
                 | RequestBody::LeaderStatus(_)
                 | RequestBody::Events(_)

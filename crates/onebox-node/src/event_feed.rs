@@ -100,6 +100,8 @@ struct Part {
     last: LogIndex,
     events: Vec<FeedEvent>,
     bytes: usize,
+    /// The entries up to `last` are given up, so their events are missing.
+    is_given_up: bool,
 }
 
 struct FeedEvent {
@@ -239,6 +241,15 @@ impl EventFeed {
                 return Ok(EventsPage { events, next, is_at_end });
             }
             let part = self.part(handle, format, next.entry, committed).await?;
+            // The beginning is the oldest event that is left. Any other reader would miss events.
+            if part.is_given_up && next.entry > LogIndex(1) {
+                let message = format!(
+                    "the events after this position are given up, at least up to log entry {}; \
+                     read again from the beginning, which is the oldest remaining event",
+                    part.last
+                );
+                return Err(Refusal::platform(Code::OutOfRange, message));
+            }
             let after = next;
             for event in part.events.iter().filter(|event| event.is_in(&read, after)) {
                 next = EventPosition { entry: event.entry, number: event.number };
@@ -308,6 +319,10 @@ impl EventFeed {
         let chunk =
             self.read_entries(handle, lane, entry, committed.max(handle.published())).await?;
         *last_read = Some(Instant::now());
+        if let Some(missing) = chunk.missing.as_ref().filter(|missing| missing.is_given_up) {
+            let (last, events) = (LogIndex(missing.last), Vec::new());
+            return Ok(Arc::new(Part { last, events, bytes: 0, is_given_up: true }));
+        }
         let begins = chunk.entries.first().is_some_and(|first| first.index == entry.0);
         let last = chunk.entries.last().filter(|_| begins && chunk.missing.is_none());
         let Some(last) = last.map(|last| LogIndex(last.index)) else {
@@ -321,7 +336,7 @@ impl EventFeed {
         let decoded = decode(handle, format, &keys, &chunk.entries);
         let events = decoded.map_err(|what| Refusal::platform(Code::Internal, what))?;
         let bytes = size_of::<Part>() + events.iter().map(FeedEvent::bytes).sum::<usize>();
-        let part = Arc::new(Part { last, events, bytes });
+        let part = Arc::new(Part { last, events, bytes, is_given_up: false });
         lock(&self.parts).add(entry, Arc::clone(&part));
         Ok(part)
     }

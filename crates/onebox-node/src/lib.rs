@@ -34,6 +34,7 @@ mod handle;
 mod identity;
 mod keyring;
 mod metrics;
+pub mod migration;
 pub mod mirror;
 mod mover;
 mod node;

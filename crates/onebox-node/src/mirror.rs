@@ -15,11 +15,13 @@ use onebox_replica::archive::follower::Primary;
 use onebox_replica::mirror::{Cluster, Mirror, Progress, Source, Stop};
 pub use onebox_replica::mirror::{Commit, Database, Header, Owner, Position, Row, Target, Tenants};
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest};
+use onebox_replica::timeline::{EndedTimelines, FENCED};
 use onebox_service::{Service, Time};
 pub use onebox_store::LogIndex;
 use onebox_store::NodeId;
 use onebox_store::log::LogEntry;
 
+use crate::admin::ClusterStatus;
 use crate::client_ids::timeline_of;
 use crate::clocks::Clocks;
 use crate::directory_lock::DirectoryLock;
@@ -59,10 +61,13 @@ pub fn run(
         // A restored cluster may have taken the place of the followed one.
         let is_lost = mirror.lags().all(|lag| lag.error.is_some());
         if is_lost {
-            let found = identify(service, settings, addresses);
+            let status = |address| admin::status(service.schema(), settings, address, 0);
+            let statuses = addresses.iter().map(|address| (address, status(address)));
+            let known = followed.as_ref().map(|(timeline, _)| *timeline);
+            let found = choose_timeline(statuses, known, &mirror.ended_timelines()?);
             log.failure("the cluster".to_owned(), found.as_ref().err().map(String::as_str));
             if let Ok((timeline, partitions)) = found
-                && followed.as_ref().is_none_or(|(known, _)| *known != timeline)
+                && known != Some(timeline)
             {
                 tracing::info!(%timeline, partitions, "mirroring a cluster");
                 mirror.follow(&local_cluster(settings, &keyring, timeline, partitions)?)?;
@@ -92,25 +97,48 @@ pub fn run(
     }
 }
 
-/// Returns the timeline and the number of partitions, from the first node that responds.
-fn identify(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    addresses: &[String],
+/// Returns the timeline to follow and its number of partitions. `statuses` has the response from
+/// each address. The followed timeline stays while it has a leader without a fence.
+fn choose_timeline<'a>(
+    statuses: impl Iterator<Item = (&'a String, Result<ClusterStatus, String>)>,
+    followed: Option<TimelineId>,
+    ended: &EndedTimelines,
 ) -> Result<(TimelineId, u32), String> {
-    let mut errors = Vec::new();
-    for address in addresses {
-        match admin::status(service.schema(), settings, address, 0) {
-            Ok(status) => match cluster::parse_name(&status.cluster) {
-                Some(name) if (1..=PARTITIONS_MAX).contains(&status.partitions) => {
-                    return Ok((timeline_of(name), status.partitions));
-                }
-                Some(_) | None => errors.push(format!("{address} belongs to no cluster")),
-            },
+    let (mut usable, mut errors) = (BTreeMap::new(), Vec::new());
+    for (address, status) in statuses {
+        let checked = |status| {
+            usable_timeline(&status, ended).map_err(|reason| format!("{address} {reason}"))
+        };
+        match status.and_then(checked) {
+            Ok(found) if Some(found.0) == followed => return Ok(found),
+            Ok(found) => usable.extend([found]),
             Err(error) => errors.push(error),
         }
     }
-    Err(errors.join("; "))
+    if usable.len() > 1 {
+        return Err("--at has nodes of several running clusters; remove the old nodes".to_owned());
+    }
+    usable.pop_first().ok_or_else(|| errors.join("; "))
+}
+
+fn usable_timeline(
+    status: &ClusterStatus,
+    ended: &EndedTimelines,
+) -> Result<(TimelineId, u32), &'static str> {
+    let name = cluster::parse_name(&status.cluster);
+    let name = name.filter(|_| (1..=PARTITIONS_MAX).contains(&status.partitions));
+    let timeline = timeline_of(name.ok_or("belongs to no cluster")?);
+    // A learner starts no election, so it may still report a lost leader.
+    let connected = status.known.iter().filter(|it| it.is_connected).map(|it| it.node);
+    if ended.has_timeline(timeline) {
+        Err("belongs to a timeline that has ended; remove it from --at")
+    } else if status.health.contains(FENCED) {
+        Err("is fenced; mirror the promoted site")
+    } else if connected.chain([status.node]).all(|node| Some(node) != status.leader) {
+        Err("has no leader")
+    } else {
+        Ok((timeline, status.partitions))
+    }
 }
 
 fn local_cluster(
@@ -209,5 +237,50 @@ impl Log {
             self.reported_at = Some(Instant::now());
             tracing::info!(lag_ms, entries_behind, "lag of the mirror");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onebox_replica::timeline::EndedTimeline;
+
+    use super::*;
+    use crate::admin::KnownNode;
+
+    const ENDED: u32 = 9;
+
+    /// Returns the status of node 1, which is connected to node 2 and not to node 3.
+    fn status(timeline: u32, leader: Option<u64>) -> ClusterStatus {
+        let known = |node| KnownNode { node, address: String::new(), is_connected: node == 2 };
+        ClusterStatus {
+            cluster: format!("{timeline:08x}{:024x}", 0),
+            node: 1,
+            leader,
+            known: vec![known(2), known(3)],
+            partitions: 1,
+            ..ClusterStatus::default()
+        }
+    }
+
+    #[track_caller]
+    fn check(followed: Option<u32>, statuses: &[&ClusterStatus], expected: Option<u32>) {
+        let (address, id, last) = (String::new(), TimelineId(ENDED), LogIndex(1));
+        let ended = EndedTimelines::from_iter([EndedTimeline { id, last }]);
+        let statuses = statuses.iter().map(|it| (&address, Ok((*it).clone())));
+        let found = choose_timeline(statuses, followed.map(TimelineId), &ended);
+        assert_eq!(found.ok().map(|(timeline, _)| timeline.0), expected);
+    }
+
+    #[test]
+    fn a_mirror_chooses_a_timeline_with_a_leader_and_without_a_fence() {
+        let (old, new) = (status(1, Some(1)), status(2, Some(2)));
+        let fenced = ClusterStatus { health: FENCED.to_owned(), ..old.clone() };
+        for unusable in [status(1, None), status(1, Some(3)), fenced, status(ENDED, Some(1))] {
+            check(None, &[&unusable, &new, &new], Some(2));
+            check(Some(1), &[&unusable, &new], Some(2));
+            check(Some(2), &[&unusable, &status(2, None)], None);
+        }
+        check(Some(2), &[&old, &new], Some(2));
+        check(None, &[&old, &new], None);
     }
 }

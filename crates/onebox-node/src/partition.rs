@@ -613,6 +613,7 @@ impl Host for EffectHost {
                 Some(tenant) => tracing::info!(rows, tenant = tenant.0, "filling {index}"),
                 None => tracing::info!(rows, "filled {index}"),
             },
+            Notice::MigrationEnded => tracing::info!("a migration has deleted its obsolete rows"),
             Notice::EntriesUnreadable(fault) => tracing::error!(
                 %fault,
                 "cannot read old entries for a backup; back up another node, and replace this one"

@@ -10,16 +10,22 @@
 //! neither a lease nor a stored position.
 //!
 //! A restored cluster has a new timeline. Its older entries stay with the timeline that it
-//! continues, its *parent*. FORMAT.md specifies the objects.
+//! continues, its *parent*. A [`Compaction`] adds a second, shorter stream of the events, and an
+//! operator can then give up the entries before a [`Cut`]. FORMAT.md specifies the objects.
 
 pub(crate) mod archiver;
+mod compaction;
+mod cut;
+pub mod event_replay;
 pub mod follower;
+pub mod generator;
 mod objects;
 pub mod promotion;
 pub(crate) mod reader;
 pub(crate) mod samples;
 mod staging;
 mod state;
+mod stream;
 mod upload;
 mod verify;
 
@@ -32,9 +38,14 @@ use onebox_store::objects::{ObjectStore, corruption};
 use onebox_store::{LogHash, LogIndex};
 
 pub use self::archiver::{ArchiveConfig, ArchiveStatus};
+pub use self::compaction::{
+    Compacted, Compaction, CompactionError, CompactionOptions, CompactionProgress, WrongRule,
+};
+pub use self::cut::Cut;
 pub use self::objects::{CheckpointName, Descriptor};
 use self::objects::{Chunk, Manifest, TIMELINES, newest_first};
 pub use self::state::{ArchivedState, Moment, Progress, RebuildOptions, fetch_missing_state};
+pub use self::stream::{CompactedStream, EventTotals, StreamBatch, StreamManifest, StreamTenant};
 pub use self::upload::{CheckpointUpload, EntriesUpload};
 pub use self::verify::{Verified, verify};
 use crate::TimelineId;
@@ -48,6 +59,8 @@ pub struct Archive {
     descriptor: Descriptor,
     /// Has the entries before [`Descriptor::first`].
     parent: Option<Box<Archive>>,
+    /// The newest known cut of this timeline.
+    cut: Option<Cut>,
     /// The chunk that was read last.
     cached: Option<Arc<Chunk>>,
 }
@@ -90,25 +103,36 @@ impl Archive {
     }
 
     /// The parent is a timeline with the same log hash before the first entry of the descriptor.
+    /// If the parent has given up that entry, the log hashes are equal at its cut.
     fn with_parent(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Result<Archive, Fault> {
-        let alone = |descriptor| Archive {
-            store: Arc::clone(store),
-            descriptor,
-            parent: None,
-            cached: None,
-        };
+        let mut own = Archive::alone(store, descriptor.clone());
+        own.read_cut()?;
         let (before, hash) = descriptor.start();
-        let mut others =
-            if before.0 > 0 { timelines(&**store, descriptor.partition)? } else { Vec::new() };
+        if before.0 == 0 || own.cut.is_some() {
+            return Ok(own);
+        }
+        let mut others = timelines(&**store, descriptor.partition)?;
         others.retain(|other| other.first <= before.0 && other.service == descriptor.service);
         others.sort_by_key(|other| other.first);
-        for other in others {
-            if alone(other.clone()).hash_at(before)? == Some(hash) {
-                let parent = Some(Box::new(Archive::with_parent(store, other)?));
-                return Ok(Archive { parent, ..alone(descriptor) });
+        for other in &others {
+            if Archive::alone(store, other.clone()).hash_at(before)? == Some(hash) {
+                let parent = Some(Box::new(Archive::with_parent(store, other.clone())?));
+                return Ok(Archive { parent, ..own });
             }
         }
-        Ok(alone(descriptor))
+        for other in others {
+            let mut other = Archive::alone(store, other);
+            other.read_cut()?;
+            let (last, hash) = other.own_start();
+            if last > before && own.hash_at(last)? == Some(hash) {
+                return Ok(Archive { parent: Some(Box::new(other)), ..own });
+            }
+        }
+        Ok(own)
+    }
+
+    fn alone(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Archive {
+        Archive { store: Arc::clone(store), descriptor, parent: None, cut: None, cached: None }
     }
 
     /// Returns the description of the timeline.
@@ -117,9 +141,18 @@ impl Archive {
     }
 
     /// Returns the entry before the oldest archived one, and the log hash as of that entry. The
-    /// entry is 0 unless a parent is missing.
+    /// entry is 0 unless a parent is missing, or entries are given up.
     pub fn start(&self) -> (LogIndex, LogHash) {
-        self.owner(LogIndex(0)).descriptor.start()
+        self.owner(LogIndex(0)).own_start()
+    }
+
+    fn own_start(&self) -> (LogIndex, LogHash) {
+        self.cut.as_ref().map_or_else(|| self.descriptor.start(), Cut::start)
+    }
+
+    /// Like [`Archive::start`], but 0 if entries are given up. No node needs to keep such entries.
+    fn lost_until(&self) -> LogIndex {
+        Some(self.start().0).filter(|start| *start > self.given_up()).unwrap_or_default()
     }
 
     /// Returns the timeline that has the entries before the first one of this timeline.
@@ -128,7 +161,7 @@ impl Archive {
     }
 
     fn lacks_parent(&self) -> bool {
-        self.start().0.0 > 0
+        self.lost_until().0 > 0
     }
 
     /// Returns the timeline that has uploaded an entry.
@@ -157,9 +190,13 @@ impl Archive {
     /// `bytes_max` bytes. Returns no entries if `from` is before the start or after the end.
     ///
     /// # Errors
-    /// Returns the store's fault, or corruption. A missing chunk is corruption.
+    /// Returns the store's fault, or corruption. A missing chunk is corruption. A read of an entry
+    /// that is given up fails too, so that no reader mistakes a new cut for the end.
     pub fn entries(&mut self, from: LogIndex, bytes_max: usize) -> Result<Vec<LogEntry>, Fault> {
-        let Some((chunk, last)) = self.chunk(from)? else { return Ok(Vec::new()) };
+        let Some((chunk, last)) = self.chunk(from)? else {
+            let is_given_up = (LogIndex(1)..=self.given_up()).contains(&from);
+            return if is_given_up { Err(self.missing_chunk(from)) } else { Ok(Vec::new()) };
+        };
         let mut bytes = 0;
         let fits = |entry: &&LogEntry| {
             bytes += entry.data.len();
@@ -174,15 +211,20 @@ impl Archive {
     /// # Errors
     /// Returns the store's fault, or corruption.
     pub fn hash_at(&mut self, index: LogIndex) -> Result<Option<LogHash>, Fault> {
-        let (before, hash) = self.owner(index.next()).descriptor.start();
-        if index == before {
+        let at_start = |archive: &Archive| {
+            let (before, hash) = archive.owner(index.next()).own_start();
+            (index == before).then_some(hash)
+        };
+        if let Some(hash) = at_start(self) {
             return Ok(Some(hash));
         }
-        Ok(self.chunk(index)?.map(|(chunk, _)| chunk.hash_at(index)))
+        // The search may find a new cut.
+        Ok(self.chunk(index)?.map(|(chunk, _)| chunk.hash_at(index)).or_else(|| at_start(self)))
     }
 
-    /// Downloads and verifies the chunks with these entries.
-    fn check_chunks(&mut self, mut next: LogIndex, last: LogIndex) -> Result<(), Fault> {
+    /// Downloads and verifies the chunks with these entries, unless they are given up.
+    fn check_chunks(&mut self, first: LogIndex, last: LogIndex) -> Result<(), Fault> {
+        let mut next = first.max(self.given_up().next());
         while next <= last {
             let chunk = self.chunk(next)?;
             next = chunk.ok_or_else(|| self.missing_chunk(next))?.1.next();
@@ -191,13 +233,21 @@ impl Archive {
     }
 
     fn missing_chunk(&self, index: LogIndex) -> Fault {
+        let last = self.given_up();
+        if index <= last {
+            let detail = format!(
+                "entry {index} is needed, and the entries up to {last} are given up; begin with a \
+                 later checkpoint (see docs/compaction.md#give-up-the-originals)"
+            );
+            return self.fault("read", detail);
+        }
         let what = format!("the chunk with entry {index} is missing");
         corruption(&self.descriptor.path("entries"), &what)
     }
 
     /// Returns the chunk with an entry, and the last entry of the chunk that this timeline shares.
     fn chunk(&mut self, index: LogIndex) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
-        let (before, _) = self.descriptor.start();
+        let (before, _) = self.own_start();
         if index <= before {
             let Some(parent) = &mut self.parent else { return Ok(None) };
             return Ok(parent.chunk(index)?.map(|(chunk, last)| (chunk, last.min(before))));
@@ -205,6 +255,10 @@ impl Archive {
         let contains = |chunk: &Arc<Chunk>| index <= chunk.end.index;
         let mut found = self.seek(index)?.filter(contains);
         if found.is_none() && self.newest_chunk(LogIndex(u64::MAX))? > Some(index) {
+            self.read_cut()?;
+            if index <= self.own_start().0 {
+                return Ok(None);
+            }
             // An uploader may have created both chunks since the first search.
             found = self.seek(index)?.filter(contains);
             if found.is_none() {
@@ -261,7 +315,9 @@ impl Archive {
 
     fn own_checkpoints(&self, count: usize) -> Result<Vec<CheckpointName>, Fault> {
         let names = self.store.list(&self.descriptor.path("checkpoints"), "", count)?;
-        Ok(names.iter().filter_map(|name| CheckpointName::parse(name)).collect())
+        let oldest = self.cut.as_ref().map_or(LogIndex(0), Cut::oldest_state);
+        let names = names.iter().filter_map(|name| CheckpointName::parse(name));
+        Ok(names.filter(|name| name.index >= oldest).collect())
     }
 
     fn manifest(&self, name: CheckpointName) -> Result<Manifest, Fault> {

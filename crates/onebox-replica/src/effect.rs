@@ -398,6 +398,8 @@ pub enum Notice {
         /// The tenant of the next step. `None` if the index is complete.
         next_tenant: Option<TenantId>,
     },
+    /// A cancelled or finished migration has deleted its last rows.
+    MigrationEnded,
     /// Old entries could not be read for a peer or a backup. The peer asks another node.
     EntriesUnreadable(Fault),
     /// A received snapshot was corrupt. This replica requests a snapshot again.

@@ -83,6 +83,9 @@ pub enum RecordKind {
     MoveTenant = 20,
     /// Writes rows of a tenant that arrives from another partition. `request` is a batch.
     ImportRows = 21,
+    /// A step of a migration. `request` is an encoded
+    /// [`Step`](onebox_service::migration::step::Step).
+    Migrate = 22,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which an erasure keeps.
@@ -608,6 +611,7 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         19 => Ok(RecordKind::RemoveRows),
         20 => Ok(RecordKind::MoveTenant),
         21 => Ok(RecordKind::ImportRows),
+        22 => Ok(RecordKind::Migrate),
         other => Err(format!("unknown record kind {other}")),
     }
 }

@@ -274,7 +274,16 @@ impl Service for Recorder {
         Ok(Vec::new())
     }
     fn schema(&self) -> &'static Schema {
-        unreachable!("the tests only record events")
+        &Schema {
+            name: "",
+            service: "",
+            methods: &[],
+            events: &[],
+            refusals: &[],
+            tables: &[],
+            draft: 1,
+            descriptors: &[],
+        }
     }
     fn query(&self, _: MethodId, _: &Reader<'_>, _: &[u8]) -> Outcome<Vec<u8>> {
         unreachable!("the tests only record events")

@@ -9,6 +9,7 @@
 
 mod by_record;
 mod delivery;
+mod migration;
 mod removal;
 mod tenant_move;
 mod time_reset;
@@ -42,6 +43,8 @@ use crate::entry::{
 };
 use crate::erasure::{self, Erasures};
 use crate::limits::Limits;
+use crate::migration::comparison::Comparison;
+use crate::migration::recent_events::RecentEvents;
 use crate::reexecution::{self, Reexecution};
 use crate::refusal_message::RefusalMessage;
 use crate::requests::{
@@ -91,6 +94,8 @@ pub struct Executor {
     is_entry_partial: bool,
     /// The key at which the removal of a tenant continues. It only saves reads.
     removed_until: Vec<u8>,
+    pub(crate) recent_events: RecentEvents,
+    pub(crate) comparison: Comparison,
 }
 
 /// The entry that collects executed requests until it is sealed.
@@ -174,6 +179,8 @@ impl Executor {
             erasures: Erasures::default(),
             is_entry_partial: false,
             removed_until: Vec::new(),
+            recent_events: RecentEvents::default(),
+            comparison: Comparison::default(),
         }
     }
 
@@ -654,6 +661,7 @@ impl Executor {
         }
         self.open.writer.clear();
         self.export = None;
+        self.recent_events.set_active(false);
         self.sampler.undo();
         self.open.hashed = 0;
         self.open.counted = 0;
@@ -665,6 +673,7 @@ impl Executor {
     pub fn undo_sealed_entry(&mut self) {
         self.state.undo_entry();
         self.export = None;
+        self.recent_events.set_active(false);
         self.sampler.undo();
         if !mutant("undone timers are lost") {
             self.forget_fired_timers();
@@ -707,7 +716,7 @@ impl Executor {
                 header.chain_before
             )
         });
-        self.check_versions(index, &header)?;
+        self.check_versions(index, &entry)?;
         let undecodable = |what| StopReason::CannotApply { at: index, what };
         let chain = entry.chain_after().map_err(undecodable)?;
         match self.apply_records(index, &entry) {
@@ -767,7 +776,8 @@ impl Executor {
         Ok(())
     }
 
-    fn check_versions(&self, index: LogIndex, header: &EntryHeader) -> Result<(), StopReason> {
+    fn check_versions(&self, index: LogIndex, entry: &Entry<'_>) -> Result<(), StopReason> {
+        let header = entry.header;
         if header.apply_version != APPLY_VERSION {
             let what = format!(
                 "it has entry format version {}, and this build supports {APPLY_VERSION}",
@@ -775,7 +785,13 @@ impl Executor {
             );
             return Err(StopReason::CannotApply { at: index, what });
         }
-        self.check_is_supported(index, header.service_version)?;
+        // A new partition begins with version 1, and activates its real version in its first record.
+        let activates = |record: Record<'_>| record.kind == RecordKind::ActivateVersion;
+        if header.chain_before != 0
+            || !entry.records().next().is_some_and(|it| it.is_ok_and(activates))
+        {
+            self.check_is_supported(index, header.service_version)?;
+        }
         let active = version::active(&self.state).map_err(StopReason::Fault)?;
         if header.service_version != active {
             let what = format!(
@@ -925,6 +941,10 @@ impl Executor {
                     .map_err(|_| cannot_apply(index, "a range of rows is invalid"))?;
                 tenant_removal::delete_range(&mut self.state, &range).map_err(StopReason::Fault)?;
             }
+            RecordKind::Migrate => {
+                has_session = false;
+                self.apply_migration_step(index, record.tenant, private.request)?;
+            }
             RecordKind::TouchSession | RecordKind::Withdraw => {}
         }
         self.count_bytes(record.tenant).map_err(StopReason::Fault)?;
@@ -1058,6 +1078,9 @@ impl Executor {
             budget: self.limits.budget,
             caller,
         };
+        if self.comparison.selects(false) {
+            self.compare_versions((tenant_name, method, body), &context)?;
+        }
         let savepoint = self.state.savepoint();
         let mut recorded = std::mem::take(&mut self.open.recorded);
         self.running.begin(tenant_name, method_name, body, Some(attempt.id));
@@ -1345,6 +1368,7 @@ impl Executor {
         }
         self.count_bytes(tenant)?;
         record.first_event = self.count_events(tenant, recorded.iter().len() as u32)?;
+        self.keep_recent_events(&record, recorded)?;
         if !record.idempotency_key.is_empty() {
             let times = (self.open.time, self.retention());
             let key = (tenant, record.idempotency_key);

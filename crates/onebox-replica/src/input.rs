@@ -10,6 +10,7 @@ use crate::api_keys::ApiKey;
 use crate::effect::JobDone;
 use crate::erasure::ErasureCommand;
 use crate::membership::{MembershipChange, PeerId};
+use crate::migration::MigrationCommand;
 use crate::peer::PeerMessage;
 use crate::slow_requests::SlowRequest;
 use crate::tenant_move::MoveCommand;
@@ -84,6 +85,8 @@ pub enum Input {
     TimerCommand(Token, Box<TimerCommand>),
     /// A command about the move of a tenant. Only the leader accepts it.
     Move(Token, Box<MoveCommand>),
+    /// A command about a migration. Only the leader accepts it.
+    Migrate(Token, Box<MigrationCommand>),
     /// Changes a quota. Only the leader accepts it.
     ChangeQuota(Token, Box<QuotaChange>),
     /// Queries the usage of tenants. Only the leader accepts it.

@@ -41,6 +41,7 @@ mod leadership_transfer;
 pub mod limits;
 mod lost_checkpoint;
 pub mod membership;
+pub mod migration;
 pub mod mirror;
 pub mod peer;
 mod peers;

@@ -44,7 +44,8 @@ pub struct Limits {
     /// Rows that the requests of one turn read, scan and write. A turn ends after the request that
     /// exceeds it. A longer turn would delay heartbeats, and this node could lose its leadership.
     pub turn_rows_max: u64,
-    /// Rows that one step adds to a new index; at least 1. Requests wait while a step runs.
+    /// Rows in one background step: of an index fill, a removal or a migration; at least 1. Requests
+    /// wait while a step runs.
     pub index_fill_rows_max: u32,
     /// Bytes of rows at which such a step ends early; at least 1.
     pub index_fill_bytes_max: u32,
@@ -228,6 +229,12 @@ pub const REPLAY_EXAMPLES_MAX: usize = 3;
 /// Ticks for which a stopping leader without a successor waits for its last upload to the archive.
 pub const ARCHIVE_DRAIN_TICKS_MAX: u64 = 60;
 
+/// Bytes of events or rows that a compaction reads at once, and at which a batch of a stream ends.
+pub const COMPACTION_BATCH_BYTES: usize = 256 * KIB;
+
+/// The names in one listing of objects that are given up.
+pub const DELETED_OBJECTS_PER_LISTING: usize = 1_000;
+
 /// Ticks for which a replica that cannot rebuild its lost checkpoint waits for a leader.
 pub const LOST_CHECKPOINT_TICKS_MAX: u64 = 60;
 
@@ -246,6 +253,20 @@ pub const VERSION_REPORT_TICKS_MAX: u64 = 40;
 /// Microseconds by which the timestamp of a version report may differ from this replica's clock. An
 /// older report may have been delayed.
 pub const VERSION_REPORT_SKEW_MAX: u64 = 2 * SECOND;
+/// The default limit of a migration's background work in one partition, in rows or events.
+pub const MIGRATION_ROWS_PER_SECOND_DEFAULT: u32 = 20_000;
+/// Tenants in one page of a migration's progress.
+pub const MIGRATION_LISTED_MAX: u64 = 500;
+/// Bytes of the panic message that a failed step of a migration stores.
+pub const MIGRATION_PROBLEM_BYTES_MAX: usize = KIB;
+/// Earlier events in one command or step of a rebuild. Requests wait while the leader applies them.
+pub const REPLAY_EVENTS_MAX: usize = 256;
+/// Bytes of events at which such a command ends early.
+pub const REPLAY_BYTES_MAX: usize = 128 * KIB;
+/// Bytes of new events that a leader keeps for the tenants that a rebuild has not caught up with.
+pub const RECENT_EVENTS_BYTES_MAX: usize = 16 * MIB;
+/// Reads that a leader runs with both versions of a rebuild in one tick, and as many writes.
+pub const COMPARED_PER_TICK_MAX: u32 = 4;
 /// The lowest election timeout that can be configured, in ticks.
 pub const ELECTION_TICKS_MIN: usize = 3;
 /// Upper bound for the bytes of an entry's header, and of its last record without request, response

@@ -28,6 +28,7 @@ use onebox_store::{Disk, LogIndex};
 use self::replica::LocalReplica;
 use self::transaction::Transaction;
 use crate::peer::{SnapshotChunk, SnapshotRequest};
+use crate::timeline::EndedTimelines;
 use crate::{ReplicaConfig, TimelineId};
 
 /// Microseconds after which an idle mirror updates its positions, so that readers see its lag.
@@ -296,6 +297,18 @@ impl Mirror {
     /// Returns the lag of each partition as of the last step.
     pub fn lags(&self) -> impl Iterator<Item = &Lag> {
         self.replicas.iter().map(LocalReplica::lag)
+    }
+
+    /// Returns the timelines that the followed one has ended, as far as the replicas have rows.
+    ///
+    /// # Errors
+    /// Returns the fault of a disk.
+    pub fn ended_timelines(&self) -> Result<EndedTimelines, Fault> {
+        let mut ended = Vec::new();
+        for replica in &self.replicas {
+            ended.extend(replica.ended_timelines()?.iter());
+        }
+        Ok(ended.into_iter().collect())
     }
 
     /// Returns the failure of the database in the last step.

@@ -264,7 +264,8 @@ impl TryFrom<RaftEntry> for LogEntry {
 
 impl From<(LogIndex, LogHash)> for MissingEntries {
     fn from((last, hash): (LogIndex, LogHash)) -> MissingEntries {
-        MissingEntries { last: last.0, log_hash: Bytes::copy_from_slice(&hash.0.to_le_bytes()) }
+        let log_hash = Bytes::copy_from_slice(&hash.0.to_le_bytes());
+        MissingEntries { last: last.0, log_hash, is_given_up: false }
     }
 }
 
@@ -362,6 +363,9 @@ pub struct MissingEntries {
     /// The log hash as of that entry: 16 bytes.
     #[prost(bytes = "bytes", tag = "2")]
     pub log_hash: Bytes,
+    /// An operator has given up the entries, so no replica will get them again.
+    #[prost(bool, tag = "3")]
+    pub is_given_up: bool,
 }
 
 /// The digest of the sender's state after an entry. The recipient responds with the digest of its

@@ -12,12 +12,14 @@
 //! - `replica/tenants.rs` changes quotas and reports the usage of tenants.
 //! - `replica/erasure.rs` deletes the rows of tenants, and destroys their keys.
 //! - `replica/tenant_move.rs` admits the commands that move a tenant.
+//! - `replica/migration.rs` replaces the tables of tenants.
 //! - `replica/open.rs` opens a replica.
 
 mod cluster;
 mod erasure;
 mod fence;
 mod maintenance;
+mod migration;
 mod open;
 mod read;
 mod tenant_move;
@@ -56,6 +58,7 @@ use crate::leader::Leader;
 use crate::limits::Limits;
 use crate::lost_checkpoint::LostCheckpoint;
 use crate::membership::{Membership, PeerId};
+use crate::migration::schedule::Schedule;
 use crate::peer::PeerMessage;
 use crate::peers::Peers;
 use crate::reads::PositionReads;
@@ -107,6 +110,7 @@ pub struct Replica {
     /// A timer may be due. Checked at every tick, and at every turn while there are more.
     are_timers_due: bool,
     index_fill: IndexFill,
+    migration: Schedule,
     removals: erasure::RemovalSchedule,
     ticks: u64,
     /// The position at which the log writes its next frame.
@@ -241,6 +245,7 @@ impl Replica {
                 self.execute_command(clock, token, |executor| executor.set_api_key(&key))
             }
             Input::Move(token, command) => self.command_move(clock, token, *command),
+            Input::Migrate(token, command) => self.command_migration(clock, token, *command),
             Input::TimerCommand(token, command) => self.command_timer(clock, token, &command),
             Input::ChangeQuota(token, change) => self.change_quota(clock, token, &change),
             Input::Usage(token, query) => self.report_usage(token, &query),
@@ -272,6 +277,7 @@ impl Replica {
             self.fence_if_requested(clock).map_err(StopReason::Fault)?;
             self.fill_index(clock).map_err(StopReason::Fault)?;
             self.continue_removal(clock).map_err(StopReason::Fault)?;
+            self.continue_migration(clock).map_err(StopReason::Fault)?;
             self.fire_timers(clock)?;
             self.execute_queue(clock)?;
             self.seal_if_possible()?;
@@ -294,6 +300,7 @@ impl Replica {
         self.effects.notices.extend(stalled);
         self.check_clock_skew(clock);
         self.executor.end_long_pause(clock.uptime);
+        self.executor.comparison.tick();
         self.executor.slow_requests.expire(clock.uptime);
         if let Err(stop) = self
             .check_divergence()
@@ -335,6 +342,7 @@ impl Replica {
             | Input::ResumeOutgoing(token)
             | Input::Fence(token, _)
             | Input::Move(token, _)
+            | Input::Migrate(token, _)
             | Input::SetApiKey(token, _)
             | Input::ChangeQuota(token, _)
             | Input::Usage(token, _)

@@ -39,6 +39,7 @@ pub(crate) mod index {
     pub(crate) const RESIDENCE: u32 = 42;
     pub(crate) const RESIDENCES_VERSION: u32 = 43;
     pub(crate) const RETIRED_IDS: u32 = 44;
+    // 50 to 52 belong to the migrations of onebox-service.
 }
 
 /// Returns the key of a row.

@@ -176,7 +176,7 @@ pub(crate) struct Context {
     pub(crate) now: Time,
     pub(crate) uptime: u64,
     pub(crate) committed: LogIndex,
-    /// The active version of `apply`. `None` while one of its indexes is being filled.
+    /// The active version of `apply`. `None` during the fill of an index, and during a migration.
     pub(crate) version: Option<u32>,
     pub(crate) is_disk_low: bool,
     /// The size at which a batch ends.
@@ -265,12 +265,20 @@ pub fn residences_version(space: &dyn Keyspace) -> Result<u64, Fault> {
 /// # Errors
 /// The fault of reading a row.
 pub fn is_moving(space: &dyn Keyspace, name: &str) -> Result<bool, Fault> {
+    has_unfinished_move(space, |moving| moving == name)
+}
+
+/// Like [`is_moving`], for all tenants whose names match.
+pub(crate) fn has_unfinished_move(
+    space: &dyn Keyspace,
+    is_match: impl Fn(&str) -> bool,
+) -> Result<bool, Fault> {
     let departure: Move = read(space, index::DEPARTURE, &())?;
-    let mut is_moving = departure.name == name && departure.phase() != Phase::Idle;
+    let mut is_moving = is_match(&departure.name) && departure.phase() != Phase::Idle;
     let head = rows::key(TenantId::PLATFORM, index::ARRIVAL, &());
     space.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |_, row| {
         let arrival: Move = decode(row);
-        is_moving |= arrival.name == name && arrival.phase() == Phase::Copying;
+        is_moving |= is_match(&arrival.name) && arrival.phase() == Phase::Copying;
         ControlFlow::Continue(())
     })?;
     Ok(is_moving)

@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use onebox_service::migration::Migration;
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Service, version};
 use onebox_store::state::{Chain, State};
@@ -85,17 +87,39 @@ impl PeerVersions {
     }
 }
 
-/// Checks that this build supports the version that is active in a state.
+/// Checks that this build supports the active version of a state, and that of its migration.
 pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), Fault> {
     let (supported, active) = (service.versions(), version::active(state)?);
-    if supported.contains(&active) || state.chain() == Chain::default() {
+    let migration = PartitionProgress::read(state)?;
+    check_same_migration(service, &migration)?;
+    let migrating = migration.version;
+    let needed = if !supported.contains(&active) && state.chain() != Chain::default() {
+        format!("apply version {active} is active")
+    } else if migrating > *supported.end() {
+        format!("a migration to apply version {migrating} is in progress")
+    } else {
         return Ok(());
-    }
+    };
     let words = format!(
-        "apply version {active} is active, and this build supports {} to {}; install a build that \
-         supports it",
+        "{needed}, and this build supports {} to {}; install a build that supports it",
         supported.start(),
         supported.end()
+    );
+    Err(Fault::new(FaultKind::Version, "open", "checkpoint.redb", words))
+}
+
+/// Checks that this build does not use the version of a migration to replace other tables.
+fn check_same_migration(service: &dyn Service, stored: &PartitionProgress) -> Result<(), Fault> {
+    let own = Migration::after(service.schema(), stored.version.saturating_sub(1));
+    let own = own.filter(|own| own.version == stored.version);
+    let mut replaced = own.into_iter().flat_map(Migration::old_tables);
+    let Some(table) = replaced.find(|it| !stored.old_tables.contains(&it.id)) else {
+        return Ok(());
+    };
+    let words = format!(
+        "this build replaces table {} in apply version {}, and the migration of this data does \
+         not; install the build that has started the migration",
+        table.name, stored.version
     );
     Err(Fault::new(FaultKind::Version, "open", "checkpoint.redb", words))
 }

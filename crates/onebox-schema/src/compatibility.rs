@@ -38,12 +38,14 @@ pub(crate) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
             Some(new_table) => comparison
                 .check_message(&old_table.row, &new_table.row)
                 .and_then(|()| comparison.check_table(old_table, new_table)),
+            None if old_table.replaced_in.is_some_and(|it| it <= model.versions.0) => Ok(()),
             None => Err(comparison.removed_table(*id, old_table)),
         };
         keep(checked, &mut errors);
     }
     for (id, table) in &new.tables {
         keep(comparison.check_index_versions(*id, table), &mut errors);
+        keep(comparison.check_migration(*id, table), &mut errors);
     }
     for old_method in &old.methods {
         keep(comparison.check_method(old_method), &mut errors);
@@ -488,6 +490,34 @@ impl Comparison<'_> {
             return Err(self.message(&new.row).option_error(options::TABLE, message));
         }
         Ok(())
+    }
+
+    /// Checks the versions that fill and replace a table. A released migration may have run already.
+    fn check_migration(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
+        let (old, released) = (self.old.tables.get(&id), self.old.released.unwrap_or(0));
+        let was_filled = old.and_then(|old| old.filled_in);
+        let changes = [
+            (was_filled.filter(|version| *version > self.model.versions.0), new.filled_in),
+            (old.and_then(|old| old.replaced_in), new.replaced_in),
+        ];
+        let changed = changes.into_iter().filter(|(was, now)| was != now);
+        let first_changed = changed.flat_map(|(was, now)| was.into_iter().chain(now)).min();
+        let problem = if self.old.removed_tables.contains(&id) {
+            format!("has the id {id} of a removed table, whose rows can exist; choose another id")
+        } else if let Some(version) = first_changed.filter(|version| *version <= released) {
+            format!(
+                "changes the migration of the released version {version}; restore its options, and \
+                 make the change in version {}",
+                released + 1
+            )
+        } else if old.is_some() && was_filled.is_none() && new.filled_in.is_some() {
+            "can have stored rows, so no migration can fill it; declare a table with a new id"
+                .to_owned()
+        } else {
+            return Ok(());
+        };
+        let message = format!("table `{}` {problem}", new.name);
+        Err(self.message(&new.row).option_error(options::TABLE, message))
     }
 
     /// Returns the enum `name` of the new schema, even if no stored message uses it.

@@ -133,6 +133,8 @@ fn compile_sources(
     if let Some(text) = lock {
         let committed = lock::Lock::parse(text)?;
         (fresh.draft, fresh.released) = (committed.draft, committed.released);
+        let removed = committed.tables.keys().filter(|id| !fresh.tables.contains_key(id));
+        fresh.removed_tables = removed.chain(&committed.removed_tables).copied().collect();
         let errors = compatibility::check(&committed, &fresh, &model);
         if !errors.is_empty() {
             let is_draft_change = committed.released.is_none();

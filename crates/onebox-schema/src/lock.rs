@@ -17,6 +17,11 @@
 //!   key location product
 //!   index 1 unique code
 //!   index 2 since 2 many name
+//!   replaced 3
+//! table 4 stock Stock
+//!   key location product
+//!   filled 3
+//! removed_table 1
 //! message Reserved
 //!   1 reservation uint64 single new_id
 //!   3 items ReservedItem repeated
@@ -54,6 +59,8 @@ pub(crate) struct Lock {
     /// The events with a `since_version` above 1.
     pub(crate) since_versions: BTreeMap<u32, u32>,
     pub(crate) tables: BTreeMap<u32, LockedTable>,
+    /// The ids of replaced tables that the schema no longer declares.
+    pub(crate) removed_tables: BTreeSet<u32>,
     pub(crate) messages: BTreeMap<String, LockedMessage>,
     pub(crate) enums: BTreeMap<String, LockedEnum>,
     /// In declaration order.
@@ -67,6 +74,10 @@ pub(crate) struct LockedTable {
     pub(crate) row: String,
     pub(crate) key: Vec<String>,
     pub(crate) indexes: Vec<LockedIndex>,
+    /// The version whose migration fills the table.
+    pub(crate) filled_in: Option<u32>,
+    /// The first version that does not use the table.
+    pub(crate) replaced_in: Option<u32>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -164,6 +175,8 @@ impl Lock {
                 row: table.row.name().to_owned(),
                 key: names(&table.key),
                 indexes,
+                filled_in: model.filled_in(table),
+                replaced_in: table.replaced_in,
             };
             lock.tables.insert(table.id, locked);
             lock.add_message(&model.package, &table.row);
@@ -273,7 +286,10 @@ impl Lock {
                 let _ =
                     writeln!(text, "  index {} {kind} {}", position + 1, index.fields.join(" "));
             }
+            text.extend(table.filled_in.map(|version| format!("  filled {version}\n")));
+            text.extend(table.replaced_in.map(|version| format!("  replaced {version}\n")));
         }
+        text.extend(self.removed_tables.iter().map(|id| format!("removed_table {id}\n")));
         for (name, message) in &self.messages {
             let _ = writeln!(text, "message {name}");
             for (number, field) in &message.fields {
@@ -390,6 +406,9 @@ impl LockReader {
                 };
                 unless_duplicate(self.lock.tables.insert(id, table))
             }
+            ["removed_table", id] => {
+                self.lock.removed_tables.insert(id.parse().ok()?).then_some(())
+            }
             ["message", name] => {
                 self.section = Section::Message(name.to_owned());
                 unless_duplicate(
@@ -424,6 +443,8 @@ impl LockReader {
                 let table = self.lock.tables.get_mut(id)?;
                 match words {
                     ["key", fields @ ..] => table.key = owned(fields),
+                    ["filled", version] => table.filled_in = Some(version.parse().ok()?),
+                    ["replaced", version] => table.replaced_in = Some(version.parse().ok()?),
                     ["index", _, "since", version, "many", fields @ ..] => {
                         table.indexes.push(LockedIndex {
                             unique: false,

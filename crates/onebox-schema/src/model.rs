@@ -14,6 +14,7 @@ mod events;
 mod hooks;
 mod imports;
 mod messages;
+mod migrations;
 pub(crate) mod names;
 mod prepared;
 mod refusals;
@@ -26,6 +27,7 @@ mod tables;
 pub(crate) use messages::{
     DURATION, TIMESTAMP, is_optional, is_scalar, is_singular, is_time, map_value_field,
 };
+pub(crate) use migrations::{Origin, equal_indexes};
 pub(crate) use refusals::CODE_NAMES;
 pub(crate) use replies::ReplyFields;
 pub(crate) use rules::contains_rules;
@@ -139,6 +141,9 @@ pub(crate) struct Table {
     pub(crate) row: MessageDescriptor,
     pub(crate) key: Vec<KeyField>,
     pub(crate) indexes: Vec<Index>,
+    pub(crate) origin: Origin,
+    /// The first version of `apply` that does not use the table.
+    pub(crate) replaced_in: Option<u32>,
 }
 
 /// A secondary index. Stored keys contain the number of the index: its position in
@@ -229,6 +234,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
         imports: Vec::new(),
     };
     imports::check_stored(&model, &mut errors);
+    migrations::check(&model, &mut errors);
     secrets::check(&model, &mut errors);
     prepared::check(&model, &mut errors);
     rules::check(&model, &mut errors);

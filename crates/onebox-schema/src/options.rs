@@ -24,6 +24,8 @@ pub(crate) struct EventOptions {
     pub(crate) id: u32,
     #[prost(uint32, tag = "2")]
     pub(crate) since_version: u32,
+    #[prost(bool, tag = "3")]
+    pub(crate) compact: bool,
 }
 
 /// `(onebox.refusal)`.
@@ -55,6 +57,12 @@ pub(crate) struct TableOptions {
     pub(crate) key: Vec<String>,
     #[prost(message, repeated, tag = "4")]
     pub(crate) index: Vec<IndexOptions>,
+    #[prost(uint32, tag = "6")]
+    pub(crate) replaced_in_version: u32,
+    #[prost(uint32, tag = "7")]
+    pub(crate) rebuilt_in_version: u32,
+    #[prost(string, tag = "8")]
+    pub(crate) converted_from: String,
 }
 
 /// An index in `(onebox.table)`.

@@ -14,6 +14,7 @@ mod compatibility;
 mod compatibility_of_calls;
 mod errors;
 mod imports;
+mod migrations;
 
 /// Files in memory.
 struct Files(BTreeMap<String, String>);

@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use prost::Message;
 
+use crate::migration::shape::Shape;
 use crate::timer::Timer;
 use crate::tx::{Abort, Access, Ids};
 use crate::{
@@ -154,6 +155,24 @@ pub fn fire(
     })
 }
 
+/// Like [`execute`], with the standby version of a rebuild. Returns `None` if the tenant has no
+/// standby version. The caller must undo the writes, also after a success.
+pub fn execute_standby(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+) -> Option<Result<Vec<u8>, Failure>> {
+    let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
+    let call = (method, request, |_: &mut Tx<'_>| {});
+    let (result, _) = shape.write(keyspace, &context.budget, |keyspace| {
+        run_feature(service, call, keyspace, (context, Some(shape.version)), recorded)
+    });
+    Some(result)
+}
+
 fn run(
     service: &dyn Service,
     method: MethodId,
@@ -163,8 +182,29 @@ fn run(
     recorded: &mut RecordedEvents,
     before: impl FnOnce(&mut Tx<'_>),
 ) -> Result<Vec<u8>, Failure> {
+    let call = (method, request, before);
+    let Some(shape) = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)? else {
+        return run_feature(service, call, keyspace, (context, None), recorded).0;
+    };
+    let (result, newest_event) = shape.write(keyspace, &context.budget, |keyspace| {
+        run_feature(service, call, keyspace, (context, Some(shape.version)), recorded)
+    });
+    let response = result?;
+    let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
+    shape.finish(service, keyspace, events, newest_event)?;
+    Ok(response)
+}
+
+/// Also returns [`Access::newest_event`].
+fn run_feature(
+    service: &dyn Service,
+    (method, request, before): (MethodId, &[u8], impl FnOnce(&mut Tx<'_>)),
+    keyspace: &mut dyn KeyspaceMut,
+    (context, version): (&Context<'_>, Option<u32>),
+    recorded: &mut RecordedEvents,
+) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
     recorded.clear();
-    let mut tx = Tx::new(keyspace, context, recorded);
+    let mut tx = Tx::new(keyspace, context, version, recorded);
     let result = guarded(|| {
         before(&mut tx);
         let outcome = service.execute(method, &mut tx, request);
@@ -176,8 +216,9 @@ fn run(
             ))),
         }
     });
+    let newest_event = tx.access().newest_event();
     (recorded.rows_used, recorded.bytes_used) = (tx.access().rows_used(), tx.access().bytes_used());
-    result
+    (result, newest_event)
 }
 
 /// Runs the query of a read-only method and returns the encoded response.
@@ -202,10 +243,35 @@ pub fn query_and_count(
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
 ) -> (Result<Vec<u8>, Failure>, RowCounts) {
-    let reader = Reader::new(keyspace, context);
-    let result =
-        guarded(|| reader.access().charge_outcome(service.query(method, &reader, request)));
-    (result, reader.access().rows_used())
+    let counted = with_reader(service, keyspace, context, |reader| {
+        (run_query(service, method, request, reader), reader.access().rows_used())
+    });
+    counted.unwrap_or_else(|failure| (Err(failure), RowCounts::default()))
+}
+
+/// Like [`query`], with the standby version of a rebuild. Returns `None` if the tenant has no
+/// standby version.
+pub fn query_standby(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+) -> Option<Result<Vec<u8>, Failure>> {
+    let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
+    Some(shape.read(keyspace, &context.budget, |keyspace| {
+        let reader = Reader::new(keyspace, Access::new(context, Some(shape.version)));
+        run_query(service, method, request, &reader)
+    }))
+}
+
+fn run_query(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    reader: &Reader<'_>,
+) -> Result<Vec<u8>, Failure> {
+    guarded(|| reader.access().charge_outcome(service.query(method, reader, request)))
 }
 
 /// Calls `read` with the read access that a query has.
@@ -213,11 +279,18 @@ pub fn query_and_count(
 /// # Errors
 /// Returns the reason of the failure.
 pub fn with_reader<T>(
+    service: &dyn Service,
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
     read: impl FnOnce(&Reader<'_>) -> T,
 ) -> Result<T, Failure> {
-    guarded(|| Ok(read(&Reader::new(keyspace, context))))
+    let shape = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)?;
+    let access = Access::new(context, shape.as_ref().map(|shape| shape.version));
+    let read = |keyspace: &dyn Keyspace| guarded(|| Ok(read(&Reader::new(keyspace, access))));
+    match shape {
+        Some(shape) => shape.read(keyspace, &context.budget, read),
+        None => read(keyspace),
+    }
 }
 
 /// Applies the committed events of one request. There is no budget, because committed events must
@@ -233,12 +306,28 @@ pub fn apply<'e>(
     tenant: TenantId,
     now: Time,
 ) -> Result<(), Failure> {
-    let access =
-        Access::new(&Context { tenant, now, seed: 0, budget: UNLIMITED, caller: &ANONYMOUS });
+    let context = unlimited(tenant, now);
+    let Some(shape) = Shape::of(service, keyspace, tenant).map_err(Failure::Fault)? else {
+        return apply_all(service, events, keyspace, &Access::new(&context, None));
+    };
+    let (events, access) = (Vec::from_iter(events), Access::new(&context, Some(shape.version)));
+    shape.write(keyspace, &UNLIMITED, |keyspace| {
+        apply_all(service, events.iter().copied(), keyspace, &access)
+    })?;
+    let events = events.into_iter().map(|(id, bytes)| (now, id, bytes));
+    shape.finish(service, keyspace, events, access.newest_event())
+}
+
+fn apply_all<'e>(
+    service: &dyn Service,
+    events: impl Iterator<Item = (EventId, &'e [u8])>,
+    keyspace: &mut dyn KeyspaceMut,
+    access: &Access,
+) -> Result<(), Failure> {
     let mut ids = Ids::default();
     for (event, bytes) in events {
         guarded(|| {
-            let mut rows = Rows::new(&mut *keyspace, &access, &mut ids);
+            let mut rows = Rows::new(&mut *keyspace, access, &mut ids);
             if timer::apply(event, bytes, &mut rows).map_err(Failure::Bug)? {
                 return Ok(());
             }
@@ -247,12 +336,17 @@ pub fn apply<'e>(
         .map_err(|failure| with_event_name(service, event, failure))?;
     }
     guarded(|| {
-        Rows::new(keyspace, &access, &mut ids).finish();
+        Rows::new(keyspace, access, &mut ids).finish();
         Ok(())
     })
 }
 
-const UNLIMITED: Budget = Budget {
+/// Returns the context of `apply` for committed events.
+pub(crate) fn unlimited(tenant: TenantId, now: Time) -> Context<'static> {
+    Context { tenant, now, seed: 0, budget: UNLIMITED, caller: &ANONYMOUS }
+}
+
+pub(crate) const UNLIMITED: Budget = Budget {
     rows_read_max: u32::MAX,
     rows_written_max: u32::MAX,
     scan_steps_max: u32::MAX,
@@ -262,13 +356,8 @@ const UNLIMITED: Budget = Budget {
     key_bytes_max: u32::MAX,
 };
 
-fn with_event_name(service: &dyn Service, event: EventId, failure: Failure) -> Failure {
-    let name = service
-        .schema()
-        .events
-        .iter()
-        .find(|info| info.id == event)
-        .map_or("unknown", |info| info.name);
+pub(crate) fn with_event_name(service: &dyn Service, event: EventId, failure: Failure) -> Failure {
+    let name = service.schema().event_name(event);
     match failure {
         Failure::Bug(bug) => Failure::Bug(format!("event {name} (id {}): {bug}", event.0)),
         Failure::Refused(_) | Failure::Fault(_) => failure,

@@ -8,7 +8,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use foundationdb_tuple::{PackResult, TupleDepth, TuplePack, TupleUnpack};
+use foundationdb_tuple::{Element, PackResult, TupleDepth, TuplePack, TupleUnpack};
 
 use crate::{Fault, TenantId};
 
@@ -63,14 +63,56 @@ pub fn pack_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
 }
 
 /// Returns the tenant in an encoded key, or `None` if the bytes are not a key.
-///
-/// An integer is encoded as 0x14 plus the number of its bytes, and these bytes, big endian.
 #[must_use]
-pub fn tenant_of(key: &[u8]) -> Option<TenantId> {
-    let (first, rest) = key.split_first()?;
-    let length = usize::from(first.checked_sub(0x14).filter(|length| *length <= 8)?);
-    let bytes = rest.get(..length)?;
-    Some(TenantId(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))))
+pub fn tenant_of(mut key: &[u8]) -> Option<TenantId> {
+    take_number(&mut key).map(TenantId)
+}
+
+/// An integer is encoded as 0x14 plus the number of its bytes, and these bytes, big endian.
+fn take_number(key: &mut &[u8]) -> Option<u64> {
+    let length = key.split_off_first()?.checked_sub(0x14).filter(|length| *length <= 8)?;
+    let bytes = key.split_off(..usize::from(length))?;
+    Some(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+}
+
+/// The parts of an encoded key.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyParts<'k> {
+    pub(crate) tenant: TenantId,
+    pub(crate) table: u32,
+    pub(crate) index: u32,
+    /// The encoded fields.
+    pub(crate) fields: &'k [u8],
+}
+
+/// Splits an encoded key. Returns `None` if the bytes are not a key.
+pub(crate) fn split(mut key: &[u8]) -> Option<KeyParts<'_>> {
+    let tenant = TenantId(take_number(&mut key)?);
+    let table = take_number(&mut key)?.try_into().ok()?;
+    let index = take_number(&mut key)?.try_into().ok()?;
+    Some(KeyParts { tenant, table, index, fields: key })
+}
+
+/// Returns the key with these encoded fields.
+pub(crate) fn join(tenant: TenantId, table: u32, index: u32, fields: &[u8]) -> Vec<u8> {
+    let mut key = Vec::with_capacity(16 + fields.len());
+    pack_head(tenant, table, index, &mut key);
+    key.extend_from_slice(fields);
+    key
+}
+
+/// Formats the encoded fields of a key for people.
+pub(crate) fn describe_fields(fields: &[u8]) -> String {
+    let describe = |field: &Element<'_>| match field {
+        Element::Int(number) => number.to_string(),
+        Element::Bool(value) => value.to_string(),
+        Element::String(text) => format!("\"{text}\""),
+        _ => "…".to_owned(),
+    };
+    match foundationdb_tuple::unpack::<Vec<Element<'_>>>(fields) {
+        Ok(fields) => format!("({})", fields.iter().map(describe).collect::<Vec<_>>().join(", ")),
+        Err(_) => fields.iter().map(|byte| format!("{byte:02x}")).collect(),
+    }
 }
 
 /// Appends the encoding of a value or tuple. A tuple has the same encoding as its elements one

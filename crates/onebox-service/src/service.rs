@@ -8,6 +8,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use crate::added_index::AddedIndex;
+use crate::compaction::CompactionRule;
+use crate::migration::Lifetime;
 use crate::prepare::Preparation;
 use crate::version::FIRST_VERSION;
 use crate::{Caller, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Spec, Tx};
@@ -33,6 +35,11 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns the steps around the feature of `method`, if its request has a `prepared` field.
     fn preparation(&self, _method: MethodId) -> Option<Preparation> {
+        None
+    }
+
+    /// Returns the compaction rule of an event, if it has one.
+    fn compaction_rule(&self, _event: EventId) -> Option<CompactionRule> {
         None
     }
 
@@ -155,6 +162,11 @@ impl Schema {
         self.method(method.name).filter(|_| !method.read_only)
     }
 
+    /// Returns the name of an event, for messages.
+    pub fn event_name(&self, id: EventId) -> &'static str {
+        self.events.iter().find(|event| event.id == id).map_or("unknown", |event| event.name)
+    }
+
     /// Returns the description of a method.
     ///
     /// # Panics
@@ -257,6 +269,8 @@ pub struct TableInfo {
     pub indexes: &'static [IndexInfo],
     /// The indexes that have a `since_version`.
     pub added_indexes: &'static [AddedIndex],
+    /// The migrations that fill and replace the table.
+    pub lifetime: Lifetime,
 }
 
 /// An index of a table.

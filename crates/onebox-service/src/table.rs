@@ -17,7 +17,7 @@ use foundationdb_tuple::TuplePack;
 use prost::Message;
 
 use crate::keyspace::{self, Bytes};
-use crate::{AddedIndex, Read, Rows};
+use crate::{AddedIndex, Lifetime, Read, Rows};
 
 /// Number of rows in the first page of a scan. Each following page is four times larger.
 const SCAN_PAGE_FIRST: usize = 16;
@@ -38,6 +38,8 @@ pub trait Row: Message + Default {
     const INDEXED: bool;
     /// The indexes that have a `since_version`.
     const ADDED_INDEXES: &'static [AddedIndex] = &[];
+    /// The migrations that fill and replace the table.
+    const LIFETIME: Lifetime = Lifetime::UNLIMITED;
     /// Appends the encoded primary key.
     fn pack_key(&self, out: &mut Vec<u8>);
     /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
@@ -55,6 +57,7 @@ pub struct Table<'t, R: Row> {
 impl<'t, R: Row> Table<'t, R> {
     /// Creates an accessor that reads through `read`.
     pub fn new(read: &'t dyn Read) -> Table<'t, R> {
+        R::LIFETIME.check_read(R::NAME, read);
         Table { read, row: PhantomData }
     }
 
@@ -197,6 +200,7 @@ impl<R: Row> Iterator for Scan<'_, R> {
 
 /// Writes a row and updates its index entries.
 pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
+    R::LIFETIME.check_write(R::NAME, rows);
     let mut primary = Vec::with_capacity(24);
     row.pack_key(&mut primary);
     if R::INDEXED {
@@ -228,6 +232,7 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
 
 /// Deletes a row and its index entries. Does nothing if the row does not exist.
 pub(crate) fn delete<R: Row>(rows: &mut Rows<'_>, key: &impl Key) {
+    R::LIFETIME.check_write(R::NAME, rows);
     let mut primary = Vec::with_capacity(24);
     keyspace::pack_onto(key, &mut primary);
     if R::INDEXED {
@@ -243,10 +248,21 @@ pub(crate) fn delete<R: Row>(rows: &mut Rows<'_>, key: &impl Key) {
 
 /// An index entry of a row.
 #[derive(PartialEq)]
-struct Entry {
-    index: u32,
+pub(crate) struct Entry {
+    pub(crate) index: u32,
     unique: bool,
-    fields: Vec<u8>,
+    pub(crate) fields: Vec<u8>,
+}
+
+/// The type of [`index_entries`].
+pub(crate) type IndexEntries = fn(&[u8], u32) -> (Vec<u8>, Vec<Entry>);
+
+/// Returns the primary key of an encoded row, and its entries in the indexes of a version.
+pub(crate) fn index_entries<R: Row>(row: &[u8], version: u32) -> (Vec<u8>, Vec<Entry>) {
+    let (row, mut primary) = (decode::<R>(row), Vec::new());
+    row.pack_key(&mut primary);
+    let entries = entries_of_version(&|| version, &row, &primary);
+    (primary, entries)
 }
 
 fn added<R: Row>(index: u32) -> Option<&'static AddedIndex> {
@@ -255,9 +271,13 @@ fn added<R: Row>(index: u32) -> Option<&'static AddedIndex> {
 
 /// Returns the entries of a row in the indexes of the active version.
 fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
+    entries_of_version(&|| read.version(), row, primary)
+}
+
+fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8]) -> Vec<Entry> {
     let mut entries = Vec::new();
     row.pack_indexes(&mut |index, unique, mut fields| {
-        if added::<R>(index).is_some_and(|added| read.version() < added.since_version) {
+        if added::<R>(index).is_some_and(|added| version() < added.since_version) {
             return;
         }
         if !unique {
@@ -276,7 +296,7 @@ fn row_of_entry<R: Row>(read: &dyn Read, index: u32, primary: &[u8]) -> R {
     decode(&row)
 }
 
-fn decode<R: Row>(value: &[u8]) -> R {
+pub(crate) fn decode<R: Row>(value: &[u8]) -> R {
     R::decode(value)
         .unwrap_or_else(|error| panic!("cannot decode a row of table {}: {error}", R::NAME))
 }

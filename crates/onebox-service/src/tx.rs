@@ -19,8 +19,8 @@ use crate::table::{self, Key, Row};
 use crate::timer::{self, AnyRequest, TimerCancelled, TimerSet};
 use crate::version::FIRST_VERSION;
 use crate::{
-    Apply, Caller, Code, Duration, Fault, Feature, Keyspace, KeyspaceMut, Outcome, Refusal,
-    Request, TenantId, Time, Timestamp, version,
+    Apply, Caller, Code, Duration, EventId, Fault, Feature, Keyspace, KeyspaceMut, Outcome,
+    Refusal, Request, TenantId, Time, Timestamp, version,
 };
 
 /// Index number, in the platform table of each tenant, of the row with the id counter.
@@ -39,7 +39,7 @@ pub trait Read {
     /// Only `cluster reset-time` sets log time back. Use log time instead of the system clock.
     fn now(&self) -> Time;
     /// Returns the active version of `apply`. All replicas switch to a new version at the same log
-    /// entry.
+    /// entry. During a migration, each tenant switches by itself.
     fn version(&self) -> u32;
     /// Returns true while the older rows of this tenant are being added to an index.
     fn is_filling(&self, index: &AddedIndex) -> bool;
@@ -73,6 +73,8 @@ pub(crate) struct Access {
     /// The active version of `apply`. `None` until the request reads it. The version cannot change
     /// during a request.
     version: Cell<Option<u32>>,
+    /// The newest version that an applied event needs, and that event.
+    newest_event: Cell<(u32, EventId)>,
     /// The buffer in which each key is encoded.
     key_buffer: RefCell<Vec<u8>>,
     /// The buffer in which each written row is encoded.
@@ -80,13 +82,15 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    pub(crate) fn new(context: &Context<'_>) -> Access {
+    /// `version` replaces the active version.
+    pub(crate) fn new(context: &Context<'_>, version: Option<u32>) -> Access {
         let meter = Meter::new(context.budget);
         Access {
             tenant: context.tenant,
             now: context.now,
             meter,
-            version: Cell::new(None),
+            version: Cell::new(version),
+            newest_event: Cell::new((FIRST_VERSION, EventId(0))),
             key_buffer: RefCell::new(Vec::with_capacity(64)),
             value_buffer: Cell::default(),
         }
@@ -101,6 +105,10 @@ impl Access {
     /// Returns the number of rows that were read, scanned and written.
     pub(crate) fn rows_used(&self) -> crate::RowCounts {
         self.meter.rows()
+    }
+
+    pub(crate) fn newest_event(&self) -> (u32, EventId) {
+        self.newest_event.get()
     }
 
     pub(crate) fn bytes_used(&self) -> u64 {
@@ -186,8 +194,8 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(keyspace: &'a dyn Keyspace, context: &Context<'_>) -> Reader<'a> {
-        Reader { keyspace, access: Access::new(context) }
+    pub(crate) fn new(keyspace: &'a dyn Keyspace, access: Access) -> Reader<'a> {
+        Reader { keyspace, access }
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -214,12 +222,13 @@ impl<'a> Tx<'a> {
     pub(crate) fn new(
         keyspace: &'a mut dyn KeyspaceMut,
         context: &Context<'a>,
+        version: Option<u32>,
         recorded: &'a mut RecordedEvents,
     ) -> Tx<'a> {
         Tx {
             caller: context.caller,
             keyspace,
-            access: Access::new(context),
+            access: Access::new(context, version),
             ids: Ids::default(),
             seed: context.seed,
             random_calls: 0,
@@ -406,6 +415,10 @@ impl<'a> Rows<'a> {
     /// Applies one event, and raises the id counter to the highest new id in the event.
     pub fn apply<E: Apply>(&mut self, event: E) {
         event.new_ids(&mut |id| self.ids.created(id));
+        let needed = event.needed_version();
+        if needed > self.access.newest_event.get().0 {
+            self.access.newest_event.set((needed, E::ID));
+        }
         event.apply(self);
     }
 
@@ -472,10 +485,7 @@ impl<'a> Rows<'a> {
 }
 
 fn platform_key(index: u32, fields: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(64);
-    keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, index, &mut key);
-    key.extend_from_slice(fields);
-    key
+    keyspace::join(TenantId::PLATFORM, PLATFORM_TABLE, index, fields)
 }
 
 macro_rules! read_through {

@@ -42,6 +42,12 @@ pub enum ArchivePath {
     ResumedRestore,
     /// A recovered or restored cluster continued the archive of the earlier timeline.
     ChildTimeline,
+    /// A compaction continued an earlier stream.
+    ContinuedCompaction,
+    /// A compaction found that another compaction had published its stream.
+    CompetingCompaction,
+    /// The entries before a compacted stream were given up.
+    OriginalsGivenUp,
 }
 
 /// How often each rare path was reached.
@@ -49,7 +55,7 @@ pub type ArchiveCounts = BTreeMap<ArchivePath, u64>;
 
 impl ArchivePath {
     /// All rare paths.
-    pub const ALL: [ArchivePath; 7] = [
+    pub const ALL: [ArchivePath; 10] = [
         ArchivePath::Trim,
         ArchivePath::Read,
         ArchivePath::FetchedState,
@@ -57,6 +63,9 @@ impl ArchivePath {
         ArchivePath::ResumedImport,
         ArchivePath::ResumedRestore,
         ArchivePath::ChildTimeline,
+        ArchivePath::ContinuedCompaction,
+        ArchivePath::CompetingCompaction,
+        ArchivePath::OriginalsGivenUp,
     ];
 }
 
@@ -70,6 +79,9 @@ impl fmt::Display for ArchivePath {
             ArchivePath::ResumedImport => "resumed imports of a checkpoint",
             ArchivePath::ResumedRestore => "resumed restores",
             ArchivePath::ChildTimeline => "timelines with a parent",
+            ArchivePath::ContinuedCompaction => "compactions of an earlier stream",
+            ArchivePath::CompetingCompaction => "competing compactions",
+            ArchivePath::OriginalsGivenUp => "deletions of original entries",
         })
     }
 }

@@ -2,14 +2,15 @@
 //! responses to all clients.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use onebox_replica::AppliedEntry;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, Private, Record, RecordKind};
-use onebox_service::Event;
 use onebox_service::attempt::{RequestId, RequestStatus};
 use onebox_service::message::DeliveryRefused;
 use onebox_service::timer::TimerFailed;
+use onebox_service::{Event, Time};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
@@ -44,6 +45,10 @@ pub(crate) struct Checker {
     /// All keys, including those that the machines have destroyed.
     pub(crate) keys: Keys,
     pub(crate) short_lived: ShortLivedTenants,
+    /// The data of all committed entries with requests, if a migration may need them.
+    pub(crate) history: Option<Vec<Vec<u8>>>,
+    /// The entries from the first step of a migration to before its last one.
+    migrating: Option<Range<LogIndex>>,
 }
 
 impl Checker {
@@ -64,6 +69,11 @@ impl Checker {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if the state after an entry may have a migration in progress.
+    pub(crate) fn is_migrating_at(&self, index: LogIndex) -> bool {
+        self.migrating.as_ref().is_some_and(|entries| entries.contains(&index))
     }
 
     /// Replaces the digest of a partial state by that of the whole state. After the last erasure,
@@ -97,11 +107,15 @@ impl Checker {
             // The entry begins a term or changes the membership. It contains no requests.
             return Ok(());
         }
+        self.history.iter_mut().for_each(|history| history.push(data.clone()));
         let undecodable = |message| ("entries can be decoded", message);
         let decrypted = decrypt_entry(&self.keys, &data).map_err(undecodable)?;
         let decoded = Entry::decode(&decrypted).map_err(undecodable)?;
         for record in decoded.records() {
             let record = record.map_err(undecodable)?;
+            if record.kind == RecordKind::Migrate {
+                self.migrating.get_or_insert(entry.index..entry.index).end = entry.index;
+            }
             self.event_numbers.add(entry.index, &record)?;
             let private = record.private().map_err(undecodable)?;
             self.short_lived.add((entry.index, &data), &record, &private)?;
@@ -115,10 +129,12 @@ impl Checker {
                 self.committed.add(entry.index, &record, &private)?;
                 self.refused.check_committed(&record, private.idempotency_key)?;
             }
-            compare_with_model(&record, &private, workloads).map_err(|message| {
-                let place = format!("{} in entry {}", record.method, entry.index);
-                ("the workload's checks", format!("{place}: {message}"))
-            })?;
+            compare_with_model(decoded.header.time, &record, &private, workloads).map_err(
+                |message| {
+                    let place = format!("{} in entry {}", record.method, entry.index);
+                    ("the workload's checks", format!("{place}: {message}"))
+                },
+            )?;
         }
         Ok(())
     }
@@ -169,6 +185,7 @@ impl Checker {
 
 /// Passes a record to the workload of its tenant, if the record is that of a successful feature.
 fn compare_with_model(
+    time: Time,
     record: &Record<'_>,
     private: &Private<'_>,
     workloads: &mut [Box<dyn Workload>],
@@ -182,5 +199,6 @@ fn compare_with_model(
     let Some(method) = workload.service().schema().method(record.method) else { return Ok(()) };
     let body = private.request.to_vec();
     let call = Call { method, body, read_only: false, always_writes: false };
+    workload.set_time(time);
     workload.committed(&call, private.response)
 }

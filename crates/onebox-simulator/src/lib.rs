@@ -9,6 +9,7 @@
 
 mod archive;
 mod checker;
+mod compaction;
 mod connections;
 mod degraded;
 mod deliveries;
@@ -24,6 +25,7 @@ mod keyring;
 pub mod linearizability;
 mod machine;
 mod memory_quorum;
+mod migrations;
 pub mod mirror;
 pub mod moves;
 mod network;
@@ -54,6 +56,7 @@ pub mod workload;
 pub use archive::{ArchiveCounts, ArchivePath};
 pub use faults::{FAULTS, Fault, Injection};
 pub use invariants::{FailedInvariant, Verdict};
+pub use migrations::MigrationCounts;
 pub use onebox_replica::Durability;
 pub use plan::{Options, PARTITIONS_MAX};
 pub use random::Random;

@@ -231,6 +231,8 @@ pub(crate) enum PendingCaller {
     RequestStatus(RequestId),
     /// The operator, who queries the status of an erasure.
     ErasureStatus,
+    /// The operator, who queries the progress of a migration.
+    MigrationProgress,
     /// The operator.
     Operator,
 }

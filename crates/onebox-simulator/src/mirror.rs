@@ -35,6 +35,7 @@ struct Machine {
     disk: MemoryDisk,
     keyring: Keyring,
     process: Option<Mirror>,
+    last_fault: Option<Fault>,
 }
 
 struct World<'w> {
@@ -50,6 +51,7 @@ struct World<'w> {
 /// Executes a seed, and adds the paths that it has reached to `counts`.
 pub fn run(seed: u64, counts: &mut Counts) -> Verdict {
     let logs = [seed, !seed].map(moves::committed_logs);
+    *counts.entry("seeds".to_owned()).or_default() += 1;
     let (_in_run, mut at) = (InRun::begin(), 0);
     let result = catch(|| {
         let recorded = Vec::from_iter(logs.into_iter().map(RecordedCluster::new));
@@ -81,11 +83,8 @@ impl<'w> World<'w> {
             if let Some(restored) = restored.take_if(|_| self.random.one_in(100)) {
                 self.count("new timelines");
                 self.cluster = Cluster::new(restored, &mut self.random);
-                for machine in &mut self.machines {
-                    machine.crash(CrashKind::KeepAll, 0);
-                    machine.keyring = self.cluster.keyring();
-                }
                 self.machines.drain(..self.machines.len() - 1);
+                self.machines[0].restart_with(self.cluster.keyring());
             }
             for machine in (0..self.machines.len()).rev() {
                 self.step(machine)?;
@@ -100,7 +99,10 @@ impl<'w> World<'w> {
                 return self.finish(has_gaps);
             }
         }
-        Err((CATCHES_UP, format!("the database stays at {:?}", self.database.positions())))
+        let Machine { process, last_fault, .. } = &self.machines[0];
+        let lags = Vec::from_iter(process.iter().flat_map(Mirror::lags));
+        let positions = self.database.positions();
+        Err((CATCHES_UP, format!("it stays at {positions:?}; {lags:?}; last {last_fault:?}")))
     }
 
     fn finish(&mut self, has_gaps: bool) -> Result<(), Violation> {
@@ -168,7 +170,10 @@ impl<'w> World<'w> {
             Err(Stop::Fault(fault)) if fault.kind == FaultKind::Version => {
                 return Err((CATCHES_UP, fault.to_string()));
             }
-            Err(Stop::Fault(_)) => self.machines[number].crash(CrashKind::Random, seed),
+            Err(Stop::Fault(fault)) => {
+                self.machines[number].last_fault = Some(fault);
+                self.machines[number].crash(CrashKind::Random, seed);
+            }
         }
         Ok(())
     }
@@ -180,7 +185,12 @@ impl<'w> World<'w> {
 
 impl Machine {
     fn new(cluster: &Cluster<'_>) -> Machine {
-        Machine { disk: MemoryDisk::new(), keyring: cluster.keyring(), process: None }
+        Machine {
+            disk: MemoryDisk::new(),
+            keyring: cluster.keyring(),
+            process: None,
+            last_fault: None,
+        }
     }
 
     fn crash(&mut self, kind: CrashKind, seed: u64) {
@@ -189,6 +199,15 @@ impl Machine {
         self.disk.fail_after(0);
         self.process = None;
         self.disk = image;
+    }
+
+    /// Keeps the directory, unless it needs another keyring.
+    fn restart_with(&mut self, keyring: Keyring) {
+        self.crash(CrashKind::KeepAll, 0);
+        if keyring.keys(0).id() != self.keyring.keys(0).id() {
+            self.disk = MemoryDisk::new();
+        }
+        self.keyring = keyring;
     }
 
     /// Starts a process, unless one is running.
@@ -217,7 +236,8 @@ impl Machine {
         };
         let config = cluster.config();
         let log_replay_bytes_max = random.choose(&[2_000, 20_000, u64::MAX]);
-        let limits = Limits { log_replay_bytes_max, ..config.limits };
+        let dirty_bytes_max = if log_replay_bytes_max == 20_000 { 4_000 } else { usize::MAX };
+        let limits = Limits { log_replay_bytes_max, dirty_bytes_max, ..config.limits };
         Ok(mirror::Cluster {
             timeline: cluster.timeline(),
             default_partition: 0,

@@ -35,6 +35,8 @@ pub(crate) struct MemoryStore {
 struct Content {
     /// Each object with the number of older objects.
     objects: BTreeMap<String, (usize, Arc<[u8]>)>,
+    /// The number of deleted objects.
+    deleted: usize,
     /// Uploads that have timed out, and that the store will still execute.
     late: Vec<(String, Vec<u8>)>,
     /// The current faults by their index.
@@ -48,6 +50,7 @@ impl MemoryStore {
     pub(crate) fn new(seed: u64) -> MemoryStore {
         let content = Arc::new(Mutex::new(Content {
             objects: BTreeMap::new(),
+            deleted: 0,
             late: Vec::new(),
             faults: BTreeMap::new(),
             is_after_manifest: false,
@@ -120,7 +123,7 @@ impl Content {
     }
 
     fn create(&mut self, name: &str, bytes: Vec<u8>) -> bool {
-        let older = self.objects.len();
+        let older = self.objects.len() + self.deleted;
         self.objects.entry(name.to_owned()).or_insert((older, bytes.into())).0 == older
     }
 }
@@ -168,12 +171,19 @@ impl ObjectStore for MemoryStore {
         let is_stale = self.has_fault(Fault::StoreStaleListing);
         let mut content = self.content();
         let unlisted = if is_stale { content.random.index(UNLISTED_MAX + 1) } else { 0 };
-        let listed = content.objects.len().saturating_sub(unlisted);
+        let listed = (content.objects.len() + content.deleted).saturating_sub(unlisted);
         let prefix = format!("{folder}/");
         let range = (Bound::Excluded(format!("{prefix}{after}")), Bound::Unbounded);
         let objects = content.objects.range(range).filter(|(_, (older, _))| *older < listed);
         let names = objects.map_while(|(name, _)| name.strip_prefix(&prefix));
         Ok(names.take(count).map(str::to_owned).collect())
+    }
+
+    fn delete(&self, name: &str) -> StoreResult<()> {
+        self.begin_request(name)?;
+        let existed = self.content().objects.remove(name).is_some();
+        self.content().deleted += usize::from(existed);
+        if self.strikes(Fault::StoreLostReply) { Err(timeout(name)) } else { Ok(()) }
     }
 }
 

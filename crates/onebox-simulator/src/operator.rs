@@ -65,11 +65,15 @@ impl Simulation {
     }
 
     /// Upgrades one machine after the other in the second half of a run. Faults then also interrupt
-    /// the activation, and the fill of added indexes.
+    /// the activation, and the fill of added indexes. A migration takes longer, so its upgrade
+    /// begins earlier.
     fn continue_upgrade(&mut self) {
         let is_old = |machine: &Machine| machine.build == Build::Old && machine.process.is_some();
-        if self.injects(Fault::Upgrade)
-            && self.now > self.options.micros / 2
+        let is_due = match self.migrates {
+            true => self.phase == Phase::Faults && self.now > self.options.micros / 8,
+            false => self.injects(Fault::Upgrade) && self.now > self.options.micros / 2,
+        };
+        if is_due
             && let Some(machine) = self.machines.iter().position(is_old)
             && self.random.one_in(4)
         {
@@ -143,7 +147,10 @@ impl Simulation {
         };
         let one_is_old = builds.iter().any(is_known_as_old);
         let faults_are_over = self.phase != Phase::Faults;
-        if (all_upgraded && (faults_are_over || self.random.one_in(16)))
+        if self.migrates && (all_upgraded || self.activating) {
+            self.activating = true;
+            self.operate_migration(leader);
+        } else if (all_upgraded && (faults_are_over || self.random.one_in(16)))
             || (one_is_old && self.random.one_in(8))
         {
             self.activating |= all_upgraded;

@@ -86,7 +86,7 @@ impl Partition {
                 caller: &onebox_service::ANONYMOUS,
             };
             let check = |reader: &Reader<'_>| workload.check_state(reader);
-            let checked = match execute::with_reader(view, &context, check) {
+            let checked = match execute::with_reader(&*workload.service(), view, &context, check) {
                 Ok(checked) => checked,
                 Err(Failure::Fault(_)) => Ok(()),
                 Err(Failure::Bug(message)) => Err(message),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use onebox_replica::Bootstrap;
 use onebox_replica::limits::REQUEST_RESTART_AFTER;
 use onebox_service::buggify::FireCounts;
+use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{added_index, version};
 use onebox_store::LogIndex;
 
@@ -23,6 +24,8 @@ use crate::workload::{CallResult, Operation};
 const RECOVERY_ELECTIONS: u64 = 10;
 /// Ticks that a replica may need for several attempts to write its keyring.
 const KEYRING_RETRIES_TICKS: u64 = 1_000;
+/// Microseconds that the operator may need to finish a migration.
+const MIGRATION_MICROS: u64 = 30_000_000;
 /// The invariant that fails if the cluster does not recover, or replicas do not catch up.
 const RECOVERS: &str = "the cluster recovers";
 /// The invariant that fails if a broken minority stops the cluster.
@@ -121,6 +124,7 @@ impl Simulation {
     fn fetch_limit(&self) -> u64 {
         let entries = self.partitions.iter().map(|partition| partition.checker.entries.last().0);
         4 * self.plan.tick * entries.sum::<u64>()
+            + if self.migrates { MIGRATION_MICROS } else { 0 }
             + if self.plan.is_encrypted { KEYRING_RETRIES_TICKS * self.plan.tick } else { 0 }
     }
 
@@ -147,12 +151,14 @@ impl Simulation {
                 let upgraded =
                     !self.plan.upgrades || version::active(running.replica.view()) == Ok(newest);
                 let fill = added_index::next_fill(self.service.schema(), running.replica.view());
+                let migration = PartitionProgress::read(running.replica.view());
                 let status = running.replica.status();
                 (status.applied, status.last) == (last, last)
                     && running.has_all_events()
                     && upgraded
                     && !status.is_rejoining
                     && matches!(fill, Ok(None))
+                    && migration.is_ok_and(|migration| migration.stage() == Stage::Idle)
             })
         };
         let all_vote = self.machines.iter().all(|machine| members.voters.contains(&machine.id().0))
@@ -284,6 +290,7 @@ impl Simulation {
             messages: (self.network.sent, self.network.lost, self.network.duplicated),
             archive: self.store().map(|store| store.counts().clone()),
             erasures: self.plan.is_encrypted.then_some(erased as u64),
+            migration: self.migration_counts,
             faults: self.fault_counts,
             buggified,
             trace_hash: self.trace.hash(),

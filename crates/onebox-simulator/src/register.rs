@@ -3,6 +3,7 @@
 //! linearizability.
 
 mod notes;
+mod tables;
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -10,16 +11,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use onebox_service::added_index::AddedIndex;
+use onebox_service::compaction::{Compact, CompactionRule, Compactor, rule_of};
 use onebox_service::keyspace::pack_onto;
+use onebox_service::migration::{Conversion, Kind};
 use onebox_service::mutant::mutant;
-use onebox_service::service::TableInfo;
 use onebox_service::{
-    Apply, BadRequest, Code, Duration, Event, EventId, EventInfo, Feature, Method, MethodId,
-    MethodInfo, Missed, Outcome, Read, Reader, Refusal, Request, Row, Rows, Schema, Service, Spec,
-    Table, Tx, refuse,
+    Apply, BadRequest, Code, Duration, Event, EventId, EventInfo, Feature, Lifetime, Method,
+    MethodId, MethodInfo, Missed, Outcome, Read, Reader, Refusal, Request, Row, Rows, Schema,
+    Service, Spec, Table, Tx, refuse,
 };
 use prost::Message;
 
+use self::tables::{CONVERTED_IN, REBUILT_IN};
 use crate::endless::never_return;
 use crate::linearizability::{self, Model, Verdict};
 use crate::random::Random;
@@ -42,6 +45,8 @@ const INTERVAL_SECONDS: i64 = 2;
 const REGISTERS: u64 = 6;
 /// A conditional write requires a certain remainder of the current value by this divisor.
 const DIVISOR: u64 = 3;
+/// One of this many writes records an event that ends the way back of a migration.
+const NEW_EVENT_ONE_IN: u64 = 700;
 /// The largest number of search steps for the history of one register.
 const STEPS_MAX: u64 = 20_000_000;
 
@@ -121,6 +126,11 @@ impl Row for Cell {
         AddedIndex::of::<Cell>(BY_KEY, "by_key", 2),
         AddedIndex::of::<Cell>(BY_VALUE, "by_value", 2),
     ];
+    const LIFETIME: Lifetime = Lifetime {
+        replaced_in: Some(CONVERTED_IN),
+        conversion: Some(Conversion::of::<Cell>()),
+        ..Lifetime::UNLIMITED
+    };
     fn pack_key(&self, out: &mut Vec<u8>) {
         pack_onto(&self.key, out);
     }
@@ -161,10 +171,23 @@ impl Event for Written {
 impl Apply for Written {
     fn apply(self, rows: &mut Rows<'_>) {
         let writes = match rows.version() {
+            CONVERTED_IN.. => return tables::write(rows, self.key, self.value),
             1 => 0,
             _ => find_cell(rows, self.key).map_or(0, |cell| cell.writes) + 1,
         };
         rows.put(&Cell { key: self.key, value: self.value, writes });
+    }
+}
+
+impl Compact for Written {
+    /// Version 1 needs only the last write. Later versions count all writes.
+    fn compact(self, stream: &mut Compactor<'_>) {
+        match stream.version() {
+            version if version == 1 || mutant("compaction rule drops a counted write") => {
+                stream.group(0, &self.key).keep_only(&self);
+            }
+            version => stream.group(version as u8, &self.key).push(&self),
+        }
     }
 }
 
@@ -177,17 +200,29 @@ struct Replaced {
     value: u64,
     #[prost(uint64, tag = "3")]
     before: u64,
+    /// The version of apply that the event needs, or 0.
+    #[prost(uint32, tag = "4")]
+    since_version: u32,
 }
 
 impl Event for Replaced {
     const ID: EventId = EventId(2);
     const NAME: &'static str = "Replaced";
     fn new_ids(&self, _: &mut dyn FnMut(u64)) {}
+    fn needed_version(&self) -> u32 {
+        self.since_version
+    }
 }
 
 impl Apply for Replaced {
     fn apply(self, rows: &mut Rows<'_>) {
         Written { key: self.key, value: self.value }.apply(rows);
+    }
+}
+
+impl Compact for Replaced {
+    fn compact(self, stream: &mut Compactor<'_>) {
+        Written { key: self.key, value: self.value }.compact(stream);
     }
 }
 
@@ -214,37 +249,45 @@ static SCHEMA: Schema = Schema {
         EventInfo { id: EventId(2), name: "Replaced" },
     ],
     refusals: &[],
-    tables: &[TableInfo {
-        id: Cell::TABLE,
-        name: Cell::NAME,
-        row: "Cell",
-        key: &[],
-        indexes: &[],
-        added_indexes: Cell::ADDED_INDEXES,
-    }],
+    tables: &[tables::info::<Cell>()],
     draft: 1,
     descriptors: &[],
 };
 
+/// The schema from version 3 on.
+static WITH_MIGRATIONS: Schema = Schema { tables: tables::ALL, ..SCHEMA };
+
 struct Registers {
+    oldest_version: u32,
     newest_version: u32,
     /// Used only by a mutant.
     applied: AtomicU64,
 }
 
 impl Registers {
-    fn up_to(newest_version: u32) -> Arc<dyn Service> {
-        Arc::new(Registers { newest_version, applied: AtomicU64::new(0) })
+    fn of_versions(versions: RangeInclusive<u32>) -> Arc<dyn Service> {
+        let (oldest_version, newest_version) = versions.into_inner();
+        Arc::new(Registers { oldest_version, newest_version, applied: AtomicU64::new(0) })
+    }
+
+    fn value(&self, read: &dyn Read, key: u64) -> u64 {
+        let find = if self.newest_version >= CONVERTED_IN { tables::find } else { find_cell };
+        find(read, key).map_or(0, |cell| cell.value)
     }
 }
 
 impl Service for Registers {
     fn schema(&self) -> &'static Schema {
-        &SCHEMA
+        if self.newest_version >= CONVERTED_IN { &WITH_MIGRATIONS } else { &SCHEMA }
     }
 
     fn versions(&self) -> RangeInclusive<u32> {
-        1..=self.newest_version
+        self.oldest_version..=self.newest_version
+    }
+
+    fn compaction_rule(&self, event: EventId) -> Option<CompactionRule> {
+        let rules = [(Written::ID, rule_of::<Written>()), (Replaced::ID, rule_of::<Replaced>())];
+        rules.into_iter().find_map(|(id, rule)| (id == event).then_some(rule))
     }
 
     fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
@@ -278,7 +321,7 @@ impl Service for Registers {
             }
             return Ok(Vec::new());
         }
-        let value = find_cell(tx, request.key).map_or(0, |cell| cell.value);
+        let value = self.value(tx, request.key);
         if method == WRITE_IF && value % DIVISOR != request.remainder {
             return refuse(Refusal {
                 kind: "Differs",
@@ -286,7 +329,15 @@ impl Service for Registers {
             });
         }
         if tx.version() >= 2 && value != 0 {
-            tx.record(Replaced { key: request.key, value: request.value, before: value });
+            let is_new =
+                tx.version() >= CONVERTED_IN && request.value.is_multiple_of(NEW_EVENT_ONE_IN);
+            let since_version = if is_new { tx.version() } else { 0 };
+            tx.record(Replaced {
+                key: request.key,
+                value: request.value,
+                before: value,
+                since_version,
+            });
         } else {
             tx.record(Written { key: request.key, value: request.value });
         }
@@ -295,7 +346,7 @@ impl Service for Registers {
 
     fn query(&self, _: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         let request = Register::decode(request).expect("the request was encoded by the workload");
-        let value = find_cell(reader, request.key).map_or(0, |cell| cell.value);
+        let value = self.value(reader, request.key);
         Ok(Value { value }.encode_to_vec())
     }
 
@@ -348,15 +399,32 @@ impl Service for Registers {
 #[derive(Debug, Default)]
 pub struct RegisterWorkload {
     last_value: u64,
+    migration: Option<Kind>,
+}
+
+impl RegisterWorkload {
+    /// Returns a workload whose upgrade replaces tables.
+    pub fn with_migration(kind: Kind) -> RegisterWorkload {
+        RegisterWorkload { last_value: 0, migration: Some(kind) }
+    }
+
+    fn newest_version(&self) -> u32 {
+        match self.migration {
+            None => 2,
+            Some(Kind::Conversion) => CONVERTED_IN,
+            Some(Kind::Rebuild) => REBUILT_IN,
+        }
+    }
 }
 
 impl Workload for RegisterWorkload {
     fn service(&self) -> Arc<dyn Service> {
-        Registers::up_to(2)
+        Registers::of_versions(self.newest_version() - 1..=self.newest_version())
     }
 
     fn previous_build(&self) -> Option<Arc<dyn Service>> {
-        Some(Registers::up_to(1))
+        let previous = self.newest_version() - 1;
+        Some(Registers::of_versions(previous..=previous))
     }
 
     fn next_call(&mut self, _client: usize, random: &mut Random) -> Call {
@@ -411,6 +479,9 @@ impl Workload for RegisterWorkload {
     }
 
     fn check_state(&self, reader: &Reader<'_>) -> Result<(), String> {
+        if self.migration.is_some() {
+            return tables::check(reader);
+        }
         let cells = Table::<Cell>::new(reader);
         for index in [BY_KEY, BY_VALUE].into_iter().filter(|index| cells.is_complete(*index)) {
             let mut expected: Vec<Cell> = cells.all().collect();

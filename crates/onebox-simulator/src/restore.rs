@@ -57,11 +57,12 @@ impl Simulation {
             let mut restored = restore(moments[1])?;
             self.check_new_timeline(&mut restored)?;
             restored.machine.kill();
+            self.check_compaction(partition)?;
         }
         Ok(())
     }
 
-    fn verify(
+    pub(crate) fn verify(
         &self,
         archive: &ClusterArchive,
         keyring: &Keyring,
@@ -93,7 +94,7 @@ impl Simulation {
     }
 
     /// Restores a moment whose last entry is known, starts the node and begins its timeline.
-    fn restore(
+    pub(crate) fn restore(
         &self,
         archive: &ClusterArchive,
         partition: usize,
@@ -172,11 +173,11 @@ impl Simulation {
     }
 }
 
-fn open(archive: &ClusterArchive, partition: usize) -> Result<Archive, Fault> {
+pub(crate) fn open(archive: &ClusterArchive, partition: usize) -> Result<Archive, Fault> {
     Ok(archive.config(partition).open()?.expect("an archive with entries has a descriptor"))
 }
 
-fn upload_all(node: &mut Recovered) -> Result<(), String> {
+pub(crate) fn upload_all(node: &mut Recovered) -> Result<(), String> {
     for _ in 0..UPLOAD_TICKS_MAX {
         node.running_mut().inbox.push(Input::Tick);
         node.take_turns()?;

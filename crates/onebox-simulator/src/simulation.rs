@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use onebox_replica::LEADER_DECIDES_WRONGLY;
 use onebox_replica::dispatcher::{Action, Completion};
+use onebox_replica::migration::MigrationCommand;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
     Bootstrap, Durability, Input, Job, JobDone, Membership, Notice, PeerId, PeerMessage, Query,
@@ -18,6 +19,7 @@ use onebox_replica::{
 use onebox_service::attempt::{Attempt, Reply, RequestId};
 use onebox_service::buggify::{self, FireCounts};
 use onebox_service::execute::{self, Context};
+use onebox_service::older_build::OlderBuild;
 use onebox_service::{Code, Failure, FaultKind, Service, Time};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
@@ -31,6 +33,7 @@ use crate::gateway::{Gateway, ReadRequest};
 use crate::invariants::Verdict;
 use crate::keyring::Keyring;
 use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
+use crate::migrations::{self, MigrationCounts};
 use crate::network::Network;
 use crate::operator::OPERATOR_INTERVAL;
 use crate::panics::{InRun, catch};
@@ -76,6 +79,8 @@ pub(crate) enum Event {
     QueryRequestStatus(usize, RequestId),
     GatewayTick(usize),
     Operator,
+    /// A command of the operator reaches a replica.
+    Migrate(ReplicaId, Box<MigrationCommand>),
     /// The action of a dispatcher reaches its destination.
     Action(Box<(Origin, Action)>),
     ActionCompleted(Box<(Origin, Completion)>),
@@ -165,6 +170,9 @@ pub(crate) struct Simulation {
     /// True once the operator has requested the newest version of apply while all machines run the
     /// next build. Afterwards no machine returns to the previous build.
     pub(crate) activating: bool,
+    /// True if the newest version of apply replaces tables.
+    pub(crate) migrates: bool,
+    pub(crate) migration_counts: MigrationCounts,
     pub(crate) gateways: Vec<Gateway>,
     events: BinaryHeap<Reverse<Scheduled>>,
     events_scheduled: u64,
@@ -241,6 +249,8 @@ pub struct Report {
     pub archive: Option<ArchiveCounts>,
     /// The number of erased tenants; `None` without encryption.
     pub erasures: Option<u64>,
+    /// The states that a migration has passed; empty without a migration.
+    pub migration: MigrationCounts,
     /// A hash of everything that happened. Equal runs have equal hashes.
     pub trace_hash: u64,
     /// The events of the run.
@@ -285,11 +295,23 @@ pub fn run(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -
     simulation.report(verdict, buggified)
 }
 
+/// Returns the previous build of a workload. A service with a migration needs none, because it
+/// contains the code of the previous version.
+pub(crate) fn previous_build(workload: &dyn Workload) -> Option<Arc<dyn Service>> {
+    workload.previous_build().or_else(|| {
+        let service = workload.service();
+        let version = migrations::of(&*service)?.version - 1;
+        Some(Arc::new(OlderBuild { service, version }))
+    })
+}
+
 impl Simulation {
     fn new(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -> Simulation {
         let first = workload();
-        let (service, previous_service) = (first.service(), first.previous_build());
-        let plan = Plan::draw(options, previous_service.is_some());
+        let (service, previous_service) = (first.service(), previous_build(&*first));
+        let mut plan = Plan::draw(options, previous_service.is_some());
+        let migrates = migrations::of(&*service).is_some();
+        plan.upgrades |= migrates;
         let mut workloads = std::iter::once(first).chain(std::iter::repeat_with(workload));
         let mut random = Random::stream(options.seed, "world", 0);
         let nodes: Vec<NodeId> = (0..plan.machines)
@@ -315,11 +337,10 @@ impl Simulation {
             partitions: (0..plan.partitions)
                 .map(|number| {
                     let workloads = workloads.by_ref().take(TENANTS.len()).collect();
-                    Partition::new(
-                        Membership::of_voters(voters.clone()),
-                        workloads,
-                        keyring.keys(number),
-                    )
+                    let members = Membership::of_voters(voters.clone());
+                    let mut partition = Partition::new(members, workloads, keyring.keys(number));
+                    partition.checker.history = migrates.then(Vec::new);
+                    partition
                 })
                 .collect(),
             erasures: Erasures::new(
@@ -331,6 +352,8 @@ impl Simulation {
             service: Arc::clone(&service),
             previous_service,
             activating: false,
+            migrates,
+            migration_counts: MigrationCounts::new(),
             gateways: (0..plan.gateways)
                 .map(|number| Gateway::new(options.seed, number, &plan, &service))
                 .collect(),
@@ -405,6 +428,7 @@ impl Simulation {
             Event::Action(action) => self.perform_action(action.0, action.1),
             Event::ActionCompleted(done) => self.complete_action(done.0, done.1),
             Event::Operator => self.run_operator(),
+            Event::Migrate(leader, command) => self.send_migration_command(leader, *command),
             Event::InjectFault(index) => self.inject_fault(index),
             Event::EndFault(index) => self.end_fault(index),
             Event::PowerLoss(machine, incarnation) if self.is_running(machine, incarnation) => {

@@ -236,6 +236,7 @@ impl Simulation {
             // The replica cannot report a status now. The query is not repeated.
             PendingCaller::RequestStatus(_) => {}
             PendingCaller::ErasureStatus => self.erasure_reported(replica, &reply),
+            PendingCaller::MigrationProgress => self.migration_reported(replica, &reply),
             PendingCaller::Operator => {
                 let note = TraceEventKind::Note(format!("reply to the operator: {reply:?}"));
                 self.trace.add(self.now, self.location(replica), note);

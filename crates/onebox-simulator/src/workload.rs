@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use onebox_replica::Consistency;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Code, Method, MethodId, Outcome, Reader, Refusal, Sendable, Service};
+use onebox_service::{Code, Method, MethodId, Outcome, Reader, Refusal, Sendable, Service, Time};
 use prost::Message;
 
 use crate::random::Random;
@@ -67,6 +67,9 @@ pub trait Workload {
 
     /// Called when a client receives the response to a call, or a refusal.
     fn completed(&mut self, _call: &Call, _result: Result<&[u8], &Refusal>) {}
+
+    /// Called before [`committed`](Workload::committed), with the log time of that request.
+    fn set_time(&mut self, _now: Time) {}
 
     /// Called for each successful request of the tenant, in the order of the log, for comparison with
     /// a reference model. The response is empty for timers, and for messages without a reply.

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use onebox_service::migration::Kind;
 use onebox_service::mutant::enable_mutant;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::{Durability, Fault, Options, Verdict, panics, run};
@@ -87,6 +88,10 @@ const ARCHIVE_MUTANTS: &[(&str, u64)] = &[
     ("checkpoint archived without a part", 20),
     ("history trimmed before its upload", 30),
     ("restore passes its moment", 10),
+    ("compaction rule drops a counted write", 10),
+    ("compaction skips an entry", 10),
+    ("parts of a published stream deleted", 10),
+    ("entries after the cut deleted", 10),
 ];
 
 /// The mutants that need encryption and erasures. Their runs also have an archive.
@@ -95,6 +100,7 @@ const ERASURE_MUTANTS: &[(&str, u64)] = &[
     ("another tenant's key destroyed", 10),
     ("key destroyed before the flush", 30),
     ("sessions refer to an erased tenant", 10),
+    ("compacted events under the platform's key", 10),
 ];
 
 /// The mutants that need a quorum in memory.
@@ -125,6 +131,7 @@ const SAMPLE: &[&str] = &[
     "apply is not deterministic",
     "history file deleted",
     "restore passes its moment",
+    "compaction rule drops a counted write",
     "private parts under the platform's key",
     "sessions refer to an erased tenant",
 ];
@@ -214,6 +221,33 @@ fn the_simulator_finds_every_mutant() {
     }
     enable_mutant("");
     assert!(missed.is_empty(), "not found within {seeds_max} seeds: {missed:?}");
+}
+
+#[test]
+fn the_simulation_of_migrations_finds_its_mutants() {
+    panics::install_hook();
+    for (name, kind) in [
+        ("conversion overwrites newer rows", Kind::Conversion),
+        ("changes after the conversion are not restored", Kind::Conversion),
+        ("migration finished too early", Kind::Conversion),
+        ("rebuild writes serving tables", Kind::Rebuild),
+        ("old tables miss events", Kind::Rebuild),
+        ("earlier events applied twice", Kind::Rebuild),
+    ] {
+        let run = |seed| {
+            let (faults, micros) = (vec![Fault::Transfer], 12_000_000);
+            let (erasures, partitions) = (Some(false), Some(1));
+            let options =
+                Options { faults, micros, erasures, partitions, ..Options::of_seed(seed) };
+            run(&options, &mut || Box::new(RegisterWorkload::with_migration(kind))).verdict
+        };
+        enable_mutant(name);
+        let mut verdicts = (1..=400).map(|seed| (seed, run(seed)));
+        let (seed, verdict) = verdicts.find(|(_, it)| *it != Verdict::Passed).expect(name);
+        println!("{name}: seed {seed}: {verdict}");
+        enable_mutant("");
+        assert_eq!(run(seed), Verdict::Passed, "seed {seed}");
+    }
 }
 
 #[test]

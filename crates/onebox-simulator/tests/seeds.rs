@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::Service;
+use onebox_service::migration::Kind;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::{
     ArchivePath, Call, Durability, Fault, Options, Random, Report, Verdict, Workload, panics, run,
@@ -74,6 +75,25 @@ fn another_leader_continues_the_fill_of_an_index() {
         steps.next().is_some_and(|first| steps.any(|step| step.location != first.location))
     };
     assert!((1..=60).any(has_two_leaders), "leadership changes during some fill");
+}
+
+#[test]
+fn migrations_pass_all_their_phases() {
+    for (kind, phases) in [
+        (Kind::Conversion, ["Converting", "Restoring", "Discarding", "Cancelling", "Finished"]),
+        (Kind::Rebuild, ["Comparing", "Ready", "Switched", "Cancelling", "Finished"]),
+    ] {
+        let mut missing = phases.to_vec();
+        let is_complete = (1..=40).any(|seed| {
+            let (micros, erasures) = (20_000_000, Some(false));
+            let options = Options { micros, erasures, ..Options::of_seed(seed) };
+            let report = run(&options, &mut || Box::new(RegisterWorkload::with_migration(kind)));
+            assert_eq!(report.verdict, Verdict::Passed, "{kind:?}, seed {seed}");
+            missing.retain(|phase| !report.migration.keys().any(|seen| seen.ends_with(phase)));
+            missing.is_empty()
+        });
+        assert!(is_complete, "{kind:?} never reaches {missing:?}");
+    }
 }
 
 #[test]

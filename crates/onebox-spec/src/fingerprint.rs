@@ -98,8 +98,8 @@ impl Run<'_> {
 }
 
 /// Rows in memory.
-#[derive(Default)]
-struct Rows(BTreeMap<Vec<u8>, Bytes>);
+#[derive(Clone, Default)]
+pub(crate) struct Rows(BTreeMap<Vec<u8>, Bytes>);
 
 impl Rows {
     /// Hashes the rows of the tenant.

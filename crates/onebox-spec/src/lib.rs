@@ -11,11 +11,13 @@
 //! from recorded requests).
 
 pub mod catalogue;
+pub mod compaction;
 pub mod coverage;
 pub mod difference;
 pub mod export;
 pub mod fingerprint;
-pub mod modes;
+pub mod migrated;
+mod modes;
 pub mod older_version;
 pub mod page;
 mod rows;

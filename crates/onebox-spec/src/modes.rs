@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 
+use onebox_replica::archive::event_replay::events_of;
 use onebox_service::EncodedEvent;
 use onebox_service::spec::{Spec, Then};
 use prost::bytes::Buf;
@@ -14,7 +15,7 @@ use prost_reflect::{Kind, MessageDescriptor};
 
 use crate::run::{Mode, Runner, SpecFailure, SpecResult};
 use crate::sandbox::{EVENTS_UNCHANGED, SpecTenant, TenantRows};
-use crate::{Catalogue, InvalidSpec, Sandbox};
+use crate::{Catalogue, InvalidSpec, Sandbox, compaction, migrated};
 
 /// The name of the second tenant in [`Mode::SecondTenant`].
 const SECOND_TENANT: &str = "second-tenant-of-the-spec";
@@ -48,6 +49,34 @@ pub(crate) fn run(runner: &mut Runner, spec: &Spec, got: &Then) -> SpecResult {
         let in_second_tenant = in_second_tenant(runner, spec, got, (name, other), &run);
         runner.sandbox.clear();
         in_second_tenant?;
+    }
+    let migrated = migrated::check(&*runner.service, spec, runner.sandbox.budgets().0);
+    migrated.map_err(|message| Box::new(SpecFailure::new(Mode::Migrated, message)))?;
+    let compacted = compacted(runner, spec, &run);
+    runner.replay_sandbox.clear();
+    compacted
+}
+
+/// Compacts all events at once, and again in two steps: before and after the request.
+fn compacted(runner: &mut Runner, spec: &Spec, run: &SpecRun) -> SpecResult {
+    let mode = Mode::Compacted;
+    let (invalid, Runner { service, catalogue, sandbox, replay_sandbox }) =
+        (SpecFailure::invalid(mode), runner);
+    let [given, recorded] = [&run.given_entries[..], run.request_entry.as_slice()].map(|entries| {
+        let records = entries.iter().flat_map(|it| events_of(it).expect("a sandbox has sealed it"));
+        Vec::from_iter(records.flat_map(|record| record.events))
+    });
+    let all = [&given[..], &recorded].concat();
+    // Rules need all events of a tenant, and given rows have no events.
+    if !spec.rows.is_empty() || all.iter().all(|it| service.compaction_rule(it.id()).is_none()) {
+        return Ok(());
+    }
+    let tenant = set_up_from(replay_sandbox, spec, &run.given_entries).map_err(&invalid)?;
+    run.request_entry.iter().try_for_each(|it| replay_sandbox.replay(it)).map_err(&invalid)?;
+    for lists in [&[&all[..]][..], &[&given[..], &recorded[..]]] {
+        let states = (sandbox.state_mut(), replay_sandbox.state() as _);
+        compaction::check(&**service, states, tenant.id, lists)
+            .map_err(|effect| SpecFailure::new(mode, compaction::describe(catalogue, &effect)))?;
     }
     Ok(())
 }

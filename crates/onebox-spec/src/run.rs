@@ -25,17 +25,23 @@ pub enum Mode {
     Replayed,
     /// Runs the same spec in a second tenant at the same time.
     SecondTenant,
+    /// Migrates the tables between the given events and the request, and back after the request.
+    Migrated,
+    /// Compacts the given and the recorded events, applies the result, and compares the rows.
+    Compacted,
 }
 
 impl Mode {
     /// All modes, in the order in which they run.
-    pub const ALL: [Mode; 6] = [
+    pub const ALL: [Mode; 8] = [
         Mode::Plain,
         Mode::Retried,
         Mode::Replayed,
         Mode::UnknownFields,
         Mode::Restarted,
         Mode::SecondTenant,
+        Mode::Migrated,
+        Mode::Compacted,
     ];
 
     /// Describes the mode, for error reports.
@@ -48,6 +54,8 @@ impl Mode {
             Mode::UnknownFields => "with unknown fields in the given events",
             Mode::Replayed => "with a replay on another state",
             Mode::SecondTenant => "with the same spec in a second tenant",
+            Mode::Migrated => "with a migration before the request",
+            Mode::Compacted => "with compacted events",
         }
     }
 
@@ -61,6 +69,8 @@ impl Mode {
             Mode::UnknownFields => "unknown_fields",
             Mode::Replayed => "replayed",
             Mode::SecondTenant => "second_tenant",
+            Mode::Migrated => "migrated",
+            Mode::Compacted => "compacted",
         }
     }
 }

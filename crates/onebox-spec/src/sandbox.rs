@@ -631,6 +631,10 @@ impl Sandbox {
         self.executor.state()
     }
 
+    pub(crate) fn state_mut(&mut self) -> &mut State {
+        self.executor.state_mut()
+    }
+
     /// Commits all sealed entries, which can no longer be undone, and returns a view of the
     /// committed state.
     pub fn commit(&mut self, spec: &Spec) -> View {

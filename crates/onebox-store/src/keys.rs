@@ -48,6 +48,8 @@ pub enum Context {
     Rows(u64),
     /// Samples from this entry on.
     Samples(u64),
+    /// The compacted stream with this random number.
+    Compacted(u64),
 }
 
 /// A decrypted section. The content is `None` if the key of the tenant is destroyed.
@@ -171,6 +173,7 @@ impl Context {
             Context::Region(number) => (3, number),
             Context::Rows(number) => (4, number),
             Context::Samples(number) => (5, number),
+            Context::Compacted(number) => (6, number),
         };
         let mut nonce = [kind; 12];
         nonce[4..].copy_from_slice(&number.to_le_bytes());

@@ -1,6 +1,7 @@
 //! The [`ObjectStore`] trait, and the envelope that compresses and checksums each object.
 //!
-//! onebox never changes or deletes an object. FORMAT.md specifies the envelope.
+//! onebox never changes an object, and only the commands of compaction delete objects. FORMAT.md
+//! specifies the envelope.
 
 use std::fmt::Debug;
 
@@ -32,6 +33,14 @@ pub trait ObjectStore: Send + Sync + Debug {
     /// # Errors
     /// Returns the store's fault.
     fn list(&self, folder: &str, after: &str, count: usize) -> Result<Vec<String>, Fault>;
+
+    /// Deletes an object. Does nothing if it does not exist.
+    ///
+    /// # Errors
+    /// Returns the store's fault. The object may be deleted nevertheless.
+    fn delete(&self, name: &str) -> Result<(), Fault> {
+        Err(Fault::new(FaultKind::Archive, "delete", name, "the store does not support deletions"))
+    }
 }
 
 /// Wraps the content of an object. The checksum covers the name, so a misplaced object is invalid.

@@ -178,6 +178,12 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
             name,
             with_settings(&|settings| commands::tenant::run(service.schema(), settings, arguments)),
         ),
+        Some(("migrate", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| {
+                commands::migrate::run(service.schema(), settings, arguments)
+            }),
+        ),
         Some(("timers", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::timers::run(&service, settings, arguments)),
@@ -279,6 +285,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::keys::command())
         .subcommand(commands::keyring::command())
         .subcommand(commands::tenant::command())
+        .subcommand(commands::migrate::command())
         .subcommand(commands::timers::command())
         .subcommand(commands::client::command())
         .subcommand(commands::spec::command())

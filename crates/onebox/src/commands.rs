@@ -11,6 +11,7 @@ pub(crate) mod client;
 pub(crate) mod cluster;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
+mod compaction;
 pub(crate) mod demo;
 pub(crate) mod events;
 #[cfg(feature = "sqlite")]
@@ -23,6 +24,7 @@ pub(crate) mod keys;
 mod local_node;
 pub(crate) mod log;
 pub(crate) mod messages;
+pub(crate) mod migrate;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub(crate) mod mirror;
 #[cfg(feature = "parquet")]

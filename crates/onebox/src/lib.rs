@@ -7,11 +7,12 @@ pub use binary::{Binary, main};
 pub use load::{Load, ServiceClient};
 #[cfg(feature = "scripts")]
 pub use onebox_script::{ScriptError, Scripts};
+pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
 pub use onebox_service::{
-    Address, Apply, BadRequest, Code, Duration, EncodedEvent, Entropy, Event, EventId, Feature,
-    Key, Method, MethodId, Missed, Outcome, Prepare, Query, Read, Reader, Refusal, RefusalMessage,
-    Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service, Signer, Spec, Table,
-    TenantId, Time, Timestamp, To, Tx, refuse, spec,
+    Address, Apply, BadRequest, Code, Convert, Duration, EncodedEvent, Entropy, Event, EventId,
+    Feature, Key, Method, MethodId, Missed, NewRows, Outcome, Prepare, Query, Read, Reader,
+    Refusal, RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service,
+    Signer, Spec, Table, TenantId, Time, Timestamp, To, Tx, refuse, spec,
 };
 pub use onebox_simulator::{Call, CallResult, Operation, Random, SentMessage, Workload};
 pub use scenario::{Check, Scenario, ServiceClients};
@@ -35,10 +36,11 @@ mod web;
 /// Everything that a feature, a query or an `apply` needs: `use onebox::prelude::*;`
 pub mod prelude {
     pub use crate::{
-        Apply, Code, Duration, Entropy, Feature, Missed, Outcome, Prepare, Query, Read, Reader,
-        Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx, events, refuse,
-        spec,
+        Apply, Code, Convert, Duration, Entropy, Feature, Missed, NewRows, Outcome, Prepare, Query,
+        Read, Reader, Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx,
+        events, refuse, spec,
     };
+    pub use crate::{Compact, Compactor};
     #[cfg(feature = "scripts")]
     pub use crate::{ScriptError, Scripts};
 }

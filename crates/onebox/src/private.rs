@@ -8,6 +8,8 @@ use std::borrow::Cow;
 use std::fmt::{Display, Write};
 
 pub use onebox_service::added_index::AddedIndex;
+pub use onebox_service::compaction::{CompactionRule, rule_of};
+pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
 pub use onebox_service::{
     Apply, BadRequest, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook, IndexInfo,

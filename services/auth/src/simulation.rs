@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use onebox::{Call, CallResult, Operation, Random, Refusal, Service, Workload};
+use onebox::{Call, CallResult, Operation, Random, Refusal, Service, Time, Workload};
 
 use crate::*;
 
@@ -17,7 +17,9 @@ pub struct AuthWorkload {
     has_policy: bool,
     received: Vec<Tokens>,
     salts: BTreeMap<String, Vec<u8>>,
-    failures: BTreeMap<String, u32>,
+    /// The failed logins of each name, and the time of the last one.
+    failures: BTreeMap<String, (u32, Time)>,
+    now: Time,
     /// The name and the generation of each session that is not revoked.
     sessions: BTreeMap<String, (String, u32)>,
 }
@@ -61,6 +63,10 @@ impl Workload for AuthWorkload {
         self.received.extend(result.ok().and_then(|response| tokens_in(call, response)));
     }
 
+    fn set_time(&mut self, now: Time) {
+        self.now = now;
+    }
+
     fn committed(&mut self, call: &Call, response: &[u8]) -> Result<(), String> {
         let logged = String::from_utf8_lossy(&call.body) + String::from_utf8_lossy(response);
         let has_secret =
@@ -101,7 +107,12 @@ impl Workload for AuthWorkload {
 
 impl AuthWorkload {
     fn log_in(&mut self, request: LogInRequest, tokens: Option<Tokens>) -> Result<(), String> {
-        let failures = self.failures.entry(request.name.clone()).or_default();
+        let (failures, last) = self.failures.entry(request.name.clone()).or_default();
+        // A lockout ends at its time, even if its timer has not fired yet.
+        if self.now.0 >= last.0 + u64::from(policy::CHEAP.lockout_seconds) * 1_000_000 {
+            *failures = 0;
+        }
+        *last = self.now;
         require(*failures < policy::CHEAP.failures_max, "a guess passed the lockout")?;
         let salt = request.prepared.unwrap_or_default().matched_salt;
         let is_right = self.salts.get(&request.name) == Some(&salt);

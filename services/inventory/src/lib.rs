@@ -9,6 +9,7 @@
 
 mod availability;
 mod balance;
+mod compaction;
 mod demo;
 mod features;
 mod given;

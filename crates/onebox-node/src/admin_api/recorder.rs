@@ -126,7 +126,10 @@ impl Step {
             // These records have no events, but change rows that `apply` reads.
             if matches!(
                 record.kind,
-                RecordKind::ActivateVersion | RecordKind::FillIndex | RecordKind::ImportRows
+                RecordKind::ActivateVersion
+                    | RecordKind::FillIndex
+                    | RecordKind::ImportRows
+                    | RecordKind::Migrate
             ) {
                 return None;
             }

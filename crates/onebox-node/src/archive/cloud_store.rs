@@ -96,6 +96,16 @@ impl ObjectStore for CloudStore {
         // The client does not repeat a listing whose response was cut off.
         list().or_else(|_| list())
     }
+
+    fn delete(&self, name: &str) -> Result<(), Fault> {
+        let (client, path) = (Arc::clone(&self.client), self.path(name));
+        wait("delete", name, async move {
+            match client.delete(&path).await {
+                Err(Error::NotFound { .. }) => Ok(()),
+                deleted => deleted,
+            }
+        })
+    }
 }
 
 /// Blocks until a request ends. Unlike `block_on`, this also works within another runtime.

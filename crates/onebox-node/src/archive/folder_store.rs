@@ -66,6 +66,14 @@ impl ObjectStore for FolderStore {
         names.truncate(count);
         Ok(names)
     }
+
+    fn delete(&self, name: &str) -> Result<(), Fault> {
+        let path = self.root.join(name);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(|error| fault("delete", &path, error)),
+        }
+    }
 }
 
 /// Unlike a rename, a link never replaces a file.

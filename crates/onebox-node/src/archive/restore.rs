@@ -96,6 +96,13 @@ fn first_moment(from: &ClusterArchive, target: Target) -> Result<(u32, Moment), 
     let archive = from.partitions.get(partition as usize).filter(|_| timeline == from.timeline);
     let archive =
         archive.ok_or_else(|| format!("the position is not from timeline {}", from.timeline))?;
+    if index <= archive.given_up() {
+        return Err(format!(
+            "the archive has given up the entries up to {} of partition {partition}; choose a \
+             later moment",
+            archive.given_up()
+        ));
+    }
     let is_archived = archive.clone().hash_at(index).map_err(|fault| fault.to_string())?.is_some();
     if !is_archived {
         return Err(format!(

@@ -184,6 +184,14 @@ async fn upload_partition(
         PartitionProgress { partition, rows, rows_total: rows, entry: 0, entry_last, bytes };
     while upload.end().index.0 < entry_last {
         let chunk = connection.entries(partition, upload.next().0, entry_last).await?;
+        if chunk.missing.as_ref().is_some_and(|missing| missing.is_given_up) {
+            return Err(format!(
+                "the archive at this URL needs entry {}, which the cluster has given up; copy the \
+                 objects of the cluster's archive to an empty place instead (see \
+                 docs/compaction.md#give-up-the-originals)",
+                chunk.from
+            ));
+        }
         if chunk.entries.is_empty() {
             return Err(format!("the node does not have entry {}; use another node", chunk.from));
         }

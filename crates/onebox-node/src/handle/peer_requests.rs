@@ -85,6 +85,9 @@ impl PartitionHandle {
             Some(RequestBody::Erasure(command)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Erasure(token, command)))
             }
+            Some(RequestBody::Migrate(command)) => {
+                self.submit_for_peer(responder, |token| Ok(Input::Migrate(token, command.into())))
+            }
             Some(RequestBody::Move(command)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Move(token, command)))
             }

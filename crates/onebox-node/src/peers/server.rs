@@ -295,6 +295,7 @@ fn is_admin_request(request: &PeerRequest) -> bool {
                 | RequestBody::ApiKeys(())
                 | RequestBody::Timers(_)
                 | RequestBody::Erasure(_)
+                | RequestBody::Migrate(_)
         )
     )
 }

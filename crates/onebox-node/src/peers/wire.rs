@@ -6,6 +6,7 @@
 
 use onebox_replica::api_keys::ApiKey;
 use onebox_replica::erasure::ErasureCommand;
+use onebox_replica::migration::MigrationCommand;
 use onebox_replica::refusal_message::RefusalMessage;
 use onebox_replica::tenant_move::MoveCommand;
 use onebox_replica::timer_commands::TimerCommand;
@@ -117,7 +118,7 @@ pub(crate) struct PeerRequest {
     pub(crate) partition: u32,
     #[prost(
         oneof = "RequestBody",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25"
     )]
     pub(crate) body: Option<RequestBody>,
 }
@@ -166,6 +167,8 @@ pub(crate) enum RequestBody {
     ChangeQuota(QuotaChange),
     #[prost(message, tag = "21")]
     Erasure(ErasureCommand),
+    #[prost(message, tag = "25")]
+    Migrate(MigrationCommand),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

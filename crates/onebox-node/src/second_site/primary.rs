@@ -139,6 +139,19 @@ impl Leaders {
         result.inspect_err(|_| drop(self.connections.remove(address)))
     }
 
+    /// Sends an admin request to the last known leader.
+    pub(crate) fn ask(
+        &mut self,
+        partition: u32,
+        body: RequestBody,
+    ) -> Result<ReplyMessage, String> {
+        let known = self.leaders.get(&partition).cloned();
+        let address = known.map_or_else(|| self.find(partition).map(|found| found.0), Ok)?;
+        let response =
+            self.request(&address, async |leader| leader.admin_request(partition, body).await)?;
+        response.reply.ok_or_else(|| format!("{address} runs an older build"))
+    }
+
     fn connect(&self, address: &str) -> Result<ObserverConnection, String> {
         let connection = self.runtime.block_on(ObserverConnection::open(
             self.schema,

@@ -254,7 +254,7 @@ impl Worker {
     }
 
     fn archived_range(&self) -> Option<ArchivedRange> {
-        let first = self.archive.as_ref()?.start().0.next();
+        let first = self.archive.as_ref()?.lost_until().next();
         Some(ArchivedRange { first, last: self.end.index, hash: self.end.hash })
     }
 }
@@ -434,7 +434,7 @@ impl ArchiveJob {
         let (store, own) = (&self.config.store, &known.descriptor);
         let name = Descriptor::name(TimelineId(own.timeline), own.partition);
         let mut archive = Archive::with_parent(store, objects::require(&**store, &name)?)?;
-        let (missing, _) = archive.start();
+        let missing = archive.lost_until();
         if trim.first <= missing {
             let detail = format!(
                 "the archive lacks the entries up to {missing}, so they stay on this node; copy \
@@ -443,7 +443,7 @@ impl ArchiveJob {
             return Err(archive.fault("use", detail));
         }
         archive.check_chunks(trim.first, trim.last)?;
-        if archive.hash_at(trim.last)? != Some(trim.hash) {
+        if archive.hash_at(trim.last)? != Some(trim.hash) && trim.last >= archive.given_up() {
             return Err(other_log(&archive, trim.last));
         }
         Ok(Some(trim))

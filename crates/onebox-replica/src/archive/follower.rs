@@ -259,6 +259,9 @@ impl Follower {
     fn is_archived(&self, trim: HistoryTrim) -> Result<bool, Fault> {
         // Cached objects would hide that someone has emptied the store.
         let mut archive = open_archive(&self.config)?;
+        if trim.last < archive.given_up() {
+            return Ok(true);
+        }
         match archive.hash_at(trim.last)? {
             None => Ok(false),
             Some(hash) if hash != trim.hash => Err(other_log(&archive, trim.last)),
@@ -322,7 +325,7 @@ impl Follower {
 /// # Errors
 /// Returns the disk's fault.
 pub fn convert_to_replica(disk: &Arc<dyn Disk>, options: LogOptions) -> Result<(), Fault> {
-    let staging = Staging(Arc::clone(disk));
+    let staging = Staging::new(disk);
     let Some(last) = SnapshotSource::open(&staging)?.map(|rows| rows.metadata().applied) else {
         return disk.sync_folder("");
     };
@@ -357,5 +360,5 @@ fn open_archive(config: &ArchiveConfig) -> Result<Archive, Fault> {
 
 /// Returns an archive that serves only to name its location in faults.
 fn unopened(ArchiveConfig { store, descriptor, .. }: &ArchiveConfig) -> Archive {
-    Archive { store: Arc::clone(store), descriptor: descriptor.clone(), parent: None, cached: None }
+    Archive::alone(store, descriptor.clone())
 }

@@ -216,7 +216,7 @@ pub(super) fn time_of(entry: &LogEntry) -> Option<Time> {
 }
 
 /// Decodes a log hash. No bytes stand for 0.
-fn decode_hash(bytes: &[u8]) -> LogHash {
+pub(super) fn decode_hash(bytes: &[u8]) -> LogHash {
     LogHash(bytes.try_into().map_or(0, u128::from_le_bytes))
 }
 

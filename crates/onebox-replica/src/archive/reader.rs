@@ -77,11 +77,19 @@ impl ReadJob {
             self.archive = self.config.open()?;
         }
         let (mut entries, mut missing) = (Vec::new(), self.missing);
+        let mut is_given_up = false;
         if let Some(archive) = &mut self.archive {
-            entries = archive.entries(LogIndex(from), self.bytes)?;
-            missing = Some(archive.start()).filter(|start| from <= start.0.0).unwrap_or(missing);
+            let read = archive.entries(LogIndex(from), self.bytes);
+            is_given_up = from <= archive.given_up().0;
+            if !is_given_up {
+                entries = read?;
+            }
+            // The disk may still have entries that the archive has given up.
+            let is_nearer = |start: &(LogIndex, LogHash)| (from..missing.0.0).contains(&start.0.0);
+            missing = Some(archive.start()).filter(is_nearer).unwrap_or(missing);
         }
-        let missing = entries.is_empty().then(|| MissingEntries::from(missing));
+        let missing = MissingEntries { is_given_up, ..missing.into() };
+        let missing = entries.is_empty().then_some(missing);
         entries.retain(|entry| entry.index.0 <= last.min(self.missing.0.0));
         Ok(EntriesChunk {
             from,

@@ -10,9 +10,22 @@ const PREFIX: &str = "archived.";
 
 /// The files with the prefix in the root folder of a disk.
 #[derive(Debug)]
-pub(super) struct Staging(pub(super) Arc<dyn Disk>);
+pub(super) struct Staging(Arc<dyn Disk>, &'static str);
 
 impl Staging {
+    /// Selects the files of an [`ArchivedState`](super::ArchivedState).
+    pub(super) fn new(disk: &Arc<dyn Disk>) -> Staging {
+        Staging::with_prefix(disk, PREFIX)
+    }
+
+    pub(super) fn with_prefix(disk: &Arc<dyn Disk>, prefix: &'static str) -> Staging {
+        Staging(Arc::clone(disk), prefix)
+    }
+
+    fn staged(&self, name: &str) -> String {
+        format!("{}{name}", self.1)
+    }
+
     /// Removes all files.
     pub(super) fn clear(&self) -> Result<(), Fault> {
         self.list("")?.iter().try_for_each(|name| self.remove(name))?;
@@ -21,18 +34,14 @@ impl Staging {
 
     /// Gives a file a name without the prefix, durably.
     pub(super) fn publish(&self, from: &str, to: &str) -> Result<(), Fault> {
-        self.0.rename(&staged(from), to)?;
+        self.0.rename(&self.staged(from), to)?;
         self.sync_folder("")
     }
 }
 
-fn staged(name: &str) -> String {
-    format!("{PREFIX}{name}")
-}
-
 impl Disk for Staging {
     fn open(&self, path: &str, mode: OpenMode) -> Result<Arc<dyn DiskFile>, Fault> {
-        self.0.open(&staged(path), mode)
+        self.0.open(&self.staged(path), mode)
     }
 
     fn make_folder(&self, folder: &str) -> Result<(), Fault> {
@@ -41,15 +50,15 @@ impl Disk for Staging {
 
     fn list(&self, folder: &str) -> Result<Vec<String>, Fault> {
         let names = self.0.list(folder)?;
-        Ok(names.iter().filter_map(|name| name.strip_prefix(PREFIX)).map(str::to_owned).collect())
+        Ok(names.iter().filter_map(|name| name.strip_prefix(self.1)).map(str::to_owned).collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
-        self.0.rename(&staged(from), &staged(to))
+        self.0.rename(&self.staged(from), &self.staged(to))
     }
 
     fn remove(&self, path: &str) -> Result<(), Fault> {
-        self.0.remove(&staged(path))
+        self.0.remove(&self.staged(path))
     }
 
     fn sync_folder(&self, folder: &str) -> Result<(), Fault> {

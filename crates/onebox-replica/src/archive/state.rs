@@ -34,7 +34,7 @@ pub enum Moment {
 }
 
 impl Moment {
-    fn includes(self, index: LogIndex, time: Time) -> bool {
+    pub(super) fn includes(self, index: LogIndex, time: Time) -> bool {
         match self {
             Moment::Entry(last) => index <= last,
             Moment::Time(last) => time <= last,
@@ -99,7 +99,7 @@ impl ArchivedState {
         until: Moment,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<ArchivedState, Fault> {
-        let staging = Arc::new(Staging(Arc::clone(disk)));
+        let staging = Arc::new(Staging::new(disk));
         if !can_continue(&mut archive, &staging, until)?
             && let Some(name) = select_checkpoint(&archive, until, options.events_only)?
         {
@@ -115,7 +115,7 @@ impl ArchivedState {
         service: &Arc<dyn Service>,
         options: RebuildOptions,
     ) -> Result<ArchivedState, Fault> {
-        let staging = Arc::new(Staging(Arc::clone(disk)));
+        let staging = Arc::new(Staging::new(disk));
         let (mut state, metadata) = State::open(Arc::clone(&staging) as _, options.state)?;
         state.set_replaying(true);
         if let Some(members) = &options.members {
@@ -291,8 +291,9 @@ fn select_checkpoint(
     let (missing, _) = archive.start();
     let mut starts = checkpoints.into_iter().map(Some).chain((missing.0 == 0).then_some(None));
     if is_oldest { starts.next_back() } else { starts.next() }.ok_or_else(|| {
+        let reason = if archive.given_up() == missing { "has given up" } else { "lacks" };
         let detail = format!(
-            "the archive lacks the entries up to {missing}, and has no checkpoint before the \
+            "the archive {reason} the entries up to {missing}, and has no checkpoint before the \
              requested moment; choose a later moment"
         );
         archive.fault("read", detail)
@@ -344,7 +345,7 @@ pub fn fetch_missing_state(
     let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
     install_snapshot(disk, options)?;
     if SnapshotSource::open(&**disk)?.is_some_and(|rows| rows.metadata().applied.index.0 > 0) {
-        return Staging(Arc::clone(disk)).clear().map(|()| None);
+        return Staging::new(disk).clear().map(|()| None);
     }
     let log = log::open_offline(disk, options)?;
     let missing = log.as_ref().and_then(|log| log.reader.missing());

@@ -69,7 +69,9 @@ impl EntriesUpload {
 
     fn find_end(&mut self) -> Result<(), Fault> {
         let end = self.archive.end()?;
-        self.foreign = self.archive.entries(end.index, 0)?.pop();
+        // A new timeline may begin at the cut of its parent.
+        let is_kept = end.index > self.archive.given_up();
+        self.foreign = if is_kept { self.archive.entries(end.index, 0)?.pop() } else { None };
         self.end = end;
         Ok(())
     }
@@ -108,8 +110,12 @@ impl EntriesUpload {
         let created =
             objects::create(&*self.archive.store, &name, &Chunk::encode(self.end, entries));
         if mutant("result of an upload ignored") || created? {
-            self.end = end;
-            return Ok(());
+            // The name of a chunk that is given up is free again. Chunks after it would overlap.
+            self.archive.read_cut()?;
+            if next > self.archive.given_up() {
+                self.end = end;
+                return Ok(());
+            }
         }
         self.find_end()
     }
@@ -176,6 +182,10 @@ impl CheckpointUpload {
         let (archive, name) = (&mut to.archive, self.manifest.name());
         let hash = metadata_of(&self.manifest.head)?.log_hash;
         let chunk = archive.chunk(name.index)?.map(|(chunk, _)| chunk);
+        if chunk.is_none() && name.index <= archive.given_up() {
+            // The cut has a newer checkpoint.
+            return Ok(());
+        }
         let chunk = chunk.filter(|chunk| chunk.hash_at(name.index) == hash);
         self.manifest.entries_bytes =
             chunk.ok_or_else(|| other_log(archive, name.index))?.end.bytes;

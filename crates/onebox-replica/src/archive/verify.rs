@@ -1,5 +1,5 @@
 //! Reads all entries and checkpoints of an archive, applies the entries, and compares the resulting
-//! state with each checkpoint.
+//! state with each checkpoint. Also reads the newest compacted stream.
 
 use std::sync::Arc;
 
@@ -8,7 +8,9 @@ use onebox_store::keys::owner_of;
 use onebox_store::state::{StateDigest, StatePosition};
 use onebox_store::{Disk, LogIndex};
 
-use super::{Archive, ArchivedState, CheckpointName, Moment, Progress, RebuildOptions};
+use super::{
+    Archive, ArchivedState, CheckpointName, CompactedStream, Moment, Progress, RebuildOptions,
+};
 use crate::restore::RowsCheck;
 use crate::snapshot_transfer::metadata_of;
 
@@ -57,6 +59,9 @@ pub fn verify(
     let (last, digest) = (state.position(), state.executor.state.digest());
     if last.index < end {
         return Err(state.archive.missing_chunk(last.index.next()));
+    }
+    if let Some(mut stream) = CompactedStream::open(&state.archive, &scratch.keys())? {
+        while stream.next_batch()?.is_some() {}
     }
     Ok(Verified { first: skipped.next(), last, checkpoints: checkpoints.len(), digest })
 }

@@ -24,7 +24,7 @@ impl Executor {
         let undecodable = |what| StopReason::CannotApply { at: index, what };
         let data = self.begin_applying(index, data)?;
         let entry = Entry::decode(&data).map_err(undecodable)?;
-        self.check_versions(index, &entry.header)?;
+        self.check_versions(index, &entry)?;
         for record in entry.records() {
             let record = record.map_err(undecodable)?;
             each(self, entry.header, &record, &record.private().map_err(undecodable)?)?;

@@ -115,8 +115,11 @@ impl Executor {
     /// Returns true if a record must write the same rows as at its leader. In a partial state, this
     /// holds only for the requests of tenants.
     pub(super) fn must_match(&self, record: &Record<'_>) -> bool {
-        use RecordKind::{Call, Delivery, ImportRows, Received, Refuse, Timer};
+        use RecordKind::{Call, Delivery, ImportRows, Migrate, Received, Refuse, Timer};
         !self.is_entry_partial
-            || matches!(record.kind, Call | Delivery | ImportRows | Received | Refuse | Timer)
+            || matches!(
+                record.kind,
+                Call | Delivery | ImportRows | Migrate | Received | Refuse | Timer
+            )
     }
 }

@@ -4,6 +4,7 @@
 //! records of the platform can therefore be applied after the tenant was erased.
 
 use onebox_service::execute::RecordedEvents;
+use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Fault, Refusal, TenantId, added_index, version};
 use prost::Message;
 
@@ -57,11 +58,13 @@ impl Executor {
 
     fn move_context(&self, uptime: u64, is_disk_low: bool) -> Result<Context, Fault> {
         let fill = added_index::next_fill(self.service.schema(), &self.state)?;
+        let is_stable =
+            fill.is_none() && PartitionProgress::read(&self.state)?.stage() == Stage::Idle;
         Ok(Context {
             now: self.open.time,
             uptime,
             committed: self.state.applied().index,
-            version: fill.is_none().then_some(version::active(&self.state)?),
+            version: is_stable.then_some(version::active(&self.state)?),
             is_disk_low,
             batch_bytes: self.limits.snapshot_chunk_bytes.min(self.limits.entry_bytes_max),
         })

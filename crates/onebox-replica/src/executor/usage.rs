@@ -4,6 +4,7 @@
 //! previous record is therefore the growth of that tenant.
 
 use onebox_service::execute::RecordedEvents;
+use onebox_service::migration::progress::TenantProgress;
 use onebox_service::usage::Quota;
 use onebox_service::{Fault, Refusal, TenantId};
 use prost::Message;
@@ -57,7 +58,8 @@ impl Executor {
         let stored = self.requests.tenants.get(&self.state, tenant)?.map_or(0, |row| row.bytes);
         let needed = stored.saturating_add_signed(growth);
         let max = quotas::maximum(self.quota(tenant)?.bytes);
-        if needed <= max {
+        // A tenant has some rows twice during a migration.
+        if needed <= max || TenantProgress::read(&self.state, tenant)?.is_some() {
             return Ok(None);
         }
         self.activity.count_rejection(name);

@@ -20,6 +20,7 @@ use crate::limits::MIRROR_REPLAY_BYTES_MAX;
 use crate::peer::SnapshotRequest;
 use crate::rows::{self, index};
 use crate::snapshot_transfer::ImportJob;
+use crate::timeline::EndedTimelines;
 use crate::{Executor, Limits, StopReason, TimelineId, requests, timeline};
 
 pub(super) struct LocalReplica {
@@ -188,7 +189,13 @@ impl LocalReplica {
                 Some(_) => {}
             }
             let is_wanted = |entry: &&LogEntry| catch_up_until.is_none_or(|it| entry.index <= it);
-            entries.iter().take_while(is_wanted).try_for_each(|entry| self.apply(entry))?;
+            for entry in entries.iter().take_while(is_wanted) {
+                self.apply(entry)?;
+                // A small entry can remove many rows. The next rebase flushes them.
+                if self.state().dirty_bytes() > self.limits.dirty_bytes_max {
+                    break;
+                }
+            }
             if catch_up_until.is_some() {
                 self.rebase()?;
             }
@@ -236,7 +243,9 @@ impl LocalReplica {
             self.disk.destroy_keys(&tenants)?;
             erasures.destroyed(&tenants);
         }
-        if following.unflushed > self.limits.log_replay_bytes_max.min(MIRROR_REPLAY_BYTES_MAX) {
+        if following.unflushed > self.limits.log_replay_bytes_max.min(MIRROR_REPLAY_BYTES_MAX)
+            || state.dirty_bytes() > self.limits.dirty_bytes_max
+        {
             state.request_flush();
         }
         while let Some(job) = state.begin_flush() {
@@ -275,6 +284,13 @@ impl LocalReplica {
         let tenant = requests::tenant(self.state(), name)?;
         let tenant = tenant.filter(|id| *id != TenantId::DEFAULT || self.has_default_tenant);
         Ok(tenant.map(|tenant| Owner { partition: self.partition, tenant }))
+    }
+
+    pub(super) fn ended_timelines(&self) -> Result<EndedTimelines, Fault> {
+        match self.phase {
+            Phase::Following(_) => EndedTimelines::read(self.state()),
+            Phase::AwaitingSnapshot(_) => Ok(EndedTimelines::default()),
+        }
     }
 
     pub(super) fn position(&self) -> Position {

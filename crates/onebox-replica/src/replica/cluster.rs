@@ -3,6 +3,7 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::buggify::buggify;
+use onebox_service::migration::Migration;
 use onebox_service::mutant::mutant;
 use onebox_service::version::{self, FIRST_VERSION};
 use onebox_service::{Code, Fault, FaultKind, TenantId};
@@ -685,6 +686,15 @@ impl Replica {
         if active >= newest {
             return Ok(Err(format!(
                 "apply version {active} is already active, and this build supports no newer one"
+            )));
+        }
+        let migration = Migration::after(self.executor.service.schema(), active);
+        let newest = migration.map_or(newest, |migration| newest.min(migration.version - 1));
+        if newest == active {
+            return Ok(Err(format!(
+                "version {} replaces tables, so `migrate finish` activates it (see \
+                 docs/migrations.md)",
+                active + 1
             )));
         }
         if let Err(reason) = self.check_version_support(newest) {

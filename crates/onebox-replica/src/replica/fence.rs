@@ -21,6 +21,7 @@ impl Replica {
         | Input::ActivateVersion(token)
         | Input::ResumeOutgoing(token)
         | Input::Move(token, _)
+        | Input::Migrate(token, _)
         | Input::SetApiKey(token, _)
         | Input::ChangeQuota(token, _)
         | Input::Erasure(token, ErasureCommand { begins: true, .. })

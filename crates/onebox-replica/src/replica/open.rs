@@ -212,6 +212,7 @@ impl Replica {
             draining: false,
             are_timers_due: false,
             index_fill: IndexFill::default(),
+            migration: Default::default(),
             removals: Default::default(),
             ticks: 0,
             write_position: log.writer.write_position(),

@@ -38,6 +38,9 @@ impl Replica {
             Ok(Some(refusal)) => return self.reply(read.token, Reply::Refused(refusal)),
             Err(fault) => return self.stop_at_request(read.token, fault),
         }
+        if let Err(fault) = self.compare_read(&read) {
+            return self.stop_at_request(read.token, fault);
+        }
         match read.consistency {
             Consistency::AtLeast(index) => self.queue_position_read(index, read),
             Consistency::Rerun => self.queue_position_read(LogIndex(0), read),

@@ -36,7 +36,7 @@ pub(crate) fn admit_batch(
     } else if crate::erasure::refusal(space, &sent.name)?.is_some() {
         Some(ERASED)
     } else if context.version != Some(sent.version) {
-        Some("the destination has another version of apply, or fills an index; finish the upgrade")
+        Some("the destination has another version of apply, fills an index, or migrates tables")
     } else if context.is_disk_low {
         Some("the disk of the destination's leader is nearly full; free some space")
     } else if sent.time > context.now.0 + MOVE_CLOCK_SKEW_MAX {

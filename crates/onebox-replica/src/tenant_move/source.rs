@@ -61,7 +61,8 @@ impl Source<'_> {
             return rejected(code, &why);
         }
         let Some(version) = self.context.version else {
-            return rejected(Code::FailedPrecondition, "an index is being filled; retry later");
+            let why = "the partition fills an index, or has an unwiped migration; retry later";
+            return rejected(Code::FailedPrecondition, why);
         };
         new.origin = Residence::of(self.space, new.source.id())?.origin.unwrap_or(new.source);
         Ok(self.begin_copy(Move { version, epoch: last.epoch, ..new })?.state)

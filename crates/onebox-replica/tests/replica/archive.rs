@@ -1,20 +1,28 @@
-//! The limits of a replica whose object store fails.
+//! The limits of a replica whose object store fails, or has given up old entries.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use onebox_replica::archive::{ArchiveConfig, ArchiveStatus, Descriptor};
+use onebox_replica::archive::{
+    Archive, ArchiveConfig, ArchiveStatus, Compacted, CompactedStream, Compaction,
+    CompactionOptions, Descriptor, EntriesUpload, Moment, RebuildOptions,
+};
 use onebox_replica::limits::{
-    ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX, LOST_CHECKPOINT_TICKS_MAX,
+    ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX, COMPACTION_BATCH_BYTES,
+    DELETED_OBJECTS_PER_LISTING, LOST_CHECKPOINT_TICKS_MAX,
 };
 use onebox_replica::peer::{PeerBody, RaftMessage, RaftMessageKind};
 use onebox_replica::{Input, Limits, PeerId, PeerMessage, StopReason, TimelineId};
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, Service, TenantId};
+use onebox_store::keys::Keys;
+use onebox_store::log::LogEntry;
+use onebox_store::memory::MemoryDisk;
 use onebox_store::objects::ObjectStore;
-use onebox_store::{Disk, LogIndex};
+use onebox_store::state::StateOptions;
+use onebox_store::{Disk, LogIndex, NodeId};
 
 use crate::harness::Harness;
-use crate::service::Replay;
+use crate::service::{Cells, Replay};
 
 #[derive(Debug, Default)]
 struct Store(Mutex<Content>);
@@ -52,20 +60,29 @@ impl ObjectStore for Store {
         let names = content.objects.keys().filter_map(|name| name.strip_prefix(&prefix));
         Ok(names.filter(|name| *name > after).take(count).map(str::to_owned).collect())
     }
+
+    fn delete(&self, name: &str) -> Result<(), Fault> {
+        self.content().objects.remove(name);
+        Ok(())
+    }
 }
 
 fn connect(harness: &mut Harness, checkpoint_bytes: u64) -> Arc<Store> {
     let store = Arc::new(Store::default());
-    harness.replica.set_archive(ArchiveConfig {
-        store: Arc::clone(&store) as _,
+    harness.replica.set_archive(config(&store, checkpoint_bytes));
+    store
+}
+
+fn config(store: &Arc<Store>, checkpoint_bytes: u64) -> ArchiveConfig {
+    ArchiveConfig {
+        store: Arc::clone(store) as _,
         descriptor: Descriptor::new("cells", TimelineId(1), 0, 1),
         interval_ticks: 1,
         chunk_bytes: 1 << 20,
         checkpoint_bytes,
         history_bytes: 0,
         samples: 0,
-    });
-    store
+    }
 }
 
 fn status(harness: &Harness) -> ArchiveStatus {
@@ -167,4 +184,133 @@ fn a_founder_without_a_state_and_without_a_leader_stops_at_the_limit() {
     assert_eq!((ticks, status.term, status.leader), (LOST_CHECKPOINT_TICKS_MAX, term, None));
     let reason = harness.host.stop.expect("the replica has stopped").to_string();
     assert!(reason.contains("when its archive is reachable"), "{reason}");
+}
+
+/// Compacts an archive. Returns the result of `then`.
+fn compact<T>(config: &ArchiveConfig, then: impl FnOnce(&mut Compaction<'_>) -> T) -> T {
+    let service: &Arc<dyn Service> = &(Arc::new(Cells(Replay::Correct)) as _);
+    let scratch: &Arc<dyn Disk> = &(Arc::new(MemoryDisk::new()) as _);
+    // The groups do not fit into one memtable.
+    let (cache_bytes, flush_bytes_target) = (1 << 20, 256 << 10);
+    let state = StateOptions { cache_bytes, hash_seed: 1, flush_bytes_target, node: NodeId(1) };
+    let states =
+        RebuildOptions { limits: Limits::default(), state, members: None, events_only: false };
+    let archive = config.open().unwrap().expect("the archive exists");
+    let mut compaction = Compaction { archive, service, scratch, states, progress: &mut |_| {} };
+    let options = CompactionOptions {
+        until: Moment::End,
+        from_originals: false,
+        run: 1,
+        part_bytes: 1 << 20,
+    };
+    assert!(matches!(compaction.run(options), Ok(Compacted::Published(..))));
+    then(&mut compaction)
+}
+
+/// Returns a replica that keeps its history, and has archived each write in a chunk of its own.
+fn with_archived_writes(writes: usize) -> (Harness, Arc<Store>, ArchiveConfig) {
+    let (mut harness, store) =
+        (Harness::sized(Limits::default(), 64 << 10, 1 << 20), Arc::default());
+    let config = ArchiveConfig { history_bytes: u64::MAX, ..config(&store, 1) };
+    harness.replica.set_archive(config.clone());
+    let session = harness.session();
+    for _ in 0..writes {
+        harness.set(session, "a", &[7; 1_000]);
+        tick_until(&mut harness, |it| status(it).end.index == it.replica.status().applied);
+    }
+    (harness, store, config)
+}
+
+#[test]
+fn a_stream_has_the_events_without_rules_in_bounded_batches() {
+    let (_, _, config) = with_archived_writes(2 * COMPACTION_BATCH_BYTES / 1_000);
+    let mut archive = compact(&config, |compaction| compaction.archive.clone());
+    let mut stream = CompactedStream::open(&archive, &Keys::default()).unwrap().unwrap();
+    let batches = Vec::from_iter(std::iter::from_fn(|| stream.next_batch().unwrap()));
+    let lengths = Vec::from_iter(batches.iter().map(|batch| batch.events.len()));
+    assert!(lengths.len() > 1 && lengths[0] * 1_000 <= COMPACTION_BATCH_BYTES, "{lengths:?}");
+
+    let mut originals = Vec::new();
+    for index in 1..=stream.index().0 {
+        let entry = archive.entries(LogIndex(index), 0).unwrap().remove(0);
+        let records = onebox_replica::archive::event_replay::events_of(&entry.data);
+        originals.extend(records.into_iter().flatten().flat_map(|record| record.events));
+    }
+    assert!(batches.iter().flat_map(|batch| &batch.events).eq(&originals));
+    let tenant = &stream.tenants()[&TenantId::DEFAULT];
+    let range = (tenant.name.as_deref(), tenant.first_event, tenant.last_event);
+    assert_eq!(range, (Some("default"), 1, originals.len() as u64));
+}
+
+#[test]
+fn a_timeline_that_begins_after_a_cut_inherits_the_stream_of_equal_entries() {
+    let (_, store, config) = with_archived_writes(20);
+    let mut original = config.open().unwrap().unwrap();
+    let indexes = || (0..=config.open().unwrap().unwrap().end().unwrap().index.0).map(LogIndex);
+    let hashes = Vec::from_iter(indexes().map(|it| original.hash_at(it).unwrap().unwrap()));
+    let entries = Vec::from_iter(indexes().flat_map(|it| original.entries(it, 0).unwrap()));
+    let begin = |before: usize, entries: &[LogEntry]| {
+        store.content().objects.retain(|name, _| !name.contains(&TimelineId(2).to_string()));
+        let (before, hash, entries) = (LogIndex(before as u64), hashes[before], &entries[before..]);
+        let descriptor = Descriptor::new("cells", TimelineId(2), 0, 1).starting_after(before, hash);
+        let mut upload = EntriesUpload::begin(&config.store, descriptor, before).unwrap();
+        upload.append(entries.to_vec()).unwrap();
+        Archive::open(&config.store, TimelineId(2), 0).unwrap().unwrap()
+    };
+    let cut = compact(&config, |it| it.plan_cut(Moment::End).unwrap().expect("old chunks exist"));
+    let last = cut.last().0 as usize;
+
+    // This timeline begins between the plan and the deletion.
+    begin(1, &entries);
+    let error = original.give_up(&cut, &mut |_| {}).expect_err("it has a child").to_string();
+    assert!(error.contains("continues this timeline"), "{error}");
+    store.content().objects.retain(|name, _| !name.contains(&TimelineId(2).to_string()));
+    original.give_up(&cut, &mut |_| {}).unwrap();
+
+    for before in [last, 1] {
+        let child = begin(before, &entries);
+        assert_eq!((child.parent(), child.given_up()), (Some(TimelineId(1)), cut.last()));
+        let mut stream = CompactedStream::open(&child, &Keys::default()).unwrap().unwrap();
+        assert_eq!(stream.index(), cut.oldest_state());
+        assert!(stream.next_batch().unwrap().is_some());
+
+        let mut other = entries.clone();
+        other[last].data = entries[last - 1].data.clone();
+        assert_eq!(begin(before, &other).newest_stream().unwrap(), None);
+    }
+}
+
+#[test]
+fn readers_uploaders_and_trims_respect_entries_that_are_given_up() {
+    let (mut harness, store, config) = with_archived_writes(2 * DELETED_OBJECTS_PER_LISTING + 200);
+    let chunks = || store.content().objects.keys().filter(|it| it.contains("/entries/")).count();
+    let (mut reader, before) = (config.open().unwrap().unwrap(), chunks());
+    // This uploader has stalled since the archive was empty.
+    let first = reader.entries(LogIndex(1), 0).unwrap();
+    let objects = store.content().objects.clone();
+    store.content().objects.retain(|name, _| name.starts_with("timelines/"));
+    let descriptor = config.descriptor.clone();
+    let mut stalled = EntriesUpload::begin(&config.store, descriptor, LogIndex(0)).unwrap();
+    store.content().objects = objects;
+
+    let cut = compact(&config, |compaction| {
+        let cut = compaction.plan_cut(Moment::End).unwrap().expect("old chunks exist");
+        compaction.archive.give_up(&cut, &mut |_| {}).unwrap();
+        cut.last()
+    });
+    assert!(before - chunks() > DELETED_OBJECTS_PER_LISTING);
+    assert_eq!(chunks() as u64, status(&harness).end.index.0 - cut.0);
+    let error = reader.entries(cut, 0).expect_err("the entry is gone").to_string();
+    assert!(error.contains("are given up"), "{error}");
+    stalled.append(first).unwrap();
+    assert_eq!(stalled.end().index, status(&harness).end.index);
+
+    harness.replica.set_archive(ArchiveConfig { history_bytes: 0, ..config });
+    let session = harness.session();
+    while harness.replica.status().local_from <= cut {
+        harness.set(session, "a", &[7; 2_000]);
+        harness.tick();
+        harness.run_until_idle();
+        assert_eq!(status(&harness).failures, 0);
+    }
 }

@@ -18,7 +18,7 @@ use onebox_service::attempt::{
 use onebox_service::execute::{self, Context};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::timer::{self, Timer, TimerId};
-use onebox_service::{Code, Failure, Keyspace, MethodId, TenantId, Time};
+use onebox_service::{Code, Failure, Keyspace, MethodId, Service, TenantId, Time};
 use onebox_store::log::LogWriter;
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{Retired, View};
@@ -168,7 +168,7 @@ impl Harness {
         let mut harness = Harness::open(
             MemoryDisk::new(),
             limits,
-            Replay::Correct,
+            Arc::new(Cells(Replay::Correct)),
             clock,
             (segment_bytes, flush_bytes),
             member,
@@ -189,7 +189,7 @@ impl Harness {
         Harness::open(
             MemoryDisk::new(),
             limits,
-            Replay::Correct,
+            Arc::new(Cells(Replay::Correct)),
             clock,
             (segment_bytes, flush_bytes),
             member,
@@ -199,7 +199,7 @@ impl Harness {
     fn open(
         disk: MemoryDisk,
         limits: Limits,
-        replay: Replay,
+        service: Arc<dyn Service>,
         clock: Clock,
         (segment_bytes, flush_bytes): (u64, usize),
         member: Member,
@@ -218,7 +218,7 @@ impl Harness {
         };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let Opened { replica, writer, .. } =
-            Replica::open(&shared, Arc::new(Cells(replay)), config).expect("the replica opens");
+            Replica::open(&shared, service, config).expect("the replica opens");
         let host = RecordingHost::default();
         let inputs = Vec::new();
         Harness {
@@ -241,6 +241,11 @@ impl Harness {
 
     /// Restarts the process on the same disk. Returns the replica before its first turn.
     pub(crate) fn reopened(self, limits: Limits, replay: Replay) -> Harness {
+        self.reopened_with(limits, Arc::new(Cells(replay)))
+    }
+
+    /// Restarts the process with another build. Returns the replica before its first turn.
+    pub(crate) fn reopened_with(self, limits: Limits, service: Arc<dyn Service>) -> Harness {
         let Harness {
             disk,
             replica,
@@ -258,7 +263,7 @@ impl Harness {
         disk.restart_process();
         let clock = Clock { wall: clock.wall, uptime: 0 };
         let harness =
-            Harness::open(disk, limits, replay, clock, (segment_bytes, flush_bytes), member);
+            Harness::open(disk, limits, service, clock, (segment_bytes, flush_bytes), member);
         Harness { tokens, sequence, events, ..harness }
     }
 

@@ -8,6 +8,8 @@ mod failures;
 mod fairness;
 mod harness;
 mod limits;
+mod migration_failures;
+mod mirror;
 mod output_rule;
 mod prefetch;
 mod quotas;

@@ -247,7 +247,7 @@ fn archive(store: &Arc<Store>, timeline: TimelineId) -> ArchiveConfig {
     }
 }
 
-fn config() -> ReplicaConfig {
+pub(crate) fn config() -> ReplicaConfig {
     ReplicaConfig {
         limits: Limits::default(),
         node: LOG.node,

@@ -329,7 +329,7 @@ const fn method(name: &'static str, read_only: bool) -> MethodInfo {
     }
 }
 
-static SCHEMA: Schema = Schema {
+pub(crate) static SCHEMA: Schema = Schema {
     name: "cells",
     service: "cells.v1.Cells",
     methods: &[

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use prost_reflect::MessageDescriptor;
 
-use crate::model::{Index, KeyField, Method, Model, Table, Verb, contains_secret, names};
+use crate::model::{Event, Index, KeyField, Method, Model, Table, Verb, contains_secret, names};
 
 /// Returns the generated code of the service.
 pub(crate) fn text(model: &Model, draft: u32) -> String {
@@ -100,11 +100,12 @@ fn service_text(model: &Model) -> String {
     let followed = followed_events_text(model);
     let preparation = preparation_text(model);
     let versions = versions_text(model.versions);
+    let rules = compaction_rules_text(model);
     format!(
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
          impl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
-         {versions}{followed}{preparation}\
+         {versions}{followed}{preparation}{rules}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
          request: &[u8]) \
          -> onebox_private::Outcome<::std::vec::Vec<u8>> {{\nmatch method.0 {{\n{execute}}}\n}}\n\
@@ -179,6 +180,23 @@ fn preparation_text(model: &Model) -> String {
     format!(
         "fn preparation(&self, method: onebox_private::MethodId) -> \
          Option<onebox_private::Preparation> {{\nmatch method.0 {{\n{arms}}}\n}}\n"
+    )
+}
+
+fn compaction_rules_text(model: &Model) -> String {
+    let mut arms = String::new();
+    for Event { id, message, .. } in &model.events {
+        if crate::options::event(message).is_some_and(|options| options.compact) {
+            let _ =
+                writeln!(arms, "{id} => Some(onebox_private::rule_of::<{}>()),", message.name());
+        }
+    }
+    if arms.is_empty() {
+        return arms;
+    }
+    format!(
+        "fn compaction_rule(&self, event: onebox_private::EventId) -> \
+         Option<onebox_private::CompactionRule> {{\nmatch event.0 {{\n{arms}_ => None,\n}}\n}}\n"
     )
 }
 
@@ -277,13 +295,14 @@ fn table_info(table: &Table) -> String {
     };
     format!(
         "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: &[{}], \
-         added_indexes: <{} as onebox_private::Row>::ADDED_INDEXES }},\n",
+         added_indexes: <{row} as onebox_private::Row>::ADDED_INDEXES, lifetime: <{row} as \
+         onebox_private::Row>::LIFETIME }},\n",
         table.id,
         table.name,
         table.row.full_name(),
         field_infos(&table.key),
         table.indexes.iter().map(index).collect::<String>(),
-        table.row.name(),
+        row = table.row.name(),
     )
 }
 

@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-use crate::model::{Index, KeyField, KeyKind, Model, Table, names};
+use crate::model::{Index, KeyField, KeyKind, Model, Origin, Table, equal_indexes, names};
 
 /// Returns the generated code of all tables.
 pub(crate) fn text(model: &Model) -> String {
     let mut text = String::new();
     let mut methods = String::new();
     for table in &model.tables {
-        text.push_str(&row_text(table));
+        text.push_str(&row_text(model, table));
         text.push_str(&accessor_text(table));
         let accessor = names::accessor(&table.name);
         let _ = writeln!(
@@ -34,7 +34,7 @@ pub(crate) fn text(model: &Model) -> String {
     text
 }
 
-fn row_text(table: &Table) -> String {
+fn row_text(model: &Model, table: &Table) -> String {
     let mut indexes = String::new();
     for (position, index) in table.indexes.iter().enumerate() {
         let packed = field_values(&index.fields);
@@ -50,7 +50,7 @@ fn row_text(table: &Table) -> String {
          const TABLE: u32 = {id};\n\
          const NAME: &'static str = {name:?};\n\
          const INDEXED: bool = {indexed};\n\
-         {added}\
+         {added}{lifetime}\
          fn pack_key(&self, out: &mut ::std::vec::Vec<u8>) {{ onebox_private::pack(&{key}, out); \
          }}\n\
          fn pack_indexes(&self, each: &mut dyn ::core::ops::FnMut(u32, bool, ::std::vec::Vec<u8>)) \
@@ -60,7 +60,33 @@ fn row_text(table: &Table) -> String {
         name = table.name,
         indexed = !table.indexes.is_empty(),
         added = added_indexes_text(table),
+        lifetime = lifetime_text(model, table),
         key = field_values(&table.key),
+    )
+}
+
+fn lifetime_text(model: &Model, table: &Table) -> String {
+    let origin = match (model.filled_in(table), model.source_of(table)) {
+        (None, _) if table.replaced_in.is_none() => return String::new(),
+        (None, _) => "Empty".to_owned(),
+        (Some(version), None) => format!("Rebuilt({version})"),
+        (Some(version), Some(source)) => format!(
+            "Converted(onebox_private::Source::of::<Self>({version}, {}, &{:?}))",
+            source.id,
+            equal_indexes(table, source)
+        ),
+    };
+    let converts = |new: &Table| {
+        new.origin == Origin::Converted(table.name.clone()) && model.filled_in(new).is_some()
+    };
+    let conversion = match model.tables.iter().any(converts) {
+        true => "Some(onebox_private::Conversion::of::<Self>())",
+        false => "None",
+    };
+    format!(
+        "const LIFETIME: onebox_private::Lifetime = onebox_private::Lifetime {{ origin: \
+         onebox_private::Origin::{origin}, replaced_in: {:?}, conversion: {conversion} }};\n",
+        table.replaced_in
     )
 }
 

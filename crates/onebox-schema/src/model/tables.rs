@@ -4,13 +4,15 @@
 use prost_reflect::{Kind, MessageDescriptor};
 
 use super::messages::TIMESTAMP;
-use super::{Index, KeyField, KeyKind, Table, is_optional, is_singular, names};
+use super::{Index, KeyField, KeyKind, Origin, Table, is_optional, is_singular, names};
 use crate::declaration::Declaration;
 use crate::options::{self, TableOptions};
 use crate::{SchemaError, keep};
 
 /// The tuple encoding of keys supports at most this many fields.
 const KEY_FIELDS_MAX: usize = 12;
+/// Larger ids belong to the scratch tables of migrations.
+const TABLE_ID_MAX: u32 = (1 << 31) - 2;
 /// Methods of `Tx`, `Reader` and `Rows`. A table accessor with the same name would conflict.
 const RESERVED_TABLE_NAMES: [&str; 12] = [
     "get", "scan", "now", "tenant", "version", "put", "delete", "apply", "record", "new_id",
@@ -74,6 +76,9 @@ fn read_one(
         return Err("the id is missing; add `id: N` with an N from 1 that no table has ever used"
             .to_owned());
     }
+    if options.id > TABLE_ID_MAX {
+        return Err(format!("the id is too large; choose an id up to {TABLE_ID_MAX}"));
+    }
     if options.name.is_empty() {
         return Err("the name is missing; add the plural name of the rows, for example \
              `name: \"locations\"`"
@@ -131,7 +136,15 @@ fn read_one(
         check_since_version(&index, newest_version)?;
         indexes.push(index);
     }
-    Ok(Table { id: options.id, name: options.name, row: row.clone(), key, indexes })
+    let origin = match (options.rebuilt_in_version, options.converted_from) {
+        (0, source) if source.is_empty() => Origin::Empty,
+        (0, source) => Origin::Converted(source),
+        (version, source) if source.is_empty() => Origin::Rebuilt(version),
+        _ => return Err("it has rebuilt_in_version and converted_from; remove one".to_owned()),
+    };
+    let replaced_in = Some(options.replaced_in_version).filter(|version| *version > 0);
+    let (id, name) = (options.id, options.name);
+    Ok(Table { id, name, row: row.clone(), key, indexes, origin, replaced_in })
 }
 
 fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {

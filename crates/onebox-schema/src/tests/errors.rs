@@ -101,10 +101,11 @@ fn syntax_and_unknown_types() {
     check(
         "\nmessage Row { option (onebox.table) = { idd: 1 }; }",
         expect![[r#"
-        shop.proto:2: invalid value of type 'onebox.TableOptions' for option
-        '(onebox.table)'; allowed fields: `id` (uint32), `name` (string), `key` (string),
-        `index` (IndexOptions)
-    "#]],
+            shop.proto:2: invalid value of type 'onebox.TableOptions' for option
+            '(onebox.table)'; allowed fields: `id` (uint32), `name` (string), `key` (string),
+            `index` (IndexOptions), `replaced_in_version` (uint32), `rebuilt_in_version`
+            (uint32), `converted_from` (string)
+        "#]],
     );
     check(
         "\nmessage Row { uint64 id = 1; uint64 other = 1; }",

@@ -303,12 +303,13 @@ fn a_newer_field_needs_its_version_when_it_is_set() {
 #[test]
 fn an_added_index_is_readable_after_its_fill() {
     let names = |space: &Memory| {
-        with_reader(space, &context(), |reader| {
+        with_reader(&Everything, space, &context(), |reader| {
             reader.things().by_name_range(..).map(|thing| thing.name).collect::<String>()
         })
     };
     let is_complete = |space: &Memory| {
-        with_reader(space, &context(), |reader| reader.things().by_name_is_complete()).unwrap()
+        with_reader(&Everything, space, &context(), |reader| reader.things().by_name_is_complete())
+            .unwrap()
     };
     let mut space = Memory::default();
     register(&mut space, &["d", "b", "a"]).unwrap();
@@ -622,6 +623,11 @@ fn schema_description() {
                     added_indexes: [
                         index by_name of table things since version 2,
                     ],
+                    lifetime: Lifetime {
+                        origin: Empty,
+                        replaced_in: None,
+                        conversion: None,
+                    },
                 },
                 TableInfo {
                     id: 2,
@@ -640,6 +646,11 @@ fn schema_description() {
                     ],
                     indexes: [],
                     added_indexes: [],
+                    lifetime: Lifetime {
+                        origin: Empty,
+                        replaced_in: None,
+                        conversion: None,
+                    },
                 },
                 TableInfo {
                     id: 3,
@@ -674,6 +685,11 @@ fn schema_description() {
                         },
                     ],
                     added_indexes: [],
+                    lifetime: Lifetime {
+                        origin: Empty,
+                        replaced_in: None,
+                        conversion: None,
+                    },
                 },
             ],
         )"#]]

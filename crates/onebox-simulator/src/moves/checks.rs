@@ -169,9 +169,12 @@ impl World {
         }
         let Some(tenant) = served else { return Ok(()) };
         bytes_are_counted::check(view, tenant)?;
-        let checked = execute::with_reader(view, &self.context(view, tenant), |it| {
-            self.workload.check_state(it)
-        });
+        let checked = execute::with_reader(
+            &*self.workload.service(),
+            view,
+            &self.context(view, tenant),
+            |it| self.workload.check_state(it),
+        );
         checked.expect(READABLE).map_err(|message| ("the workload's checks", message))
     }
 

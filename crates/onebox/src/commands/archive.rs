@@ -11,6 +11,7 @@ use onebox_service::{Fault, Schema, Service, Timestamp};
 use tempfile::TempDir;
 
 use super::backup::Report;
+use super::compaction;
 use super::terminal::{grouped, print};
 
 pub(crate) fn command() -> Command {
@@ -28,9 +29,10 @@ pub(crate) fn command() -> Command {
                 .help("Begins with the last checkpoint before a time like 2026-11-27T18:30:00Z"),
         );
     Command::new("archive")
-        .about("Inspects the archive of the log")
+        .about("Inspects and compacts the archive of the log")
         .subcommand_required(true)
         .subcommands([list, verify])
+        .subcommands(compaction::commands())
 }
 
 pub(super) fn from() -> Arg {
@@ -99,6 +101,9 @@ pub(crate) fn run(
 ) -> Result<ExitCode, String> {
     match arguments.subcommand().expect("clap requires a subcommand") {
         ("verify", arguments) => verify(service, settings, arguments)?,
+        other @ ("compact" | "drop-originals" | "generate", _) => {
+            return compaction::run(service, settings, other);
+        }
         (_, arguments) => {
             for timeline in ClusterArchive::open_all(service.schema(), url(settings, arguments)?)? {
                 let text = timeline.and_then(|found| describe(found).map_err(|f| f.to_string()));
@@ -113,7 +118,9 @@ fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
     let mut text = format!("timeline {}\n", cluster.timeline);
     for (partition, mut archive) in cluster.partitions.into_iter().enumerate() {
         let (end, checkpoints) = (archive.end()?, archive.checkpoints()?);
-        let (first, time) = (archive.descriptor().first, Timestamp::from(end.time));
+        let given_up = archive.given_up().0;
+        let (first, time) =
+            (archive.descriptor().first.max(given_up + 1), Timestamp::from(end.time));
         text += &format!(
             "  partition {partition}: entries {first} to {}, {} bytes, until {time}\n",
             end.index,
@@ -121,8 +128,16 @@ fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
         );
         match archive.parent() {
             Some(parent) => text += &format!("    continues timeline {parent}\n"),
-            None if first > 1 => text += "    the older entries are not in this archive\n",
+            None if first > given_up + 1 => {
+                text += "    the older entries are not in this archive\n"
+            }
             None => {}
+        }
+        if given_up > 0 {
+            text += &format!("    the entries up to {given_up} are given up\n");
+        }
+        if let Some(stream) = archive.newest_stream()? {
+            text += &format!("    {}\n", compaction::describe(&stream));
         }
         if let Some(newest) = checkpoints.first() {
             let (count, index) = (checkpoints.len(), newest.index);

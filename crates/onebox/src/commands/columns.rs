@@ -194,8 +194,8 @@ fn unpack(kind: &Kind, key: &mut &[u8]) -> Option<Value> {
         Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(next(key)?),
         Kind::Uint32 | Kind::Fixed32 => Value::U32(next(key)?),
         Kind::Uint64 | Kind::Fixed64 => Value::U64(next(key)?),
-        Kind::Float => Value::F32(next(key)?),
-        Kind::Double => Value::F64(next(key)?),
+        // The schema rejects these types in keys.
+        Kind::Float | Kind::Double => return None,
         Kind::String => Value::String(next(key)?),
         Kind::Bytes => Value::Bytes(next::<Vec<u8>>(key)?.into()),
         Kind::Enum(_) => Value::EnumNumber(next(key)?),

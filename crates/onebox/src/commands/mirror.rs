@@ -93,10 +93,12 @@ fn connection(to: &str, schema: &str) -> Result<Box<dyn Connection>, String> {
     match to.split_once("://") {
         #[cfg(feature = "postgres")]
         Some(("postgres" | "postgresql", _)) => Ok(Box::new(postgres::Postgres::new(to, schema)?)),
+        // A mistyped URL or a connection string of libpq must not become the name of a file.
         #[cfg(feature = "sqlite")]
-        None if !to.contains("password=") => Ok(Box::new(sqlite::Sqlite::new(to.into()))),
+        None if !to.contains([':', '=']) => Ok(Box::new(sqlite::Sqlite::new(to.into()))),
         _ => Err("--to must be a URL like postgres://USER@HOST/DATABASE, which needs the feature \
-                  \"postgres\" of onebox in Cargo.toml, or a file, which needs \"sqlite\""
+                  \"postgres\" of onebox in Cargo.toml, or a path without : and =, which needs \
+                  \"sqlite\""
             .to_owned()),
     }
 }

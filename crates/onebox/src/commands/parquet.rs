@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use super::columns::{Cell, ColumnType, Layout, TENANT};
 
 /// The rows and the encoded bytes at which a row group ends. Each table has one group in memory.
-const GROUP_ROWS_MAX: usize = 100_000;
+pub(super) const GROUP_ROWS_MAX: usize = 100_000;
 pub(super) const GROUP_BYTES_MAX: usize = 16 << 20;
 
 /// The files of an export.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_service::Service;
 use onebox_service::buggify::IS_COMPILED;
+use onebox_service::migration::Kind;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
@@ -33,7 +34,8 @@ const BUDGET_DEFAULT: Duration = Duration::from_secs(30);
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
 /// The options that the simulation of moves does not have.
-const NOT_WITH_MOVES: [&str; 15] = [
+const NOT_WITH_MOVES: [&str; 16] = [
+    "migration",
     "duration",
     "nodes",
     "partitions",
@@ -102,6 +104,11 @@ pub(crate) fn command() -> Command {
             "Simulate the built-in register service and check its linearizability",
         ))
         .arg(
+            value("migration", "KIND", "Let the register service replace its tables")
+                .value_parser(["conversion", "rebuild"])
+                .requires("registers"),
+        )
+        .arg(
             flag("moves", "Simulate a tenant of the register service that moves between partitions")
                 .conflicts_with_all(NOT_WITH_MOVES),
         )
@@ -126,7 +133,8 @@ enum Source {
     /// The workload of the binary, or the specs if it has none.
     Workload,
     Specs,
-    Registers,
+    /// The register service, with or without a migration.
+    Registers(Option<Kind>),
 }
 
 /// The parsed command line.
@@ -165,12 +173,19 @@ pub(crate) fn run_command(
     if arguments.get_flag("mirror") {
         return simulate_apart(name, &job, "mirror", onebox_simulator::mirror::run);
     }
-    let registers = || Box::new(RegisterWorkload::default()) as Box<dyn Workload>;
+    let registers = || -> Box<dyn Workload> {
+        match job.source {
+            Source::Registers(Some(kind)) => Box::new(RegisterWorkload::with_migration(kind)),
+            Source::Registers(None) | Source::Workload | Source::Specs => {
+                Box::<RegisterWorkload>::default()
+            }
+        }
+    };
     let specs =
         || SpecWorkload::new(Arc::clone(service)).map(|specs| Box::new(specs) as Box<dyn Workload>);
     let existing_specs = || specs().expect("the specs contain a write");
     let workload: &NewWorkload<'_> = match (job.source, workload) {
-        (Source::Registers, _) => &registers,
+        (Source::Registers(_), _) => &registers,
         (Source::Workload, Some(workload)) => workload,
         (Source::Specs, _) | (Source::Workload, None) if specs().is_some() => &existing_specs,
         (Source::Specs, _) | (Source::Workload, None) => {
@@ -205,7 +220,7 @@ pub(crate) fn run_command(
         // Most workloads have no call that never ends, and none that never changes anything.
         let may_lack = |fault: &Fault| {
             [Fault::SlowRequest, Fault::StaleLeader].contains(fault)
-                && job.source != Source::Registers
+                && !matches!(job.source, Source::Registers(_))
         };
         if let Some(fault) = summary.never_injected().into_iter().find(|fault| !may_lack(fault))
             && are_applicable
@@ -341,7 +356,11 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     let source = match (arguments.get_flag("registers"), arguments.get_flag("specs")) {
         (false, false) => Source::Workload,
         (false, true) => Source::Specs,
-        (true, false) => Source::Registers,
+        (true, false) => Source::Registers(
+            arguments
+                .get_one::<String>("migration")
+                .map(|kind| if kind == "rebuild" { Kind::Rebuild } else { Kind::Conversion }),
+        ),
         (true, true) => return Err("--registers and --specs exclude each other".to_owned()),
     };
     let seeds = number("seeds").unwrap_or(if options.trace { 1 } else { 100 });
@@ -404,6 +423,7 @@ struct Summary {
     archive: ArchiveCounts,
     encrypted_runs: u64,
     erasures: u64,
+    migration: onebox_simulator::MigrationCounts,
     /// The hash of each seed's run.
     hashes: BTreeMap<u64, u64>,
     failed: Option<(Options, Report)>,
@@ -428,6 +448,9 @@ impl Summary {
         self.archive_runs += u64::from(report.archive.is_some());
         for (path, count) in report.archive.iter().flatten() {
             *self.archive.entry(*path).or_default() += count;
+        }
+        for (state, count) in &report.migration {
+            *self.migration.entry(state.clone()).or_default() += count;
         }
         self.repeated += report.repeated;
         self.statuses_known += report.statuses_known;
@@ -547,6 +570,9 @@ impl Summary {
             let _ =
                 writeln!(out, "{runs:>9} runs with encryption, which erased {erasures} tenants");
         }
+        for (state, count) in &self.migration {
+            let _ = writeln!(out, "{count:>9} migration: {state}");
+        }
         if self.archive_runs > 0 {
             let _ = writeln!(out, "{:>9} runs with an archive", self.archive_runs);
             for path in ArchivePath::ALL {
@@ -646,7 +672,11 @@ fn replay_command(name: &str, job: &Job, options: &Options) -> String {
     match job.source {
         Source::Workload => {}
         Source::Specs => out.push_str(" --specs"),
-        Source::Registers => out.push_str(" --registers"),
+        Source::Registers(None) => out.push_str(" --registers"),
+        Source::Registers(Some(Kind::Conversion)) => {
+            out.push_str(" --registers --migration conversion")
+        }
+        Source::Registers(Some(Kind::Rebuild)) => out.push_str(" --registers --migration rebuild"),
     }
     out.push_str(" --trace");
     out

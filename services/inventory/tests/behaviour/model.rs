@@ -1,6 +1,6 @@
 //! Sends random requests to the service and to the reference. Both must return the same responses
 //! and refusals, and show the same state after each request. Replaying the recorded events on an
-//! empty keyspace must result in the same rows.
+//! empty keyspace must result in the same rows, also after a compaction.
 
 use std::fmt::Debug;
 
@@ -39,6 +39,7 @@ fn the_service_agrees_with_the_reference() {
             }
         }
         run.tenant.check_replay();
+        run.tenant.check_compaction();
     }
     outcomes.require_every_branch();
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use inventory::Inventory;
 use onebox::private::prost::Message;
+use onebox_service::compaction::{self, Cursor, StreamEvent};
 use onebox_service::execute::{self, RecordedEvents};
 use onebox_service::{Budget, Context, EventId, Failure, Method, Refusal, TenantId, Time};
 
@@ -113,6 +114,26 @@ impl Tenant {
         let mut rows = MemoryRows::default();
         replay(&self.log, &mut rows);
         assert_eq!(rows, self.rows, "replaying all events should result in the current rows");
+    }
+
+    /// Compacts the events in several steps. The result must be shorter, and write the same rows.
+    #[track_caller]
+    pub(crate) fn check_compaction(&self) {
+        let (tenant, mut stream) = (TenantId::DEFAULT, Vec::new());
+        for events in self.log.chunks(100) {
+            let newer =
+                events.iter().map(|it| StreamEvent::new(Time(1), 1, it.event, it.bytes.clone()));
+            let mut groups = MemoryRows::default();
+            for (position, event) in (0..).zip(stream.into_iter().chain(newer)) {
+                compaction::add(&Inventory, &mut groups, (tenant, position), event).unwrap();
+            }
+            stream = Cursor::new(tenant).read(&groups, usize::MAX).unwrap();
+        }
+        let (events, mut rows) =
+            (stream.iter().map(|it| (it.id(), it.data())), MemoryRows::default());
+        execute::apply(&Inventory, events, &mut rows, tenant, CONTEXT.now).unwrap();
+        assert_eq!(rows, self.rows, "the compacted events should result in the current rows");
+        assert!(stream.len() < self.log.len());
     }
 }
 

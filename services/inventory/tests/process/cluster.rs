@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::client::{Connection, Request};
 use crate::gateway_nodes::{await_reason, start_gateway};
-use crate::server::{Server, await_condition, command};
+use crate::server::{Server, await_condition, command, command_of};
 use crate::test_folder::TestFolder;
 use crate::worker::{Step, Worker};
 use crate::{responses_per_phase, turn};
@@ -39,6 +39,8 @@ pub(crate) struct Cluster {
     nodes: Vec<Option<Server>>,
     heartbeat_ms: &'static str,
     partitions: &'static str,
+    /// The build of the nodes that start from now on, if it is not the inventory.
+    pub(crate) binary: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -63,6 +65,7 @@ impl Cluster {
             nodes: vec![None, None, None],
             heartbeat_ms,
             partitions,
+            binary: None,
         };
         (0..3).for_each(|number| cluster.start_node(number));
         for number in 1..3 {
@@ -106,6 +109,10 @@ impl Cluster {
             let server = Server::spawn(&data, "127.0.0.1:0", &settings);
             server.create_cluster(&[]);
             server
+        } else if let Some(binary) = &self.binary {
+            let mut serve = command_of(&[], &binary.to_string_lossy(), &settings);
+            serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(&data);
+            Server::run_until_it_listens(serve)
         } else {
             Server::start_node(&data, &settings)
         });

@@ -1,6 +1,7 @@
 //! The binary `inventory-endless`, for tests: the service with two bugs. A write that contains the
 //! word `endless` never ends, and neither does a query for the location 2^64 - 1. The check of
-//! its workload fails. The variable `PLANTED_CHANGE` adds a change of behavior, for `replay.rs`.
+//! its workload fails. The variable `PLANTED_CHANGE` adds a change of behavior, for `replay.rs`
+//! and `compaction.rs`.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -8,6 +9,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use inventory::*;
+use onebox::Compact;
+use onebox::private::prost::Message;
 use onebox::{
     BadRequest, Event, EventId, Method, MethodId, Outcome, Reader, Rows, Schema, Service, Spec, Tx,
 };
@@ -73,6 +76,18 @@ impl<S: Service> Service for WithEndlessRequests<S> {
 
     fn schema(&self) -> &'static Schema {
         self.0.schema()
+    }
+
+    fn compaction_rule(&self, event: EventId) -> Option<onebox::CompactionRule> {
+        if self.1 != "rule" || event != Fulfilled::ID {
+            return self.0.compaction_rule(event);
+        }
+        // The rule forgets that the picks have removed stock.
+        Some(|bytes, stream| {
+            let fulfilled = Fulfilled::decode(bytes).map_err(|error| error.to_string())?;
+            Fulfilled { items: Vec::new(), ..fulfilled }.compact(stream);
+            Ok(())
+        })
     }
 
     fn versions(&self) -> RangeInclusive<u32> {

@@ -15,27 +15,27 @@ const OLD_KEY: &str = "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=";
 const NEW_KEY: &str = "bmV3IG5ldyBuZXcgbmV3IG5ldyBuZXcgbmV3IG5ldyA=";
 
 /// Machines with a keyring each, and one archive. The machine `plain` has no keyring.
-struct Site(TestFolder);
+pub(crate) struct Site(TestFolder);
 
 impl Site {
-    fn new(name: &str) -> Site {
+    pub(crate) fn new(name: &str) -> Site {
         let site = Site(TestFolder::new(name));
         fs::write(site.path("master"), OLD_KEY).unwrap();
         site.run("a", "keyring create").unwrap();
         site
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         shown(&self.0.join(name))
     }
 
-    fn copy_keyring(&self, from: &str, to: &str) {
+    pub(crate) fn copy_keyring(&self, from: &str, to: &str) {
         fs::create_dir_all(self.path(&format!("keys-{to}"))).unwrap();
         let [from, to] = [from, to].map(|it| self.path(&format!("keys-{it}/inventory.keyring")));
         fs::copy(from, to).unwrap();
     }
 
-    fn command(&self, machine: &str, line: &str) -> std::process::Command {
+    pub(crate) fn command(&self, machine: &str, line: &str) -> std::process::Command {
         let mut command = command(&[("ONEBOX_ARCHIVE_INTERVAL_MS", "50")]);
         if machine != "plain" {
             command.env("ONEBOX_KEYRING", format!("keys-{machine}"));
@@ -54,26 +54,26 @@ impl Site {
         command
     }
 
-    fn run(&self, machine: &str, line: &str) -> Result<String, String> {
+    pub(crate) fn run(&self, machine: &str, line: &str) -> Result<String, String> {
         let ran = self.command(machine, line).output().unwrap();
         let [out, error] = [ran.stdout, ran.stderr].map(|text| String::from_utf8(text).unwrap());
         if ran.status.success() { Ok(out) } else { Err(error) }
     }
 
     #[track_caller]
-    fn check_failure(&self, machine: &str, line: &str, expected: &str) {
+    pub(crate) fn check_failure(&self, machine: &str, line: &str, expected: &str) {
         let error = self.run(machine, line).expect_err(expected);
         assert!(error.contains(expected), "{error}");
     }
 
-    fn serve(&self, machine: &str, flags: &str) -> Server {
+    pub(crate) fn serve(&self, machine: &str, flags: &str) -> Server {
         let line = format!("serve --listen 127.0.0.1:0 {flags}");
         let server = Server::run_until_it_listens(self.command(machine, &line));
         await_condition("the node is ready", || server.is_ready());
         server
     }
 
-    fn join(&self, machine: &str, peer: &Server) -> Server {
+    pub(crate) fn join(&self, machine: &str, peer: &Server) -> Server {
         let peer = peer.peer_address();
         self.serve(machine, &format!("--data {machine} --peer-listen 127.0.0.1:0 --peers {peer}"))
     }
@@ -122,7 +122,7 @@ fn count(text: &str, tenant: &str) -> usize {
 }
 
 /// Returns the content of all files below a path, without the sectors of zeros.
-fn all_files(path: &Path) -> String {
+pub(crate) fn all_files(path: &Path) -> String {
     if let Ok(entries) = fs::read_dir(path) {
         return entries.map(|entry| all_files(&entry.unwrap().path())).collect();
     }

@@ -22,7 +22,7 @@ use crate::cluster::{Cluster, SetOnDrop};
 use crate::server::{Server, await_condition, command};
 use crate::tenants::tenant_command;
 use crate::test_folder::{TestFolder, file_names};
-use crate::{exclusive_turn, number_from, turn};
+use crate::{number_from, turn};
 
 const TABLES: [&str; 6] =
     ["balances", "locations", "products", "report_totals", "reports", "reservations"];
@@ -243,25 +243,30 @@ fn a_mirror_in_postgres_equals_the_service_after_kills() {
 
 #[test]
 fn a_mirror_verifies_the_certificate_and_logs_no_password() {
-    let (turn, folder) = (exclusive_turn(), TestFolder::new("mirror-tls"));
+    let (_turn, folder) = (turn(), TestFolder::new("mirror-tls"));
     let certify = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let (own, other) = (certify(), certify());
     fs::write(folder.join("own.pem"), own.cert.pem()).unwrap();
     fs::write(folder.join("other.pem"), other.cert.pem()).unwrap();
-    let port = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).unwrap().port();
+    // The system assigns only higher ports, so no other test takes this one before the server.
+    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
+    let port = (fastrand::u16(20_000..30_000)..).find(is_free).unwrap();
     let tls = (port, &own.cert.pem()[..], &own.signing_key.serialize_pem()[..]);
     let Some(postgres) = TestServer::start("tls", Some(tls)) else { return };
-    drop(turn);
     let role = "CREATE ROLE mirror LOGIN PASSWORD 'sesame'; CREATE SCHEMA bi AUTHORIZATION mirror";
     postgres.query(role).unwrap();
     let node = Server::start(&folder.join("node"), &[]);
     fill(&mut node.connect(), "default");
-    for (password, options, expected) in [
-        (":sesame2", "sslmode=require", "password authentication failed"),
-        (":sesame", "sslmode=verify-full&sslrootcert=other.pem", "invalid peer certificate"),
-        ("", "sslmode=verify-full&sslrootcert=own.pem", HAS_COMMITTED),
+    let url = |password: &str, options: &str| {
+        format!("postgres://mirror{password}@127.0.0.1:{port}/postgres?{options}")
+    };
+    for (url, expected) in [
+        (url(":sesame2", "sslmode=require"), "password authentication failed"),
+        (url(":sesame", "sslmode=verify-full&sslrootcert=other.pem"), "invalid peer certificate"),
+        // The server offers no TLS on its Unix socket.
+        (postgres.url() + "&sslrootcert=own.pem", "server does not support TLS"),
+        (url("", "sslmode=verify-full&sslrootcert=own.pem"), HAS_COMMITTED),
     ] {
-        let url = format!("postgres://mirror{password}@127.0.0.1:{port}/postgres?{options}");
         let mut command = command(&[("PGPASSWORD", "sesame")]);
         command.current_dir(folder.join("")).args(["mirror", "--to", &url, "--at", "node"]);
         command.args(["--schema", "bi"]);
@@ -334,4 +339,33 @@ fn a_mirror_in_sqlite_follows_an_erasure_and_a_restore_of_an_encrypted_node() {
     second.await_line(HAS_COMMITTED);
     assert_eq!(await_equal(&TENANTS), rows);
     second.stop();
+}
+
+#[test]
+fn a_mirror_does_not_return_to_the_timeline_before_a_restore() {
+    let (_turn, folder) = (turn(), TestFolder::new("mirror-timelines"));
+    let command = |line: &str| {
+        let mut command = command(&[]);
+        command.current_dir(folder.join("")).args(line.split(' '));
+        command
+    };
+    let run = |line: &str| {
+        let ran = command(line).output().unwrap();
+        assert!(ran.status.success(), "{line}: {}", String::from_utf8_lossy(&ran.stderr));
+    };
+    let start = |name: &str| Server::start(&folder.join(name), &[]);
+    let has_rows = || sqlite_rows(&folder.join("bi.sqlite"), None).is_ok_and(|it| !it.is_empty());
+    let old = start("old");
+    run("backup --at old --to backup");
+    run("restore --from backup --data new");
+    fill(&mut old.connect(), "default");
+    let mirror = Server::run(command("mirror --to bi.sqlite --at old,new"));
+    await_condition("the mirror has the rows of the old node", has_rows);
+    old.kill();
+    let new = start("new");
+    await_condition("the mirror follows the restored node", || !has_rows());
+    new.kill();
+    let _old = start("old");
+    mirror.await_line("belongs to a timeline that has ended");
+    assert!(!has_rows());
 }

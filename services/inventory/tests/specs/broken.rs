@@ -8,7 +8,7 @@ use onebox::private::prost::Message;
 use onebox::{
     BadRequest, Event, EventId, MethodId, Outcome, Reader, Rows, Schema, Service, Spec, Tx, refuse,
 };
-use onebox_service::{Code, Refusal};
+use onebox_service::{Code, CompactionRule, Refusal};
 
 /// A deliberate error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +25,12 @@ pub(crate) enum Mistake {
     SharedCounter,
     /// `UpdateStock` panics.
     Panic,
+    /// The compaction keeps only the last change of the stock, and not the sum.
+    RuleKeepsLast,
+    /// The compaction adds the stock after the reservations.
+    RuleReorders,
+    /// The compaction fills one group without end.
+    RuleFillsGroup,
 }
 
 pub(crate) struct Broken {
@@ -45,6 +51,28 @@ impl Broken {
 impl Service for Broken {
     fn schema(&self) -> &'static Schema {
         Inventory.schema()
+    }
+
+    fn compaction_rule(&self, event: EventId) -> Option<CompactionRule> {
+        fn decode(bytes: &[u8]) -> Result<StockUpdated, String> {
+            StockUpdated::decode(bytes).map_err(|error| error.to_string())
+        }
+        match self.mistake {
+            Mistake::RuleKeepsLast if event == StockUpdated::ID => {
+                Some(|bytes, stream| decode(bytes).map(|it| stream.group(1, &0).keep_only(&it)))
+            }
+            Mistake::RuleKeepsLast => Inventory.compaction_rule(event),
+            Mistake::RuleReorders if event == StockUpdated::ID => {
+                Some(|bytes, stream| decode(bytes).map(|it| stream.group(1, &0).push(&it)))
+            }
+            Mistake::RuleFillsGroup => Some(|_, stream| {
+                let large = LocationAdded { name: "x".repeat(100_000), ..Default::default() };
+                loop {
+                    stream.group(1, &0).push(&large);
+                }
+            }),
+            _ => None,
+        }
     }
 
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {

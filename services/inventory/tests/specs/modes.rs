@@ -95,6 +95,31 @@ fn unknown_fields_detect_an_apply_that_rejects_them() {
 }
 
 #[test]
+fn compactions_detect_wrong_rules() {
+    check(
+        Mistake::RuleKeepsLast,
+        expect![[r#"
+        compacted: the first differing row is in table balances
+          key:       location: 0 product: 2
+          original:  Balance { product: 2 on_hand_within: 12 }
+          compacted: Balance { product: 2 on_hand_within: 5 }
+    "#]],
+    );
+    check(
+        Mistake::RuleReorders,
+        expect![[r#"
+        compacted: cannot apply the compacted event Reserved (id 5): reserved exceeds on hand: Balance { location: 1, product: 2, on_hand: 0, on_hand_within: 0, reserved_within: 1 }
+    "#]],
+    );
+    check(
+        Mistake::RuleFillsGroup,
+        expect![[r#"
+        compacted: a compaction rule failed for event LocationAdded (id 1): its group has reached the limit of 1048576 bytes; use a more specific key
+    "#]],
+    );
+}
+
+#[test]
 fn a_restart_keeps_exactly_the_rows_of_the_checkpoint() {
     let mut sandbox = Sandbox::new(Arc::new(Inventory)).unwrap();
     let spec = update_stock_spec();

@@ -23,6 +23,9 @@ use crate::commands::columns::{Cell, ColumnType, quoted};
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after which the server ends the transaction of a lost mirror, and so releases its lock.
 const IDLE_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time for which a statement waits for a lock. Readers queue behind a waiting `ALTER TABLE`.
+/// By default, the server cancels a conflicting autovacuum after one second.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Stands for NUL, which the text of PostgreSQL cannot contain.
 const NUL_SYMBOL: char = '\u{2400}';
 /// Precedes itself and a genuine [`NUL_SYMBOL`], so that different keys stay different.
@@ -94,11 +97,13 @@ impl Connection for Postgres {
         let session = idle.map_or_else(|| self.connect(), Ok)?;
         self.session = Some(Session { is_in_transaction: true, ..session });
         let (schema, timeout_ms) = (literal(&self.schema), IDLE_TRANSACTION_TIMEOUT.as_millis());
+        let lock_timeout_ms = LOCK_TIMEOUT.as_millis();
         // In this isolation level, the statements after the lock see the commit of its last holder.
         let found = self.query(&format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED; \
              SET LOCAL idle_in_transaction_session_timeout = {timeout_ms}; \
              SELECT pg_advisory_xact_lock(hashtext('onebox mirror'), hashtext({schema})); \
+             SET LOCAL lock_timeout = {lock_timeout_ms}; \
              SELECT count(*) FROM pg_namespace WHERE nspname = {schema}::name"
         ))?;
         // IF NOT EXISTS would require the privilege to create schemas in any case.

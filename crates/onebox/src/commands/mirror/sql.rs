@@ -182,6 +182,9 @@ impl Database for SqlDatabase {
         if has_changed {
             let table = self.own.tenants.path(sql);
             sql.query(&format!("UPDATE {table} SET \"partition\" = NULL, id = NULL"))?;
+            // New tables and columns are empty until the copy commits. `min` would skip a NULL.
+            let table = self.own.positions.path(sql);
+            sql.query(&format!("UPDATE {table} SET complete_until = '1970-01-01T00:00:00Z'"))?;
         }
         for [name, partition, id] in self.own.tenants.select(sql)? {
             let owner = partition.parse().ok().zip(id.parse().ok().map(TenantId));
@@ -328,7 +331,8 @@ impl Table {
         let added = Vec::from_iter(self.columns.iter().filter(|(name, _)| type_of(name).is_none()));
         for (name, kind) in &added {
             let (name, kind) = (quoted(name), sql.type_name(*kind));
-            sql.query(&format!("ALTER TABLE {table} ADD COLUMN {name} {kind}"))?;
+            sql.query(&format!("ALTER TABLE {table} ADD COLUMN {name} {kind}"))
+                .map_err(|error| format!("cannot add the column {name} to {table}: {error}"))?;
         }
         // A view may use a former column, so the column stays.
         for name in columns.keys().filter(|name| type_of(name).is_some()) {

@@ -1,5 +1,6 @@
 //! The connection of a mirror to a SQLite file, which other processes may read at any time.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -17,15 +18,22 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Sqlite {
     file: PathBuf,
     connection: Option<rusqlite::Connection>,
+    /// The device and the inode of the file that the connection has opened.
+    opened_inode: Option<(u64, u64)>,
 }
 
 impl Sqlite {
     pub(super) fn new(file: PathBuf) -> Sqlite {
-        Sqlite { file, connection: None }
+        Sqlite { file, connection: None, opened_inode: None }
     }
 
-    fn open(&self) -> rusqlite::Result<rusqlite::Connection> {
+    fn inode(&self) -> Option<(u64, u64)> {
+        self.file.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()))
+    }
+
+    fn open(&mut self) -> rusqlite::Result<rusqlite::Connection> {
         let connection = rusqlite::Connection::open(&self.file)?;
+        self.opened_inode = self.inode();
         connection.busy_timeout(BUSY_TIMEOUT)?;
         // With a write-ahead log, readers and the mirror do not wait for each other.
         connection.pragma_update(None, "journal_mode", "WAL")?;
@@ -49,6 +57,12 @@ impl Sqlite {
 impl Connection for Sqlite {
     fn begin(&mut self) -> Result<(), String> {
         self.connection.take_if(|connection| !connection.is_autocommit());
+        let is_replaced = self.inode() != self.opened_inode;
+        if let Some(connection) = self.connection.take_if(|_| is_replaced) {
+            // SQLite would apply the write-ahead log of the old file to the new file.
+            let _ = connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)");
+            return Err(format!("{} was replaced or deleted", self.file.display()));
+        }
         self.with(|connection| connection.execute_batch("BEGIN IMMEDIATE"))
     }
 

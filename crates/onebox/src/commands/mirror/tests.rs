@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use expect_test::{Expect, expect};
-use onebox_node::mirror::{Commit, Database, Owner, Row, Target, Tenants};
+use onebox_node::mirror::{
+    Commit, Database, LogIndex, Owner, Position, Row, Target, Tenants, TimelineId,
+};
 use onebox_service::keyspace::pack_onto;
 use onebox_service::service::TableInfo;
-use onebox_service::{FieldInfo, Schema, TenantId};
+use onebox_service::{FieldInfo, Schema, TenantId, Time};
 use onebox_spec::Catalogue;
 use prost::Message;
 use prost_reflect::DynamicMessage;
@@ -51,6 +53,7 @@ fn catalogue(fields: &str, tables: &[&'static str]) -> Catalogue {
         key: KEY,
         indexes: &[],
         added_indexes: &[],
+        lifetime: onebox_service::Lifetime::UNLIMITED,
     };
     Catalogue::new(Box::leak(Box::new(Schema {
         name: "test",
@@ -76,7 +79,9 @@ fn check_database(to: &str, query: &dyn Fn(&str) -> String, expected: Expect) {
     let claim = |database: &mut SqlDatabase| database.begin().and_then(|_| database.claim(1));
     let owned =
         Tenants::from([("a".to_owned(), Some(Owner { partition: 1, tenant: TenantId(2) }))]);
-    let commit = Commit { changed: owned.clone(), ..Commit::default() };
+    let position = Position { timeline: TimelineId(1), entry: LogIndex(1), chain: 0 };
+    let positions = vec![(position, Time(1 << 50))];
+    let commit = Commit { positions, changed: owned.clone(), removed: Vec::new() };
     let first = catalogue(&format!("bool {LONG}_a = 20; bool {LONG}_b = 21;"), &["order", "old"]);
     let mut database = open(&first);
     assert_eq!(claim(&mut database), Ok(Tenants::new()));
@@ -108,10 +113,14 @@ fn check_database(to: &str, query: &dyn Fn(&str) -> String, expected: Expect) {
     assert_eq!(counts(), "a|1\nb|1");
     assert_eq!(query("SELECT small FROM \"order\" WHERE tenant = 'b'"), "7");
     assert_eq!(claim(&mut open(&first)), Ok(owned.clone()), "the same schema needs no copy");
+    let reset =
+        || query("SELECT count(*) FROM onebox_positions WHERE complete_until < '1971-01-01'");
+    assert_eq!(reset(), "0");
 
     let second = catalogue("string added = 22;", &["order", "new"]);
     assert_eq!(claim(&mut open(&second)), Ok(Tenants::from([("a".to_owned(), None)])));
     assert_eq!(query("SELECT count(*), count(added) FROM \"order\""), "2|0");
+    assert_eq!(reset(), "1", "the tables are incomplete until the copy commits");
     assert_eq!(query(&format!("SELECT count({}_20) FROM \"order\"", &LONG[..60])), "0");
     assert_eq!(
         query("SELECT count(*) FROM \"old\" UNION ALL SELECT count(*) FROM \"new\""),
@@ -200,13 +209,42 @@ fn postgres_has_all_types_and_follows_the_schema() {
         a_name_that_is_longer_than_the_sixty_three_bytes_that_postgr_21|boolean|f|f
     "#]];
     check_database(&server.url(), &query, expected);
+
+    let connect = |schema| super::connection(&server.url(), schema).unwrap();
+    let mut reader = connect("reader");
+    reader.begin().and_then(|()| reader.query("SELECT * FROM public.\"order\"")).unwrap();
+    let mut database =
+        SqlDatabase::new(&catalogue("bool late = 23;", &["order"]), connect("public"));
+    let error = database.begin().and_then(|_| database.claim(1)).unwrap_err();
+    assert!(error.contains("\"late\"") && error.contains("lock timeout"), "{error}");
+}
+
+#[test]
+fn sqlite_opens_a_replaced_or_deleted_file_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let [file, copy] = ["file", "copy"].map(|name| folder.path().join(name));
+    let connection = super::connection(file.to_str().unwrap(), "").unwrap();
+    let mut database = SqlDatabase::new(&catalogue("", &["order"]), connection);
+    let mut replace_writer =
+        |writer| database.begin().and_then(|found| database.claim(writer).map(|_| found.writer));
+    assert_eq!(replace_writer(1), Ok(0));
+    let reader = rusqlite::Connection::open(&file).unwrap();
+    reader.execute("VACUUM INTO ?", [copy.to_str()]).unwrap();
+    drop(reader);
+    assert_eq!(replace_writer(2), Ok(1));
+    std::fs::rename(&copy, &file).unwrap();
+    assert!(replace_writer(3).unwrap_err().ends_with("was replaced or deleted"));
+    assert_eq!(replace_writer(3), Ok(1));
+    std::fs::remove_file(&file).unwrap();
+    assert!(replace_writer(4).unwrap_err().ends_with("was replaced or deleted"));
+    assert_eq!(replace_writer(4), Ok(0));
 }
 
 #[test]
 fn parquet_has_all_types_and_bounded_row_groups() {
     use parquet::file::reader::{FileReader, SerializedFileReader};
 
-    use crate::commands::parquet::{GROUP_BYTES_MAX, ParquetFiles};
+    use crate::commands::parquet::{GROUP_BYTES_MAX, GROUP_ROWS_MAX, ParquetFiles};
 
     struct Rows(Vec<Vec<u8>>);
     impl onebox_service::Keyspace for Rows {
@@ -272,6 +310,16 @@ fn parquet_has_all_types_and_bounded_row_groups() {
         maybe: Null
     "#]]
     .assert_eq(&(first(0) + &first(1)));
+
+    let out = folder.path().join("many");
+    let mut files = ParquetFiles::create(&catalogue, &out).unwrap();
+    files
+        .add(&Rows(vec![Vec::new(); GROUP_ROWS_MAX + 1]), ("a", TenantId(2)), &mut |_| {})
+        .unwrap();
+    files.finish(&out).unwrap();
+    let reader = SerializedFileReader::try_from(Path::new(&out.join("order.parquet"))).unwrap();
+    let groups = reader.metadata().row_groups().iter().map(|group| group.num_rows() as usize);
+    assert_eq!(Vec::from_iter(groups), [GROUP_ROWS_MAX, 1]);
 }
 
 #[test]
@@ -281,7 +329,11 @@ fn errors_about_the_target_contain_no_password() {
         "postgres://user:secret@host/database?unknown=1",
         "postgres://user:secret@host:port/database",
         "postgress://user:secret@host/database",
+        "postgres:/user:secret@host/database",
+        "postgres//user:secret@host/database",
+        "user:secret@host/database",
         "host=host password=secret",
+        "host = host password = secret",
     ] {
         let error = super::connection(to, "test").err().expect(to);
         assert!(error.contains("--to") && !error.contains("cret"), "{error}");

@@ -83,7 +83,9 @@ impl Tenant {
         let read = onebox_node::read_offline(service, data, settings, name, |view, tenant| {
             let now = view.position().time;
             let context = Context { tenant, now, seed: 0, budget, caller: &ANONYMOUS };
-            match execute::with_reader(view, &context, |state| workload.check_state(state)) {
+            match execute::with_reader(&**service, view, &context, |state| {
+                workload.check_state(state)
+            }) {
                 Ok(checked) => Ok(checked),
                 Err(Failure::Bug(message)) => Ok(Err(message)),
                 Err(Failure::Refused(refusal)) => Ok(Err(refusal.message)),

@@ -1,6 +1,7 @@
 //! The options `sslmode` and `sslrootcert` of a PostgreSQL URL.
 //!
-//! As in libpq, `prefer` and `require` accept any certificate unless `sslrootcert` is set.
+//! As in libpq, `prefer` and `require` accept any certificate unless `sslrootcert` is set. Unlike
+//! in libpq, `sslrootcert` requires TLS in every mode.
 
 use std::sync::Arc;
 
@@ -26,7 +27,9 @@ pub(super) fn split_options(url: &str) -> Result<(String, ClientConfig), String>
             Some(("sslmode", "verify-full" | "verify-ca")) | Some(("sslrootcert", "system")) => {
                 must_verify = true;
             }
-            Some(("sslrootcert", file)) => authorities = Some(read_authorities(file)?),
+            Some(("sslrootcert", file)) => {
+                (must_verify, authorities) = (true, Some(read_authorities(file)?))
+            }
             Some(_) | None => kept.push(option),
         }
     }

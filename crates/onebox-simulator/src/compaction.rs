@@ -1,0 +1,215 @@
+//! Compacts a copy of the archive at the end of a run, in several steps, and gives up its
+//! originals. Store faults, power losses and competing compactions interrupt the steps.
+
+use std::collections::BTreeMap;
+
+use onebox_replica::Bootstrap;
+use onebox_replica::archive::event_replay::events_of;
+use onebox_replica::archive::{
+    Compacted, CompactedStream, Compaction, CompactionError, CompactionOptions, CompactionProgress,
+    Moment,
+};
+use onebox_replica::encryption::decrypt_entry;
+use onebox_replica::entry::KIND_DATA;
+use onebox_service::{Fault, TenantId};
+use onebox_store::LogIndex;
+
+use crate::archive::{ArchivePath, ClusterArchive};
+use crate::faults::{self, OF_STORE};
+use crate::invariants::Violation;
+use crate::keyring::Keyring;
+use crate::machine::Machine;
+use crate::random::Random;
+use crate::recovery::{NEW_TIMELINE, NODE, OLD_TIMELINE};
+use crate::restore::{open, upload_all};
+use crate::simulation::Simulation;
+
+const EQUAL: &str = "compacted events write the rows of the checkpoint";
+const COMPLETE: &str = "a published stream is readable, and stands for all events";
+const USABLE: &str = "an archive without its originals verifies, restores and continues";
+
+/// The attempts of a step that faults may interrupt.
+const INTERRUPTIONS_MAX: usize = 3;
+/// The power fails during one of so many disk operations of an attempt, if it has so many.
+const POWER_LOSS_OPERATIONS_MAX: u64 = 400;
+
+/// The archive of one partition, in a copy of the store.
+struct Rehearsal<'s> {
+    simulation: &'s Simulation,
+    archive: ClusterArchive,
+    partition: usize,
+    keyring: Keyring,
+}
+
+impl Simulation {
+    pub(crate) fn check_compaction(&self, partition: usize) -> Result<(), Violation> {
+        let Some(archive) = &self.archive else { return Ok(()) };
+        let random = &mut Random::stream(self.options.seed, "compaction", partition as u64);
+        let (archive, keyring) = (archive.copy(OLD_TIMELINE), self.erasures.keyring.original());
+        let mut rehearsal = Rehearsal { simulation: self, archive, partition, keyring };
+        let checkpoints = open(&rehearsal.archive, partition).and_then(|it| it.checkpoints());
+        let mut checkpoints = checkpoints.map_err(|fault| (COMPLETE, fault.to_string()))?;
+        checkpoints.retain(|it| !self.partitions[partition].checker.is_migrating_at(it.index));
+        let Some(newest) = checkpoints.first() else { return Ok(()) };
+        // The first compaction still has the keys of the tenants that are erased later.
+        let first = checkpoints[random.index(checkpoints.len())].index;
+        rehearsal.compact(first, random)?;
+        rehearsal.keyring = self.erasures.keyring.newest();
+        rehearsal.check_stream(first)?;
+        let gives_up_first = random.one_in(2);
+        if gives_up_first {
+            rehearsal.give_up(random)?;
+        }
+        if first < newest.index {
+            self.count(ArchivePath::ContinuedCompaction);
+            rehearsal.compact(newest.index, random)?;
+            rehearsal.check_stream(newest.index)?;
+        }
+        if !gives_up_first {
+            rehearsal.give_up(random)?;
+        }
+        rehearsal.check_restore(random).map_err(|what| (USABLE, what))
+    }
+}
+
+impl Rehearsal<'_> {
+    /// Calls `work` on a new machine. Its power fails after a number of disk operations.
+    fn attempt<T>(
+        &self,
+        operations: Option<u64>,
+        progress: &mut dyn FnMut(CompactionProgress),
+        work: impl FnOnce(&mut Compaction<'_>) -> Result<T, CompactionError>,
+    ) -> Result<T, CompactionError> {
+        let Simulation { plan, service, .. } = self.simulation;
+        let mut machine = Machine::new(0, 0, NODE, Bootstrap::Single);
+        machine.keyring = self.keyring.clone();
+        let (scratch, states) =
+            (&machine.disk_of(self.partition, plan)?, (&machine.replica_config(plan)).into());
+        if let Some(operations) = operations {
+            machine.lose_power_after(operations);
+        }
+        let archive = open(&self.archive, self.partition)?;
+        work(&mut Compaction { archive, service, scratch, states, progress })
+    }
+
+    fn begin_fault(&self, random: &mut Random) {
+        let faults = [random.choose(&OF_STORE), faults::Fault::StoreLostReply];
+        self.archive.store.begin_fault(0, random.choose(&faults));
+    }
+
+    /// Repeats a compaction until its stream exists. Only faults may fail it, and no wrong rule.
+    fn compact(&self, until: LogIndex, random: &mut Random) -> Result<(), Violation> {
+        let options = |random: &mut Random| CompactionOptions {
+            until: Moment::Entry(until),
+            from_originals: false,
+            run: random.next_u64(),
+            part_bytes: random.choose(&[1 << 10, 1 << 20, 1 << 20]),
+        };
+        for _ in 0..random.index(INTERRUPTIONS_MAX + 1) {
+            self.begin_fault(random);
+            let (options, operations) = (options(random), random.below(POWER_LOSS_OPERATIONS_MAX));
+            let result = self.attempt(Some(operations), &mut |_| {}, |it| it.run(options));
+            self.archive.store.end_all_faults();
+            if let Err(error @ CompactionError::Refused(..)) = result {
+                return Err((EQUAL, format!("{error:?}")));
+            }
+        }
+        let mut competitor = Some(options(random)).filter(|_| random.one_in(4));
+        let (options, mut other) = (options(random), Ok(Compacted::Overtaken));
+        let compete = &mut |step| {
+            if let Some(options) = competitor.take_if(|_| step == CompactionProgress::Compared(0)) {
+                other = self.attempt(None, &mut |_| {}, |it| it.run(options));
+            }
+        };
+        match (self.attempt(None, compete, |it| it.run(options)), other) {
+            (Err(error), _) | (_, Err(error)) => Err((EQUAL, format!("{error:?}"))),
+            (Ok(Compacted::Published(..)), Ok(Compacted::Published(..))) => {
+                Err((COMPLETE, "two compactions have published the same stream".to_owned()))
+            }
+            (Ok(own), Ok(_)) => {
+                if matches!(own, Compacted::Overtaken) {
+                    self.simulation.count(ArchivePath::CompetingCompaction);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Reads the newest stream, and compares its tenants with the events of the cluster.
+    fn check_stream(&self, index: LogIndex) -> Result<(), Violation> {
+        let failed = |fault: Fault| (COMPLETE, fault.to_string());
+        let keys = self.keyring.keys(self.partition);
+        let stream = open(&self.archive, self.partition)
+            .and_then(|archive| CompactedStream::open(&archive, &keys))
+            .map_err(failed)?;
+        let stream = stream.filter(|stream| stream.index() == index);
+        let mut stream = stream.ok_or((COMPLETE, format!("no stream ends at entry {index}")))?;
+        while let Some(batch) = stream.next_batch().map_err(failed)? {
+            if keys.is_destroyed(batch.tenant()) {
+                return Err(("erased tenants are gone", format!("{} is readable", batch.tenant())));
+            }
+        }
+        let mut expected = self.last_events(index).map_err(|what| (COMPLETE, what))?;
+        for (id, tenant) in stream.tenants() {
+            if (tenant.first_event, Some(tenant.last_event)) != (1, expected.remove(id)) {
+                return Err((COMPLETE, format!("the stream has {tenant:?}")));
+            }
+        }
+        // Only an erasure removes a tenant here, and the default tenant is never erased.
+        match expected.get(&TenantId::DEFAULT) {
+            Some(last) => Err((COMPLETE, format!("the stream lacks {last} events"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the number of the last event of each tenant, from the archive of the cluster.
+    fn last_events(&self, last: LogIndex) -> Result<BTreeMap<TenantId, u64>, String> {
+        let original = self.simulation.archive.as_ref().expect("the run has an archive");
+        let archive = original.reliable(self.partition).open().map_err(|it| it.to_string())?;
+        let mut archive = archive.expect("the archive has a checkpoint");
+        let (keys, mut counts) = (self.keyring.keys(self.partition), BTreeMap::new());
+        for index in 1..=last.0 {
+            let entry = archive.entries(LogIndex(index), 0).map_err(|it| it.to_string())?.remove(0);
+            if entry.kind == KIND_DATA && !entry.data.is_empty() {
+                for record in events_of(&decrypt_entry(&keys, &entry.data)?)? {
+                    *counts.entry(record.tenant).or_default() += record.events.len() as u64;
+                }
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Gives up the originals. The last attempt may be one that a fault interrupts.
+    fn give_up(&self, random: &mut Random) -> Result<(), Violation> {
+        let cut = self.attempt(None, &mut |_| {}, |it| it.plan_cut(Moment::End));
+        let Some(cut) = cut.map_err(|error| (USABLE, format!("{error:?}")))? else { return Ok(()) };
+        let attempt = || open(&self.archive, self.partition)?.give_up(&cut, &mut |_| {});
+        self.simulation.count(ArchivePath::OriginalsGivenUp);
+        self.begin_fault(random);
+        let interrupted = attempt();
+        self.archive.store.end_all_faults();
+        if interrupted.is_err() && random.one_in(2) {
+            attempt().map_err(|fault| (USABLE, fault.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Restores the end of the archive. The new timeline then continues the stream of its parent.
+    fn check_restore(&self, random: &mut Random) -> Result<(), String> {
+        let Rehearsal { simulation, ref archive, partition, ref keyring } = *self;
+        let last = simulation.partitions[partition].archived.last();
+        simulation.verify(archive, keyring, partition)?;
+        if !random.one_in(3) || simulation.partitions[partition].checker.is_migrating_at(last) {
+            return Ok(());
+        }
+        let mut node = simulation.restore(archive, partition, (Moment::End, last), random)?;
+        let (archive, keyring) = (archive.copy(NEW_TIMELINE), node.machine.keyring.clone());
+        node.running_mut().replica.set_archive(archive.config(partition));
+        let uploaded = upload_all(&mut node);
+        node.machine.kill();
+        uploaded?;
+        let child = Rehearsal { simulation, archive, partition, keyring };
+        child.compact(LogIndex(u64::MAX), random).map_err(|(_, what)| what)?;
+        simulation.verify(&child.archive, &child.keyring, partition).map(drop)
+    }
+}
