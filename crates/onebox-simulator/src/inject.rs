@@ -623,7 +623,13 @@ impl Simulation {
                 && !members.is_joint()
                 && self.machines.iter().all(votes)
         };
-        self.machines.iter().all(|machine| !machine.corrupted)
+        // A newer keyring can invalidate a checkpoint, which only a complete history replaces.
+        let has_state = |machine: &Machine| {
+            let replicas = machine.process.as_ref().map(|process| &process.replicas);
+            !machine.has_replaced_keyring
+                || replicas.is_some_and(|all| all.iter().all(RunningReplica::has_all_events))
+        };
+        self.machines.iter().all(|machine| !machine.corrupted && has_state(machine))
             && !self.is_removal_possible()
             && self.unclean_machines() == 0
             && self.partitions.iter().enumerate().all(all_vote)

@@ -45,6 +45,10 @@ pub(crate) struct Network {
     connecting: BTreeMap<(usize, usize), u64>,
     /// The random numbers of each link, by sender and receiver.
     streams: Vec<Vec<Random>>,
+    /// The latest time at which a message arrives.
+    last_arrival: u64,
+    /// The microseconds for which delayed messages still arrive after the last fault.
+    pub(crate) drain_time: u64,
     pub(crate) sent: u64,
     pub(crate) lost: u64,
     pub(crate) duplicated: u64,
@@ -62,6 +66,8 @@ impl Network {
             disturbances: BTreeMap::new(),
             connecting: BTreeMap::new(),
             streams,
+            last_arrival: 0,
+            drain_time: 0,
             sent: 0,
             lost: 0,
             duplicated: 0,
@@ -89,6 +95,7 @@ impl Network {
     }
 
     pub(crate) fn end_all_faults(&mut self, now: u64) {
+        self.drain_time = self.last_arrival.saturating_sub(now);
         let links = std::mem::take(&mut self.disturbances).into_iter();
         let cut = links.filter(|(_, faults)| faults.values().any(|disturbance| disturbance.cut));
         cut.for_each(|(link, _)| self.reconnect(now, link));
@@ -122,6 +129,7 @@ impl Network {
             now + delay + if disturbance.delay > 0 { stream.below(disturbance.delay) } else { 0 }
         };
         let (first, second) = (arrival(), arrival());
+        self.last_arrival = self.last_arrival.max(first).max(second);
         let is_connecting = self.connecting.get(&(from, to)).is_some_and(|until| *until > now);
         let lost = stream.below(1000) < disturbance.lost || disturbance.cut || is_connecting;
         let duplicated =

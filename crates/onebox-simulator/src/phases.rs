@@ -115,6 +115,7 @@ impl Simulation {
         let has_slow_requests = self.fault_counts.contains_key(&Fault::SlowRequest);
         RECOVERY_ELECTIONS * self.plan.election_timeout()
             + self.connections.repair_time()
+            + self.network.drain_time
             + if has_slow_requests { REQUEST_RESTART_AFTER } else { 0 }
             + if is_replacing { replacing } else { 3_000_000 }
     }
