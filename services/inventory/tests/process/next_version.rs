@@ -19,7 +19,7 @@ pub(crate) fn build() -> PathBuf {
     let made = Path::new(env!("CARGO_TARGET_TMPDIR")).join("next");
     // Remove the copy of an earlier drill without following its links.
     let _ = fs::remove_dir_all(&made);
-    fs::create_dir_all(made.join(CHANGED)).expect("the directory can be created");
+    fs::create_dir_all(&made).expect("the directory can be created");
     for entry in fs::read_dir(workspace).expect("the workspace can be read") {
         let name = entry.expect("the workspace can be read").file_name();
         let is_left_out =
@@ -29,10 +29,7 @@ pub(crate) fn build() -> PathBuf {
                 .expect("the link can be created");
         }
     }
-    run(Command::new("cp")
-        .arg("-R")
-        .arg(workspace.join("services/inventory"))
-        .arg(made.join(CHANGED)));
+    run(Command::new("cp").arg("-R").arg(workspace.join(CHANGED)).arg(&made));
     let patch = workspace.join("services/inventory/tests/process/next_version.patch");
     // Without this, git would apply the patch relative to the enclosing repository.
     run(Command::new("git")
