@@ -108,7 +108,10 @@ impl Run<'_> {
                 CompactionProgress::Compared(_) => {
                     took.set(began.take().map_or(took.get(), |began| began.elapsed()));
                 }
-                _ => {}
+                CompactionProgress::Checkpoint(..)
+                | CompactionProgress::Read(..)
+                | CompactionProgress::Uploaded(..)
+                | CompactionProgress::Replayed(..) => {}
             }
             report.print(|| format!("partition {partition}: {}\n", progress_text(step)));
         };
