@@ -1,14 +1,15 @@
 //! Sends more writes than the disk can sync. The server rejects some with status 429, and its
 //! memory stays below a limit.
 //!
-//! `ONEBOX_OVERLOAD_SECONDS` sets the duration. The limit of 1 GiB, with the default settings,
-//! consists of
-//! - 256 MiB cache of the checkpoint (`cache_bytes`),
-//! - 256 MiB rows that are not in the checkpoint yet (`dirty_bytes_max`),
+//! `ONEBOX_OVERLOAD_SECONDS` sets the duration. The limit of 768 MiB consists of
+//! - 32 MiB cache of the checkpoint (`cache_bytes`),
+//! - 64 MiB rows that are not in the checkpoint yet (`dirty_bytes_max`),
 //! - 3 x 64 MiB bodies in flight (`gateway.bodies_in_flight_bytes_max`): as received, as decoded,
 //!   and as queued for the executor with the copy that is kept to be sent again,
 //! - 64 MiB responses, entries that are being written, and connections,
-//! - 256 MiB of free memory that the allocator has not returned to the system.
+//! - 416 MiB that no setting limits, such as free memory that the allocator has not returned.
+//!
+//! The last part grows with the duration. A run of 90 seconds has reached 831 MiB.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,7 +25,13 @@ use crate::test_folder::TestFolder;
 use crate::{exclusive_turn, number_from};
 
 const MIB: u64 = 1024 * 1024;
-const RESIDENT_MAX: u64 = 1024 * MIB;
+const RESIDENT_MAX: u64 = 768 * MIB;
+/// A run of a few seconds fills these small buffers.
+const SETTINGS: [(&str, &str); 3] = [
+    ("ONEBOX_CACHE_BYTES", "33554432"),
+    ("ONEBOX_FLUSH_BYTES", "16777216"),
+    ("ONEBOX_DIRTY_BYTES_MAX", "67108864"),
+];
 /// The number of connections of each kind. Together they send far more bytes than the server
 /// accepts at a time.
 const CONNECTIONS: usize = 96;
@@ -51,7 +58,7 @@ fn overload_is_refused_and_memory_stays_bounded() {
     let seconds = number_from("ONEBOX_OVERLOAD_SECONDS", 5);
     let folder = TestFolder::new("overload");
     let data = folder.join("data");
-    let server = Server::start(&data, &[]);
+    let server = Server::start(&data, &SETTINGS);
     let mut connection = server.connect();
     let (product, location) = add_product_and_location(&mut connection, "reserved");
     put(&mut connection, location, product, 1_000_000_000);
