@@ -158,13 +158,18 @@ impl HttpClient {
         let response = self.client.request(request).await.map_err(|e| failed(&e))?;
         let status = response.status();
         let is_repeated = response.headers().contains_key("onebox-repeated");
+        // A bug and an exceeded limit would end each retry in the same way.
+        let may_succeed_later = match status {
+            StatusCode::INTERNAL_SERVER_ERROR | StatusCode::NOT_IMPLEMENTED => false,
+            StatusCode::TOO_MANY_REQUESTS => response.headers().contains_key(header::RETRY_AFTER),
+            _ => status.is_server_error(),
+        };
         let body = response.into_body().collect().await.map_err(|e| failed(&e))?.to_bytes();
         if status.is_success() {
             return Ok(HttpResponse { body, is_repeated });
         }
         let problem: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
         let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
-        let may_succeed_later = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
         Err(if may_succeed_later { Failure::Retry(detail) } else { Failure::Refused(detail) })
     }
 }
