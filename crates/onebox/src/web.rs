@@ -10,10 +10,13 @@ pub(crate) mod typescript;
 
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use onebox_node::{EventFormat, Formats, Page};
 use onebox_service::{Schema, Service};
 use onebox_spec::Catalogue;
 use prost_reflect::{DynamicMessage, SerializeOptions};
+use serde_json::json;
 
 /// A file that the binary of a service contains and serves below `/web/`. [`web!`](crate::web)
 /// creates it.
@@ -52,7 +55,10 @@ pub(crate) fn event_format(schema: &'static Schema) -> EventFormat {
         // As in responses, fields with default values are present.
         let options = SerializeOptions::new().skip_default_fields(false);
         let mut json = serde_json::Serializer::new(Vec::new());
-        decoded.serialize_with_options(&mut json, &options).ok()?;
+        if decoded.serialize_with_options(&mut json, &options).is_err() {
+            // JSON has no form for some values, such as a time after the year 9999.
+            return Some((name, json!({ "@protobuf": STANDARD.encode(bytes) }).to_string()));
+        }
         Some((name, String::from_utf8(json.into_inner()).ok()?))
     })
 }
