@@ -104,6 +104,76 @@ pub trait Service: Send + Sync + 'static {
     fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>>;
 }
 
+/// Implements the methods of [`Service`] by calling those of the field `service`. The caller
+/// implements `versions`, `execute` and `query`.
+#[macro_export]
+macro_rules! forward_to_service {
+    () => {
+        fn schema(&self) -> &'static $crate::Schema {
+            self.service.schema()
+        }
+        fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+            self.service.followed_events()
+        }
+        fn compaction_rule(&self, event: $crate::EventId) -> Option<$crate::CompactionRule> {
+            self.service.compaction_rule(event)
+        }
+        fn preparation(&self, method: $crate::MethodId) -> Option<$crate::Preparation> {
+            self.service.preparation(method)
+        }
+        fn apply(
+            &self,
+            event: $crate::EventId,
+            bytes: &[u8],
+            rows: &mut $crate::Rows<'_>,
+        ) -> Result<(), String> {
+            self.service.apply(event, bytes, rows)
+        }
+        fn request_from_json(
+            &self,
+            method: $crate::MethodId,
+            body: &[u8],
+            variables: &[(&str, &str)],
+        ) -> Result<Vec<u8>, $crate::BadRequest> {
+            self.service.request_from_json(method, body, variables)
+        }
+        fn request_from_binary(
+            &self,
+            method: $crate::MethodId,
+            body: &[u8],
+        ) -> Result<Vec<u8>, $crate::BadRequest> {
+            self.service.request_from_binary(method, body)
+        }
+        fn redact_request<'r>(
+            &self,
+            method: $crate::MethodId,
+            request: &'r [u8],
+        ) -> ::std::borrow::Cow<'r, [u8]> {
+            self.service.redact_request(method, request)
+        }
+        fn redact_response<'r>(
+            &self,
+            method: $crate::MethodId,
+            response: &'r [u8],
+        ) -> ::std::borrow::Cow<'r, [u8]> {
+            self.service.redact_response(method, response)
+        }
+        fn response_to_json(
+            &self,
+            method: $crate::MethodId,
+            response: &[u8],
+        ) -> Result<Vec<u8>, String> {
+            self.service.response_to_json(method, response)
+        }
+        fn specs(&self) -> Vec<$crate::Spec> {
+            self.service.specs()
+        }
+        fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
+            self.service.refusal_to_json(kind, detail)
+        }
+    };
+}
+
 /// The error for a request that cannot be decoded. The caller receives INVALID_ARGUMENT.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BadRequest {

@@ -70,7 +70,7 @@ impl<'t, R: Row> Table<'t, R> {
     /// Returns the row with these values in the unique index number `index`, or `None`.
     pub fn unique(&self, index: u32, fields: &impl Key) -> Option<R> {
         let primary = self.read.get(R::TABLE, index, &|out| keyspace::pack_onto(fields, out))?;
-        Some(row_of_entry(self.read, index, &primary))
+        Some(decode(&row_of_entry(self.read, R::TABLE, &primary)))
     }
 
     /// Iterates over the rows whose first fields in index number `index` have the values `prefix`.
@@ -128,14 +128,7 @@ impl<'t, R: Row> Table<'t, R> {
 /// An iterator over rows. It reads them in pages of growing size.
 pub struct Scan<'t, R: Row> {
     read: &'t dyn Read,
-    index: u32,
-    from: Vec<u8>,
-    to: Vec<u8>,
-    page: VecDeque<Bytes>,
-    /// The number of rows to read for the next page.
-    next_page_rows: usize,
-    /// True if the keyspace has no rows after this page.
-    is_last_page: bool,
+    cursor: Cursor,
     row: PhantomData<R>,
 }
 
@@ -152,23 +145,51 @@ impl<'t, R: Row> Scan<'t, R> {
         if let Some(added) = added::<R>(index) {
             added.require_complete(read);
         }
-        Scan {
-            read,
-            index,
-            from,
-            to,
-            page: VecDeque::new(),
-            next_page_rows: SCAN_PAGE_FIRST,
-            is_last_page: false,
-            row: PhantomData,
-        }
+        Scan { read, cursor: Cursor::new(R::TABLE, index, from, to), row: PhantomData }
+    }
+}
+
+impl<R: Row> Iterator for Scan<'_, R> {
+    type Item = R;
+
+    fn next(&mut self) -> Option<R> {
+        self.cursor.next(self.read).map(|row| decode(&row))
+    }
+}
+
+/// The position of a scan, without the type of its rows.
+pub(crate) struct Cursor {
+    table: u32,
+    index: u32,
+    from: Vec<u8>,
+    to: Vec<u8>,
+    page: VecDeque<Bytes>,
+    /// The number of rows to read for the next page.
+    next_page_rows: usize,
+    /// True if the keyspace has no rows after this page.
+    is_last_page: bool,
+}
+
+impl Cursor {
+    pub(crate) fn new(table: u32, index: u32, from: Vec<u8>, to: Vec<u8>) -> Cursor {
+        let (page, next_page_rows) = (VecDeque::new(), SCAN_PAGE_FIRST);
+        Cursor { table, index, from, to, page, next_page_rows, is_last_page: false }
     }
 
-    fn fetch(&mut self) {
+    /// Returns the next encoded row.
+    pub(crate) fn next(&mut self, read: &dyn Read) -> Option<Bytes> {
+        if self.page.is_empty() && !self.is_last_page {
+            self.fetch(read);
+        }
+        let value = self.page.pop_front()?;
+        Some(if self.index == 0 { value } else { row_of_entry(read, self.table, &value) })
+    }
+
+    fn fetch(&mut self, read: &dyn Read) {
         let wanted = self.next_page_rows;
         self.next_page_rows = (wanted * 4).min(SCAN_PAGE_MAX);
         let (page, mut last) = (&mut self.page, Vec::new());
-        self.read.scan(&self.from, &self.to, &mut |key, value| {
+        read.scan(&self.from, &self.to, &mut |key, value| {
             page.push_back(Bytes::from(value));
             if page.len() < wanted {
                 return ControlFlow::Continue(());
@@ -179,22 +200,6 @@ impl<'t, R: Row> Scan<'t, R> {
         self.is_last_page = self.page.len() < wanted;
         last.push(0);
         self.from = last;
-    }
-}
-
-impl<R: Row> Iterator for Scan<'_, R> {
-    type Item = R;
-
-    fn next(&mut self) -> Option<R> {
-        if self.page.is_empty() && !self.is_last_page {
-            self.fetch();
-        }
-        let value = self.page.pop_front()?;
-        Some(if self.index == 0 {
-            decode(&value)
-        } else {
-            row_of_entry(self.read, self.index, &value)
-        })
     }
 }
 
@@ -288,12 +293,10 @@ fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8
     entries
 }
 
-fn row_of_entry<R: Row>(read: &dyn Read, index: u32, primary: &[u8]) -> R {
-    let row = read.get(R::TABLE, 0, &|out| out.extend_from_slice(primary));
-    let row = row.unwrap_or_else(|| {
-        panic!("index {index} of table {} refers to a row that does not exist", R::NAME)
-    });
-    decode(&row)
+/// Returns the encoded row to which an index entry refers.
+pub(crate) fn row_of_entry(read: &dyn Read, table: u32, primary: &[u8]) -> Bytes {
+    let row = read.get(table, 0, &|out| out.extend_from_slice(primary));
+    row.unwrap_or_else(|| panic!("an index of table {table} refers to a row that does not exist"))
 }
 
 pub(crate) fn decode<R: Row>(value: &[u8]) -> R {
