@@ -8,6 +8,7 @@ mod dataset;
 mod disk;
 mod etcd;
 mod executor;
+mod functions;
 mod http;
 mod ledger;
 mod load;
@@ -25,6 +26,7 @@ http         one node over HTTP/JSON and gRPC, fsync on
 disk         the raw rate of fdatasync
 executor     one partition in this process, with its log in memory
 scripts      a thousand tenants with scripts of their own
+functions    a transfer in Rust, in WebAssembly and in Luau
 subscribers  writes beside a thousand streams of events
 replay       a restart that replays a long log
 etcd         a running etcd over gRPC; bench/etcd starts etcd and this benchmark";
@@ -44,6 +46,10 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         "scripts" => scripts::run(),
+        "functions" => {
+            functions::run();
+            ExitCode::SUCCESS
+        }
         "subscribers" => subscribers::run(),
         "replay" => replay::run(&arguments),
         "etcd" => etcd::run(&arguments),

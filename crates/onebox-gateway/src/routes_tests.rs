@@ -26,6 +26,8 @@ static SCHEMA: Schema = Schema {
         ],
         request: "shop.v1.Ask",
         response: "shop.v1.Reply",
+        limits: &onebox_service::MethodLimits::DEFAULT,
+        function: None,
     }],
     events: &[],
     refusals: &[],

@@ -4,15 +4,17 @@
 //! like the command line.
 
 mod actions;
+mod batch;
 pub(crate) mod chaos;
 mod data;
+mod functions;
 mod limits;
 mod overlay;
 mod problems;
 mod recorder;
 pub(crate) mod report;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use onebox_gateway::AdminRequest;
 use onebox_replica::inspection;
@@ -56,6 +58,8 @@ pub(crate) struct AdminApi {
     /// One command at a time: two drains that are safe alone can remove a majority together.
     commands: Semaphore,
     faults: Arc<Semaphore>,
+    compilations: Arc<Semaphore>,
+    batch: Arc<Mutex<Option<batch::Run>>>,
 }
 
 /// The inputs of a read about one tenant.
@@ -84,6 +88,8 @@ impl AdminApi {
             reads: Arc::new(Semaphore::new(READS_MAX)),
             commands: Semaphore::new(1),
             faults: Arc::new(Semaphore::new(1)),
+            compilations: Arc::new(Semaphore::new(1)),
+            batch: Arc::default(),
         })
     }
 
@@ -92,6 +98,8 @@ impl AdminApi {
             (false, "cluster") => self.cluster().await,
             (false, "schema") => data::schema(self.schema()),
             (_, "move") => crate::mover::handle(&self.partitions, &request).await?,
+            (_, "functions") => self.functions(&request).await?,
+            (_, "batch") => self.batch(&request).await?,
             (false, "rows") => self.read_tenant(request, data::rows).await?,
             (false, "changes") => self.read_tenant(request, data::changes).await?,
             (false, "timers") => self.read_tenant(request, data::timers).await?,

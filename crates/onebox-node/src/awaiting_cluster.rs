@@ -294,6 +294,7 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::ChangeQuota(_)
                 | RequestBody::Erasure(_)
                 | RequestBody::Migrate(_)
+                | RequestBody::Function(_)
                 | RequestBody::Report(())
                 | RequestBody::LeaderStatus(_)
                 | RequestBody::Events(_)

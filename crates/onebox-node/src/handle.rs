@@ -33,7 +33,7 @@ use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Read, Status, Token,
 };
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, RequestStatus, SessionId};
-use onebox_service::{Code, Fault, MethodId, Refusal, Schema, Service, Time};
+use onebox_service::{Code, Fault, MethodId, Refusal, Schema, Service, Time, function};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prometheus_client::metrics::histogram::Histogram;
@@ -735,8 +735,11 @@ impl PartitionHandle {
         at: LogIndex,
         execution: Execution,
     ) {
-        let reply = outcome
-            .map_or_else(Reply::Refused, |response| Reply::Done { response, repeated: false });
+        let reply = match outcome {
+            Ok(response) => Reply::Done { response, repeated: false },
+            Err(refusal) if function::is_compiling(&refusal) => Reply::Retry(function::COMPILING),
+            Err(refusal) => Reply::Refused(refusal),
+        };
         let mut requests = lock(&self.requests);
         requests.set_execution(to, execution);
         self.deliver_reply(&mut requests, self.now(), self.local_node, (to, reply, at), None);

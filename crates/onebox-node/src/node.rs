@@ -218,6 +218,7 @@ pub fn serve(
     partitions.event_requests.set_backend(&backend);
     let destinations = Destinations { own: Arc::clone(&backend), port, http };
     start_dispatchers(destinations, &partitions, &runtime, &events_sender);
+    runtime.spawn(crate::compiler::run(Arc::clone(&partitions)));
     for source in partitions.all().filter(|handle| handle.partitions > 1) {
         runtime.spawn(crate::mover::run(Arc::clone(&partitions), Arc::clone(source)));
     }

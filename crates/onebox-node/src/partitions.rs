@@ -5,7 +5,7 @@
 //! belongs to its home partition, unless that partition has recorded a placement of the tenant in
 //! another partition. After moves, placements form a chain that ends at the tenant.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -163,6 +163,8 @@ pub(crate) struct Partitions {
     placements: Mutex<HashMap<String, u32>>,
     peers: OnceLock<Arc<Peers>>,
     pub(crate) event_requests: EventRequests,
+    /// The state of the compilation of each stored module.
+    pub(crate) module_states: Mutex<BTreeMap<String, String>>,
 }
 
 impl Partitions {
@@ -172,6 +174,7 @@ impl Partitions {
             placements: Mutex::default(),
             peers: OnceLock::new(),
             event_requests: EventRequests::new(),
+            module_states: Mutex::default(),
         })
     }
 

@@ -219,7 +219,7 @@ pub(crate) fn run_query(
         Failure::Refused(refusal) => refusal,
         Failure::Bug(what) => {
             let method = service.schema().info(method).name;
-            tracing::error!(method, what, "a query panicked or returned invalid data");
+            tracing::error!(method, what, "the code of a read-only method failed");
             Refusal::platform(Code::Internal, format!("{method} failed on this request: {what}"))
         }
         Failure::Fault(fault) => {

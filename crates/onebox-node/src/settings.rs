@@ -117,6 +117,8 @@ pub struct Settings {
     pub query_threads: usize,
     /// Threads that run the step `prepare` of features.
     pub prepare_threads: usize,
+    /// Runs functions in an interpreter, and logs their traces.
+    pub interpret_functions: bool,
     /// Bytes of a log segment.
     pub segment_bytes: u64,
     /// Bytes of the checkpoint's page cache.
@@ -198,6 +200,7 @@ impl Default for Settings {
             network_threads: 0,
             query_threads: 2,
             prepare_threads: 2,
+            interpret_functions: false,
             segment_bytes: 64 << 20,
             cache_bytes: 256 << 20,
             flush_bytes: 64 << 20,
@@ -314,6 +317,10 @@ pub const SETTINGS: &[SettingDoc] = &[
     doc("network_threads", "threads that serve the network; 0 for half the processors"),
     doc("query_threads", "threads that execute read-only requests"),
     doc("prepare_threads", "threads that prepare requests, for example by hashing passwords"),
+    doc(
+        "interpret_functions",
+        "for development: runs functions in an interpreter, and logs each row that they touch",
+    ),
     doc("segment_bytes", "size of a log segment"),
     doc("cache_bytes", "cache for blocks of the checkpoint and for their indexes"),
     doc("flush_bytes", "bytes of changed rows that start a flush to the checkpoint"),

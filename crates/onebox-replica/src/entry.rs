@@ -86,6 +86,9 @@ pub enum RecordKind {
     /// A step of a migration. `request` is an encoded
     /// [`Step`](onebox_service::migration::step::Step).
     Migrate = 22,
+    /// Stores, activates or deactivates a module. `request` is an encoded
+    /// [`FunctionCommand`](onebox_service::function::registry::FunctionCommand).
+    Function = 23,
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which an erasure keeps.
@@ -612,6 +615,7 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         20 => Ok(RecordKind::MoveTenant),
         21 => Ok(RecordKind::ImportRows),
         22 => Ok(RecordKind::Migrate),
+        23 => Ok(RecordKind::Function),
         other => Err(format!("unknown record kind {other}")),
     }
 }

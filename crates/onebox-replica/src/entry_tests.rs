@@ -277,7 +277,16 @@ impl Service for Recorder {
         &Schema {
             name: "",
             service: "",
-            methods: &[],
+            methods: &[onebox_service::MethodInfo {
+                name: "Run",
+                read_only: false,
+                allow: &[],
+                routes: &[],
+                request: "",
+                response: "",
+                limits: &onebox_service::MethodLimits::DEFAULT,
+                function: None,
+            }],
             events: &[],
             refusals: &[],
             tables: &[],

@@ -21,6 +21,8 @@ use std::sync::Arc;
 use onebox_service::added_index::{self, AddedIndex, FillStep};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::function;
+use onebox_service::function::registry::{self, FunctionCommand};
 use onebox_service::mutant::mutant;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
 use onebox_service::usage::Quota;
@@ -69,7 +71,7 @@ pub struct Executor {
     /// The copy of a tenant that leaves this partition.
     export: Option<Export>,
     rows_used: u64,
-    /// The cost of bytes and script steps.
+    /// The cost of bytes, script steps and fuel.
     other_cost: u64,
     pub(crate) activity: Activity,
     pub(crate) slow_requests: SlowRequests,
@@ -342,6 +344,17 @@ impl Executor {
         self.assert_entry_has_begun();
         api_keys::set(&mut self.state, key)?;
         self.add_platform_record(RecordKind::SetApiKey, &key.encode_to_vec());
+        Ok(())
+    }
+
+    /// Stores, activates or deactivates a module, in the open entry.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn change_functions(&mut self, command: &FunctionCommand) -> Result<(), Fault> {
+        self.assert_entry_has_begun();
+        registry::apply(&mut self.state, command, self.open.time)?;
+        self.add_platform_record(RecordKind::Function, &command.encode_to_vec());
         Ok(())
     }
 
@@ -920,6 +933,13 @@ impl Executor {
                     .map_err(|_| cannot_apply(index, "an API key is invalid"))?;
                 api_keys::set(&mut self.state, &key).map_err(StopReason::Fault)?;
             }
+            RecordKind::Function => {
+                has_session = false;
+                let command = FunctionCommand::decode(private.request)
+                    .map_err(|_| cannot_apply(index, "a command for functions is invalid"))?;
+                registry::apply(&mut self.state, &command, header.time)
+                    .map_err(StopReason::Fault)?;
+            }
             RecordKind::SetQuota => {
                 has_session = false;
                 let quota = Quota::decode(private.request)
@@ -1140,9 +1160,9 @@ impl Executor {
             Err(failure) => {
                 self.state.rollback_to(savepoint);
                 match (key, failure) {
-                    // The code `UNAVAILABLE` asks the caller to try again under the same key.
+                    // After a temporary refusal, the caller tries again under the same key.
                     (Some(key), Failure::Refused(refusal))
-                        if refusal.code != Code::Unavailable && !mutant("refusal not stored") =>
+                        if !refusal.is_temporary() && !mutant("refusal not stored") =>
                     {
                         self.refuse_key(attempt, tenant, (key, fingerprint), refusal)?
                     }
@@ -1483,6 +1503,9 @@ fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
 
 fn failed_call(method: &'static str, failure: Failure) -> Result<ExecutionOutcome, Fault> {
     match failure {
+        Failure::Refused(refusal) if function::is_compiling(&refusal) => {
+            Ok(ExecutionOutcome::NoEffect(Reply::Retry(function::COMPILING)))
+        }
         Failure::Refused(refusal) => Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal))),
         Failure::Bug(message) => {
             let reply = Reply::refused(

@@ -1,6 +1,7 @@
 //! The inputs of a replica. Its state changes only through them.
 
 use onebox_service::attempt::{Attempt, RequestId};
+use onebox_service::function::registry::FunctionCommand;
 use onebox_service::usage::{QuotaChange, UsageQuery};
 use onebox_service::{Fault, MethodId, TenantId, Time};
 use onebox_store::LogIndex;
@@ -87,6 +88,8 @@ pub enum Input {
     Move(Token, Box<MoveCommand>),
     /// A command about a migration. Only the leader accepts it.
     Migrate(Token, Box<MigrationCommand>),
+    /// A command about the modules of functions. Only the leader accepts it.
+    Function(Token, Box<FunctionCommand>),
     /// Changes a quota. Only the leader accepts it.
     ChangeQuota(Token, Box<QuotaChange>),
     /// Queries the usage of tenants. Only the leader accepts it.

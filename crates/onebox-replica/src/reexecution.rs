@@ -8,7 +8,7 @@ use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::buggify::buggify;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
-use onebox_service::{Fault, TenantId, Time};
+use onebox_service::{Fault, TenantId, Time, function};
 use prost::Message;
 
 use crate::confirmation::RequestHashes;
@@ -157,6 +157,8 @@ fn find_difference(
     let logged = private.events().map(|event| (event.id, event.data));
     Ok(match result {
         Err(Failure::Fault(fault)) => return Err(fault),
+        // This replica cannot verify the request yet, like a replica with another build.
+        Err(Failure::Refused(refusal)) if function::is_compiling(&refusal) => None,
         Err(Failure::Refused(_)) => Some("the feature refuses the request"),
         Err(Failure::Bug(_)) => Some("the feature panics"),
         Ok(_) if !events.iter().eq(logged) => Some("the events differ"),

@@ -18,6 +18,7 @@
 mod cluster;
 mod erasure;
 mod fence;
+mod functions;
 mod maintenance;
 mod migration;
 mod open;
@@ -247,6 +248,7 @@ impl Replica {
             Input::Move(token, command) => self.command_move(clock, token, *command),
             Input::Migrate(token, command) => self.command_migration(clock, token, *command),
             Input::TimerCommand(token, command) => self.command_timer(clock, token, &command),
+            Input::Function(token, command) => self.command_function(clock, token, &command),
             Input::ChangeQuota(token, change) => self.change_quota(clock, token, &change),
             Input::Usage(token, query) => self.report_usage(token, &query),
             Input::Erasure(token, command) => self.command_erasure(clock, token, &command),
@@ -344,6 +346,7 @@ impl Replica {
             | Input::Move(token, _)
             | Input::Migrate(token, _)
             | Input::SetApiKey(token, _)
+            | Input::Function(token, _)
             | Input::ChangeQuota(token, _)
             | Input::Usage(token, _)
             | Input::Erasure(token, _)

@@ -438,6 +438,12 @@ impl Comparison<'_> {
         };
         let fail = |message: String| self.message(&new.row).option_error(options::TABLE, message);
         let name = &new.name;
+        if old.is_canvas != new.is_canvas {
+            return Err(fail(format!(
+                "the option `canvas` of table `{name}` has changed, but its rows are stored; \
+                 restore the option, or declare a new table with a new id"
+            )));
+        }
         if numbers(old_row, &old.key) != numbers(new_row, &new.key) {
             return Err(fail(format!(
                 "the key of table `{name}` changed from [{}] to [{}], but stored rows have the old \

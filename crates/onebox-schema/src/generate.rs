@@ -14,6 +14,7 @@ use crate::model::{DURATION, Model, TIMESTAMP, names};
 use crate::source::Sources;
 
 mod debug;
+mod functions;
 mod messages;
 mod rules;
 mod sendable;
@@ -37,6 +38,7 @@ pub(crate) fn module(model: &Model, sources: &Sources, draft: u32) -> Result<Str
     text.push_str(&sendable::text(model));
     text.push_str(&sendable::replies_text(model));
     text.push_str(&tables::text(model));
+    text.push_str(&functions::text(model));
     text.push_str(&service::text(model, draft));
     text.push_str("}\n#[allow(unused_imports)]\npub use schema::*;\n");
     Ok(text)

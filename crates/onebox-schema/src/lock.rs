@@ -78,6 +78,7 @@ pub(crate) struct LockedTable {
     pub(crate) filled_in: Option<u32>,
     /// The first version that does not use the table.
     pub(crate) replaced_in: Option<u32>,
+    pub(crate) is_canvas: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -177,6 +178,7 @@ impl Lock {
                 indexes,
                 filled_in: model.filled_in(table),
                 replaced_in: table.replaced_in,
+                is_canvas: table.is_canvas,
             };
             lock.tables.insert(table.id, locked);
             lock.add_message(&model.package, &table.row);
@@ -286,6 +288,7 @@ impl Lock {
                 let _ =
                     writeln!(text, "  index {} {kind} {}", position + 1, index.fields.join(" "));
             }
+            text.extend(table.is_canvas.then_some("  canvas\n"));
             text.extend(table.filled_in.map(|version| format!("  filled {version}\n")));
             text.extend(table.replaced_in.map(|version| format!("  replaced {version}\n")));
         }
@@ -443,6 +446,7 @@ impl LockReader {
                 let table = self.lock.tables.get_mut(id)?;
                 match words {
                     ["key", fields @ ..] => table.key = owned(fields),
+                    ["canvas"] => table.is_canvas = true,
                     ["filled", version] => table.filled_in = Some(version.parse().ok()?),
                     ["replaced", version] => table.replaced_in = Some(version.parse().ok()?),
                     ["index", _, "since", version, "many", fields @ ..] => {

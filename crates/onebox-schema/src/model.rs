@@ -7,10 +7,12 @@ use prost_reflect::{
 };
 
 use crate::declaration::Declaration;
+use crate::options::{FunctionOptions, LimitOptions, MethodOptions};
 use crate::source::Sources;
 use crate::{SchemaError, keep};
 
 mod events;
+mod functions;
 mod hooks;
 mod imports;
 mod messages;
@@ -82,6 +84,8 @@ pub(crate) struct Method {
     pub(crate) routes: Vec<Route>,
     /// The short name of the imported service, if the request is an event of that service.
     pub(crate) follows: Option<String>,
+    pub(crate) function: Option<FunctionOptions>,
+    pub(crate) limits: LimitOptions,
 }
 
 /// An HTTP route of a method.
@@ -144,6 +148,7 @@ pub(crate) struct Table {
     pub(crate) origin: Origin,
     /// The first version of `apply` that does not use the table.
     pub(crate) replaced_in: Option<u32>,
+    pub(crate) is_canvas: bool,
 }
 
 /// A secondary index. Stored keys contain the number of the index: its position in
@@ -237,6 +242,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     migrations::check(&model, &mut errors);
     secrets::check(&model, &mut errors);
     prepared::check(&model, &mut errors);
+    functions::check(&model, &mut errors);
     rules::check(&model, &mut errors);
     names::check(&model, &files, &mut errors);
     if errors.is_empty() { Ok(model) } else { Err(errors) }
@@ -311,13 +317,14 @@ fn read_method(package: &str, method: MethodDescriptor) -> Result<Method, Schema
             )));
         }
     }
-    let read_only = crate::options::read_only(&method);
+    let MethodOptions { read_only, allow, function, limits } = crate::options::method(&method);
     let routes = routes::read(&method, read_only)?;
     let allow = match &follows {
         Some(service) => vec![format!("service:{service}")],
-        None => crate::options::allow(&method),
+        None => allow,
     };
-    Ok(Method { descriptor: method, read_only, allow, routes, follows })
+    let limits = limits.unwrap_or_default();
+    Ok(Method { descriptor: method, read_only, allow, routes, follows, function, limits })
 }
 
 /// Rejects two methods with the same request message. The type of a request must identify its

@@ -15,6 +15,7 @@ pub(crate) const REFUSAL: &[i32] = &[7, 52702];
 pub(crate) const TABLE: &[i32] = &[7, 52703];
 pub(crate) const HOOK: &[i32] = &[7, 52706];
 pub(crate) const SERVICE: &[i32] = &[3, 52705];
+pub(crate) const METHOD: &[i32] = &[4, 52700];
 pub(crate) const HTTP: &[i32] = &[4, 72_295_728];
 
 /// `(onebox.event)`.
@@ -63,6 +64,8 @@ pub(crate) struct TableOptions {
     pub(crate) rebuilt_in_version: u32,
     #[prost(string, tag = "8")]
     pub(crate) converted_from: String,
+    #[prost(bool, tag = "9")]
+    pub(crate) canvas: bool,
 }
 
 /// An index in `(onebox.table)`.
@@ -151,24 +154,53 @@ pub(crate) struct HttpRule {
     pub(crate) response_body: String,
 }
 
+/// `(onebox.method)`.
 #[derive(Clone, PartialEq, Message)]
-struct MethodOptions {
+pub(crate) struct MethodOptions {
     #[prost(bool, tag = "1")]
-    read_only: bool,
+    pub(crate) read_only: bool,
     #[prost(string, repeated, tag = "2")]
-    allow: Vec<String>,
+    pub(crate) allow: Vec<String>,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) function: Option<FunctionOptions>,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) limits: Option<LimitOptions>,
 }
 
-/// Returns true if a method has `(onebox.method) = { read_only: true }`.
-pub(crate) fn read_only(method: &MethodDescriptor) -> bool {
-    option::<MethodOptions>(&method.options(), "onebox.method")
-        .is_some_and(|options| options.read_only)
+/// `function` in `(onebox.method)`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct FunctionOptions {
+    #[prost(bool, tag = "1")]
+    pub(crate) has_builtin: bool,
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) records: Vec<String>,
+    #[prost(string, repeated, tag = "3")]
+    pub(crate) writes: Vec<String>,
 }
 
-/// Returns the roles that may call a method.
-pub(crate) fn allow(method: &MethodDescriptor) -> Vec<String> {
-    option::<MethodOptions>(&method.options(), "onebox.method")
-        .map_or_else(Vec::new, |options| options.allow)
+/// `limits` in `(onebox.method)`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct LimitOptions {
+    #[prost(uint32, optional, tag = "1")]
+    pub(crate) rows_read: Option<u32>,
+    #[prost(uint32, optional, tag = "2")]
+    pub(crate) rows_scanned: Option<u32>,
+    #[prost(uint32, optional, tag = "3")]
+    pub(crate) rows_written: Option<u32>,
+    #[prost(uint32, optional, tag = "4")]
+    pub(crate) bytes: Option<u32>,
+    #[prost(uint32, optional, tag = "5")]
+    pub(crate) events: Option<u32>,
+    #[prost(uint32, optional, tag = "6")]
+    pub(crate) pages: Option<u32>,
+    #[prost(uint32, optional, tag = "7")]
+    pub(crate) fuel: Option<u32>,
+    #[prost(uint32, optional, tag = "8")]
+    pub(crate) memory_bytes: Option<u32>,
+}
+
+pub(crate) fn method(method: &MethodDescriptor) -> MethodOptions {
+    option(&method.options(), "onebox.method").unwrap_or_default()
 }
 
 pub(crate) fn service(service: &ServiceDescriptor) -> ServiceOptions {

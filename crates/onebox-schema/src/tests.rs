@@ -13,6 +13,7 @@ use crate::{Compiled, SchemaErrors, compile, compile_sources};
 mod compatibility;
 mod compatibility_of_calls;
 mod errors;
+mod functions;
 mod imports;
 mod migrations;
 

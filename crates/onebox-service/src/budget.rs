@@ -25,6 +25,35 @@ pub struct Budget {
     pub key_bytes_max: u32,
 }
 
+/// The limits that the schema sets for one request of a method. The [`Budget`] also applies.
+/// `LimitOptions` in `onebox/options.proto` describes the fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields are those of LimitOptions")]
+pub struct MethodLimits {
+    pub rows_read: u32,
+    pub rows_scanned: u32,
+    pub rows_written: u32,
+    pub bytes: u32,
+    pub events: u32,
+    pub pages: u32,
+    pub fuel: u32,
+    pub memory_bytes: u32,
+}
+
+impl MethodLimits {
+    /// The limits of a method without the option `limits`.
+    pub const DEFAULT: MethodLimits = MethodLimits {
+        rows_read: u32::MAX,
+        rows_scanned: u32::MAX,
+        rows_written: u32::MAX,
+        bytes: u32::MAX,
+        events: u32::MAX,
+        pages: u32::MAX,
+        fuel: 10_000_000,
+        memory_bytes: 4 << 20,
+    };
+}
+
 /// The rows and index entries that a request has used, even if it failed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowCounts {
@@ -49,9 +78,21 @@ pub enum Resource {
     Events,
     /// See [`Budget::new_ids_max`].
     NewIds,
+    /// Reads and writes of the pages of canvases.
+    Pages,
 }
 
 impl Resource {
+    const ALL: [Resource; 7] = [
+        Resource::RowsRead,
+        Resource::RowsWritten,
+        Resource::ScanSteps,
+        Resource::Bytes,
+        Resource::Events,
+        Resource::NewIds,
+        Resource::Pages,
+    ];
+
     fn name(self) -> &'static str {
         match self {
             Resource::RowsRead => "rows read",
@@ -60,6 +101,7 @@ impl Resource {
             Resource::Bytes => "bytes read and written",
             Resource::Events => "events recorded",
             Resource::NewIds => "new ids",
+            Resource::Pages => "pages read and written",
         }
     }
 
@@ -71,6 +113,19 @@ impl Resource {
             Resource::Bytes => budget.bytes_max,
             Resource::Events => budget.events_max,
             Resource::NewIds => budget.new_ids_max,
+            Resource::Pages => u32::MAX,
+        }
+    }
+
+    fn limit(self, limits: &MethodLimits) -> u32 {
+        match self {
+            Resource::RowsRead => limits.rows_read,
+            Resource::RowsWritten => limits.rows_written,
+            Resource::ScanSteps => limits.rows_scanned,
+            Resource::Bytes => limits.bytes,
+            Resource::Events => limits.events,
+            Resource::NewIds => u32::MAX,
+            Resource::Pages => limits.pages,
         }
     }
 }
@@ -79,12 +134,25 @@ impl Resource {
 #[derive(Debug)]
 pub(crate) struct Meter {
     budget: Budget,
-    used: [Cell<u32>; 6],
+    limits: Cell<&'static MethodLimits>,
+    used: [Cell<u32>; Resource::ALL.len()],
+    /// The highest value of `used` that both the budget and the limits allow.
+    max: [Cell<u32>; Resource::ALL.len()],
 }
 
 impl Meter {
     pub(crate) fn new(budget: Budget) -> Meter {
-        Meter { budget, used: Default::default() }
+        let max = Resource::ALL.map(|resource| Cell::new(resource.max(&budget)));
+        Meter { budget, limits: Cell::new(&MethodLimits::DEFAULT), used: Default::default(), max }
+    }
+
+    /// Applies the limits of a method to all further use. The earlier work of onebox, for example
+    /// for a timer, does not count towards them.
+    pub(crate) fn restrict(&self, limits: &'static MethodLimits) {
+        self.limits.set(limits);
+        for (resource, (used, max)) in Resource::ALL.iter().zip(self.used.iter().zip(&self.max)) {
+            max.set(max.get().min(used.get().saturating_add(resource.limit(limits))));
+        }
     }
 
     /// Returns the number of rows that were read, scanned and written.
@@ -117,14 +185,21 @@ impl Meter {
         let used = &self.used[resource as usize];
         let total = used.get().saturating_add(u32::try_from(amount).unwrap_or(u32::MAX));
         used.set(total);
-        let max = resource.max(&self.budget);
-        if total <= max {
+        if total <= self.max[resource as usize].get() {
             return Ok(());
         }
-        let message = format!(
-            "the request exceeds the limit of {max} {}; split it into smaller requests",
-            resource.name()
-        );
-        Err(Refusal::platform(Code::ResourceExhausted, message))
+        Err(self.exceeded(resource))
+    }
+
+    #[cold]
+    fn exceeded(&self, resource: Resource) -> Refusal {
+        let (name, max) = (resource.name(), resource.max(&self.budget));
+        let message = if self.max[resource as usize].get() < max {
+            let limit = resource.limit(self.limits.get());
+            format!("the request exceeds the limit of {limit} {name} in the schema of its method")
+        } else {
+            format!("the request exceeds the limit of {max} {name}; split it into smaller requests")
+        };
+        Refusal::platform(Code::ResourceExhausted, message)
     }
 }

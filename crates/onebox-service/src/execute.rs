@@ -15,13 +15,15 @@ use crate::timer::Timer;
 use crate::tx::{Abort, Access, Ids};
 use crate::{
     ANONYMOUS, Budget, Caller, EventId, Fault, Keyspace, KeyspaceMut, MethodId, Reader, Refusal,
-    RowCounts, Rows, Service, TenantId, Time, Tx, timer,
+    RowCounts, Rows, Service, TenantId, Time, Tx, function, timer,
 };
 
 /// The bytes that cost as much as one row.
 pub const BYTES_PER_COST: u64 = 256;
 /// The steps of a script that cost as much as one row.
 const SCRIPT_STEPS_PER_COST: u64 = 8;
+/// The fuel of a function that costs as much as one row.
+const FUEL_PER_COST: u64 = 512;
 
 /// The environment of one request.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +49,7 @@ pub struct RecordedEvents {
     rows_used: RowCounts,
     bytes_used: u64,
     pub(crate) script_steps: u64,
+    pub(crate) fuel: u64,
     pub(crate) has_run_script: bool,
 }
 
@@ -58,6 +61,7 @@ impl RecordedEvents {
         self.rows_used = RowCounts::default();
         self.bytes_used = 0;
         self.script_steps = 0;
+        self.fuel = 0;
         self.has_run_script = false;
     }
 
@@ -77,9 +81,11 @@ impl RecordedEvents {
         self.rows_used
     }
 
-    /// Returns the cost of the request's bytes and script steps. The unit is one row.
+    /// Returns the cost of the request's bytes, script steps and fuel. The unit is one row.
     pub fn other_cost(&self) -> u64 {
-        self.bytes_used / BYTES_PER_COST + self.script_steps / SCRIPT_STEPS_PER_COST
+        self.bytes_used / BYTES_PER_COST
+            + self.script_steps / SCRIPT_STEPS_PER_COST
+            + self.fuel / FUEL_PER_COST
     }
 
     /// Iterates over the id and the encoding of each event.
@@ -207,7 +213,8 @@ fn run_feature(
     let mut tx = Tx::new(keyspace, context, version, recorded);
     let result = guarded(|| {
         before(&mut tx);
-        let outcome = service.execute(method, &mut tx, request);
+        tx.access().restrict(service.schema().info(method).limits);
+        let outcome = function::execute(service, method, &mut tx, request);
         let response = tx.access().charge_outcome(outcome)?;
         match tx.finish() {
             None => Ok(response),
@@ -271,7 +278,10 @@ fn run_query(
     request: &[u8],
     reader: &Reader<'_>,
 ) -> Result<Vec<u8>, Failure> {
-    guarded(|| reader.access().charge_outcome(service.query(method, reader, request)))
+    guarded(|| {
+        reader.access().restrict(service.schema().info(method).limits);
+        reader.access().charge_outcome(function::query(service, method, reader, request))
+    })
 }
 
 /// Calls `read` with the read access that a query has.

@@ -169,6 +169,8 @@ impl Migration {
 
     /// Returns true if both versions use a table of the service.
     fn is_shared(self, id: u32) -> bool {
-        !self.new_tables().chain(self.old_tables()).any(|table| table.id == id)
+        // A canvas needs no copy, because `apply` cannot use it.
+        let canvases = self.schema.tables.iter().filter(|table| table.is_canvas);
+        !self.new_tables().chain(self.old_tables()).chain(canvases).any(|table| table.id == id)
     }
 }

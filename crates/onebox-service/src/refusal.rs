@@ -124,6 +124,12 @@ impl Refusal {
         Refusal { code, kind: "", message: message.into(), detail: Vec::new() }
     }
 
+    /// Returns true if the same request should be sent again later, so that onebox must not store
+    /// the refusal as its result. This includes UNIMPLEMENTED, because a push can end it.
+    pub fn is_temporary(&self) -> bool {
+        self.code == Code::Unavailable || (self.code == Code::Unimplemented && self.kind.is_empty())
+    }
+
     /// Encodes a refusal message of the schema.
     pub fn of<M: RefusalMessage>(message: &M) -> Refusal {
         Refusal {

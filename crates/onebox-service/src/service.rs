@@ -8,7 +8,9 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use crate::added_index::AddedIndex;
+use crate::budget::MethodLimits;
 use crate::compaction::CompactionRule;
+use crate::function::FunctionInfo;
 use crate::migration::Lifetime;
 use crate::prepare::Preparation;
 use crate::version::FIRST_VERSION;
@@ -242,7 +244,9 @@ impl Schema {
     /// # Panics
     /// Panics if the schema has no method with this id.
     pub fn info(&self, id: MethodId) -> &'static MethodInfo {
-        &self.methods[usize::from(id.0)]
+        let (service, count) = (self.service, self.methods.len());
+        let method = self.methods.get(usize::from(id.0));
+        method.unwrap_or_else(|| panic!("{service} has {count} methods, but none with id {}", id.0))
     }
 }
 
@@ -261,6 +265,10 @@ pub struct MethodInfo {
     pub request: &'static str,
     /// Full name of the response message.
     pub response: &'static str,
+    /// The limits of one request.
+    pub limits: &'static MethodLimits,
+    /// `None` unless a pushed function can implement the method.
+    pub function: Option<&'static FunctionInfo>,
 }
 
 impl MethodInfo {
@@ -341,6 +349,8 @@ pub struct TableInfo {
     pub added_indexes: &'static [AddedIndex],
     /// The migrations that fill and replace the table.
     pub lifetime: Lifetime,
+    /// True if the rows are the pages of a [canvas](crate::canvas).
+    pub is_canvas: bool,
 }
 
 /// An index of a table.

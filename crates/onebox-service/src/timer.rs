@@ -15,6 +15,7 @@ use foundationdb_tuple::unpack;
 use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
 use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::message::{DeliveryRefused, MessageSent};
 use crate::mutant::mutant;
@@ -369,6 +370,9 @@ pub(crate) fn apply(event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result
         TimerFailed::ID => decoded::<TimerFailed>(bytes, rows),
         TimerRetried::ID => decoded::<TimerRetried>(bytes, rows),
         ScriptInstalled::ID => decoded::<ScriptInstalled>(bytes, rows),
+        CanvasWritten::ID => decoded::<CanvasWritten>(bytes, rows),
+        CanvasWiped::ID => decoded::<CanvasWiped>(bytes, rows),
+        CanvasProtected::ID => decoded::<CanvasProtected>(bytes, rows),
         EventId(id) if id >= PLATFORM_EVENT_ID_MIN => {
             Err(format!("event {id} of onebox is unknown to this build"))
         }
@@ -394,6 +398,9 @@ events! {
     ScriptInstalled = 6;
     MessageSent = 10;
     DeliveryRefused = 11;
+    CanvasWritten = 12;
+    CanvasWiped = 13;
+    CanvasProtected = 14;
 }
 
 impl Apply for TimerSet {

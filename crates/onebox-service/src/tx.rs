@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 
 use crate::added_index::AddedIndex;
-use crate::budget::{Meter, Resource};
+use crate::budget::{Meter, MethodLimits, Resource};
 use crate::execute::{Context, Failure, RecordedEvents};
 use crate::identifiers::check_tenant_name;
 use crate::keyspace::{self, Bytes, EachRow, PLATFORM_TABLE};
@@ -79,6 +79,10 @@ pub(crate) struct Access {
     key_buffer: RefCell<Vec<u8>>,
     /// The buffer in which each written row is encoded.
     value_buffer: Cell<Vec<u8>>,
+    /// The number of further keys that `noted_keys` accepts.
+    notes_left: Cell<usize>,
+    /// The actions and keys for the trace of a function.
+    noted_keys: RefCell<Vec<(&'static str, Vec<u8>)>>,
 }
 
 impl Access {
@@ -93,6 +97,29 @@ impl Access {
             newest_event: Cell::new((FIRST_VERSION, EventId(0))),
             key_buffer: RefCell::new(Vec::with_capacity(64)),
             value_buffer: Cell::default(),
+            notes_left: Cell::new(0),
+            noted_keys: RefCell::default(),
+        }
+    }
+
+    /// See [`Meter::restrict`].
+    pub(crate) fn restrict(&self, limits: &'static MethodLimits) {
+        self.meter.restrict(limits);
+    }
+
+    /// Notes the next keys that the request reads or writes, up to this number.
+    pub(crate) fn note_keys(&self, count: usize) {
+        self.notes_left.set(count);
+    }
+
+    pub(crate) fn take_noted_keys(&self) -> Vec<(&'static str, Vec<u8>)> {
+        self.noted_keys.take()
+    }
+
+    fn note(&self, action: &'static str, key: &[u8]) {
+        if let Some(left) = self.notes_left.get().checked_sub(1) {
+            self.notes_left.set(left);
+            self.noted_keys.borrow_mut().push((action, key.to_vec()));
         }
     }
 
@@ -165,7 +192,9 @@ impl Access {
         self.charge(Resource::RowsRead, 1);
         let value = self.with_key(table, index, fields, |key| {
             self.check_key(key.len());
-            or_abort(keyspace.get(key))
+            let value = or_abort(keyspace.get(key));
+            self.note(if value.is_some() { "read" } else { "miss" }, key);
+            value
         });
         self.charge(Resource::Bytes, value.as_ref().map_or(0, |value| value.len()));
         value
@@ -176,6 +205,7 @@ impl Access {
         // The second and later pages of a scan begin at the last key plus one byte.
         self.check_key(from.len().saturating_sub(1));
         or_abort(keyspace.scan(from, to, &mut |key, value| {
+            self.note("scan", key);
             self.charge(Resource::ScanSteps, 1);
             self.charge(Resource::Bytes, value.len());
             each(key, value)
@@ -183,7 +213,7 @@ impl Access {
     }
 }
 
-fn or_abort<T>(result: Result<T, Fault>) -> T {
+pub(crate) fn or_abort<T>(result: Result<T, Fault>) -> T {
     result.unwrap_or_else(|fault| resume_unwind(Box::new(Abort::Fault(fault))))
 }
 
@@ -196,6 +226,10 @@ pub struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub(crate) fn new(keyspace: &'a dyn Keyspace, access: Access) -> Reader<'a> {
         Reader { keyspace, access }
+    }
+
+    pub(crate) fn keyspace(&self) -> &dyn Keyspace {
+        self.keyspace
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -360,6 +394,11 @@ impl<'a> Tx<'a> {
         id
     }
 
+    /// Returns true if `new_id()` has returned this id, and no event contains it yet.
+    pub(crate) fn is_unrecorded_id(&self, id: u64) -> bool {
+        self.ids.unrecorded.contains(&id)
+    }
+
     /// Returns a random number, derived from a seed that the log stores. Do not use it for secrets:
     /// anybody who can read the log can compute the number.
     pub fn random(&mut self) -> u64 {
@@ -372,6 +411,10 @@ impl<'a> Tx<'a> {
     pub(crate) fn finish(&mut self) -> Option<u64> {
         Rows { keyspace: &mut *self.keyspace, access: &self.access, ids: &mut self.ids }.finish();
         self.ids.unrecorded.first().copied()
+    }
+
+    pub(crate) fn keyspace(&self) -> &dyn Keyspace {
+        self.keyspace
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -396,6 +439,10 @@ impl<'a> Rows<'a> {
         ids: &'a mut Ids,
     ) -> Rows<'a> {
         Rows { keyspace, access, ids }
+    }
+
+    pub(crate) fn access(&self) -> &Access {
+        self.access
     }
 
     /// Inserts a row or replaces the row with the same key, and updates its index entries.
@@ -450,6 +497,7 @@ impl<'a> Rows<'a> {
         let (keyspace, access) = (&mut *self.keyspace, self.access);
         access.with_key(table, index, &|out| out.extend_from_slice(fields), |key| {
             access.check_key(key.len());
+            access.note("write", key);
             or_abort(keyspace.put(key, value));
         });
     }
@@ -479,6 +527,7 @@ impl<'a> Rows<'a> {
         self.access.charge(Resource::RowsWritten, 1);
         let keyspace = &mut *self.keyspace;
         self.access.with_key(table, index, &|out| out.extend_from_slice(fields), |key| {
+            self.access.note("delete", key);
             or_abort(keyspace.delete(key))
         });
     }

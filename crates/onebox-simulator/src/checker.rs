@@ -18,6 +18,7 @@ use onebox_store::log::LogEntry;
 use crate::invariants::applied_by_a_majority::AppliedPositions;
 use crate::invariants::erased_tenants_are_gone::{FIRST_SHORT_LIVED, ShortLivedTenants};
 use crate::invariants::events_are_numbered::EventNumbers;
+use crate::invariants::functions_switch_in_the_log::ActiveModules;
 use crate::invariants::messages_execute_once::{Messages, position_of};
 use crate::invariants::one_leader_per_term::Leaders;
 use crate::invariants::refusals_change_nothing::RefusedRequests;
@@ -42,6 +43,7 @@ pub(crate) struct Checker {
     pub(crate) timers: Timers,
     pub(crate) messages: Messages,
     pub(crate) webhook: Webhook,
+    pub(crate) functions: ActiveModules,
     /// All keys, including those that the machines have destroyed.
     pub(crate) keys: Keys,
     pub(crate) short_lived: ShortLivedTenants,
@@ -121,6 +123,9 @@ impl Checker {
             self.short_lived.add((entry.index, &data), &record, &private)?;
             if record.tenant >= FIRST_SHORT_LIVED {
                 continue;
+            }
+            if record.kind == RecordKind::Function {
+                self.functions.add(private.request, workloads)?;
             }
             self.timers.add(decoded.header.time, &record, &private)?;
             self.messages.add(&record, &private);

@@ -18,6 +18,7 @@ mod erasures;
 pub mod faults;
 mod folder;
 pub mod formation;
+mod functions;
 mod gateway;
 mod inject;
 mod invariants;

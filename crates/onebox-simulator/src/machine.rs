@@ -233,6 +233,9 @@ pub(crate) enum PendingCaller {
     ErasureStatus,
     /// The operator, who queries the progress of a migration.
     MigrationProgress,
+    /// The operator, who changes functions. With `acts`, the response leads to the next command.
+    /// `revision` was committed when the command was sent.
+    Functions { acts: bool, revision: u64 },
     /// The operator.
     Operator,
 }

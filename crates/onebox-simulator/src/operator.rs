@@ -25,6 +25,7 @@ impl Simulation {
         for partition in 0..self.partitions.len() {
             self.change_members(partition);
             self.move_subscriber(partition);
+            self.operate_functions(partition);
             if !self.partitions[partition].has_second_tenant {
                 self.create_tenant(partition);
             } else {

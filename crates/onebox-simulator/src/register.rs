@@ -227,7 +227,16 @@ impl Compact for Replaced {
 }
 
 const fn method(name: &'static str, read_only: bool) -> MethodInfo {
-    MethodInfo { name, read_only, allow: &[], routes: &[], request: "Register", response: "Value" }
+    MethodInfo {
+        name,
+        read_only,
+        allow: &[],
+        routes: &[],
+        request: "Register",
+        response: "Value",
+        limits: &onebox_service::MethodLimits::DEFAULT,
+        function: None,
+    }
 }
 
 static SCHEMA: Schema = Schema {

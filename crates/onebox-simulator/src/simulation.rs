@@ -19,6 +19,7 @@ use onebox_replica::{
 use onebox_service::attempt::{Attempt, Reply, RequestId};
 use onebox_service::buggify::{self, FireCounts};
 use onebox_service::execute::{self, Context};
+use onebox_service::function::registry::FunctionCommand;
 use onebox_service::older_build::OlderBuild;
 use onebox_service::{Code, Failure, FaultKind, Service, Time};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
@@ -81,6 +82,8 @@ pub(crate) enum Event {
     Operator,
     /// A command of the operator reaches a replica.
     Migrate(ReplicaId, Box<MigrationCommand>),
+    /// A command about functions reaches a replica.
+    Function(ReplicaId, Box<FunctionCommand>),
     /// The action of a dispatcher reaches its destination.
     Action(Box<(Origin, Action)>),
     ActionCompleted(Box<(Origin, Completion)>),
@@ -429,6 +432,7 @@ impl Simulation {
             Event::ActionCompleted(done) => self.complete_action(done.0, done.1),
             Event::Operator => self.run_operator(),
             Event::Migrate(leader, command) => self.send_migration_command(leader, *command),
+            Event::Function(replica, command) => self.send_function_command(replica, command),
             Event::InjectFault(index) => self.inject_fault(index),
             Event::EndFault(index) => self.end_fault(index),
             Event::PowerLoss(machine, incarnation) if self.is_running(machine, incarnation) => {

@@ -237,6 +237,9 @@ impl Simulation {
             PendingCaller::RequestStatus(_) => {}
             PendingCaller::ErasureStatus => self.erasure_reported(replica, &reply),
             PendingCaller::MigrationProgress => self.migration_reported(replica, &reply),
+            PendingCaller::Functions { acts, revision } => {
+                self.functions_reported(replica, &reply, acts, revision)
+            }
             PendingCaller::Operator => {
                 let note = TraceEventKind::Note(format!("reply to the operator: {reply:?}"));
                 self.trace.add(self.now, self.location(replica), note);

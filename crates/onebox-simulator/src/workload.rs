@@ -28,6 +28,16 @@ pub trait Workload {
         None
     }
 
+    /// Returns WebAssembly modules. The operator pushes them, and activates and rolls back random
+    /// ones while faults strike.
+    fn modules(&self) -> Vec<&'static [u8]> {
+        Vec::new()
+    }
+
+    /// Called between two calls of [`committed`](Workload::committed) if the function of a method
+    /// changes. `module` is a position in [`modules`](Workload::modules), if there is one.
+    fn set_module(&mut self, _method: MethodId, _module: Option<usize>) {}
+
     /// Returns the next request of a client. All choices must be drawn from `random`, otherwise the
     /// run cannot be repeated.
     fn next_call(&mut self, client: usize, random: &mut Random) -> Call;

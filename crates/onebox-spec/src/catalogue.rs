@@ -1,6 +1,7 @@
 //! Finds the messages of a schema by name, for the text format of specs and for
 //! `google.protobuf.Any`.
 
+use onebox_service::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
 use onebox_service::message::{DeliveryRefused, MessageSent};
 use onebox_service::script::ScriptInstalled;
 use onebox_service::service::RefusalInfo;
@@ -17,7 +18,10 @@ static PLATFORM_EVENTS_FILE: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/onebox.platform_events.descriptors"));
 
 /// The ids and names of these events.
-const PLATFORM_EVENTS: [(EventId, &str); 8] = [
+const PLATFORM_EVENTS: [(EventId, &str); 11] = [
+    (CanvasWritten::ID, CanvasWritten::NAME),
+    (CanvasWiped::ID, CanvasWiped::NAME),
+    (CanvasProtected::ID, CanvasProtected::NAME),
     (MessageSent::ID, MessageSent::NAME),
     (DeliveryRefused::ID, DeliveryRefused::NAME),
     (ScriptInstalled::ID, ScriptInstalled::NAME),

@@ -22,6 +22,8 @@ pub fn uncovered(catalogue: &Catalogue, specs: &[Spec]) -> Vec<String> {
     let methods = schema
         .methods
         .iter()
+        // The specs of a function are files beside its module.
+        .filter(|method| method.function.is_none_or(|function| function.has_builtin))
         .filter(|method| schema.method(method.name).is_none_or(|id| !requested.contains(&id)));
     let events = schema.events.iter().filter(|event| !recorded.contains(&event.id));
     let refusals = schema.refusals.iter().filter(|refusal| !refused.contains(refusal.name));

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use onebox_service::spec::{Spec, Then};
-use onebox_service::{EncodedEvent, Refusal};
+use onebox_service::{EncodedEvent, EventId, Refusal, canvas};
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
@@ -56,7 +56,9 @@ pub fn between(catalogue: &Catalogue, spec: &Spec, expected: &Then, got: &Then) 
                 response,
                 got_response,
             );
-            comparison.event_lists(events, got_events);
+            let is_compared = compared_events(events);
+            let got_events = got_events.iter().filter(|event| is_compared(event.event));
+            comparison.event_lists(events, &Vec::from_iter(got_events.cloned()));
         }
         (Then::Refused(expected), Then::Refused(got)) => comparison.refusals(expected, got),
         (Then::Returns { .. }, Then::Refused(got)) => {
@@ -75,6 +77,13 @@ pub fn between(catalogue: &Catalogue, spec: &Spec, expected: &Then, got: &Then) 
         }
     }
     comparison.differences
+}
+
+/// Returns the filter for the recorded events. The layout of a canvas is a detail of the code, so
+/// its changes count only if the spec expects one of them.
+pub(crate) fn compared_events(expected: &[EncodedEvent]) -> impl Fn(EventId) -> bool {
+    let expects_change = expected.iter().any(|event| canvas::is_event(event.event));
+    move |event| expects_change || !canvas::is_event(event)
 }
 
 struct Comparison<'c> {

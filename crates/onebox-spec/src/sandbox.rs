@@ -200,7 +200,8 @@ impl Sandbox {
             ) => {
                 let expects = events.iter().map(|event| (event.event, &event.bytes[..]));
                 let records = if *recorded {
-                    self.executor.recorded().iter().eq(expects)
+                    let is_compared = crate::difference::compared_events(events);
+                    self.executor.recorded().iter().filter(|(id, _)| is_compared(*id)).eq(expects)
                 } else {
                     events.is_empty()
                 };

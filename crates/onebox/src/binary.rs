@@ -184,6 +184,10 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
                 commands::migrate::run(service.schema(), settings, arguments)
             }),
         ),
+        Some(("function", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::function::run(&service, settings, arguments)),
+        ),
         Some(("timers", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::timers::run(&service, settings, arguments)),
@@ -286,6 +290,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::keyring::command())
         .subcommand(commands::tenant::command())
         .subcommand(commands::migrate::command())
+        .subcommand(commands::function::command())
         .subcommand(commands::timers::command())
         .subcommand(commands::client::command())
         .subcommand(commands::spec::command())
@@ -347,6 +352,7 @@ fn serve(
         Ok(settings) => settings,
         Err(error) => return exit_code(name, Err(error)),
     };
+    crate::functions::configure_for_nodes(&settings);
     let specs = match arguments.get_flag("specs").then(|| SpecService::new(&service)).transpose() {
         Ok(specs) => specs.map(|service| Arc::new(service) as Arc<dyn SpecRunner>),
         Err(fault) => return failed(fault.to_string()),

@@ -18,6 +18,7 @@ pub(crate) mod events;
 pub(crate) mod explore;
 #[cfg(feature = "sqlite")]
 pub(crate) mod export;
+pub(crate) mod function;
 mod http_client;
 pub(crate) mod keyring;
 pub(crate) mod keys;

@@ -9,19 +9,23 @@ pub use load::{Load, ServiceClient};
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
 pub use onebox_service::{
-    Address, Apply, BadRequest, Code, Convert, Duration, EncodedEvent, Entropy, Event, EventId,
-    Feature, Key, Method, MethodId, Missed, NewRows, Outcome, Prepare, Query, Read, Reader,
-    Refusal, RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service,
-    Signer, Spec, Table, TenantId, Time, Timestamp, To, Tx, refuse, spec,
+    Address, Apply, BadRequest, Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Code, Convert,
+    Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Method, MethodId, Missed,
+    NewRows, Outcome, Prepare, Protection, Query, Read, Reader, Refusal, RefusalMessage, Request,
+    Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service, Signer, Spec, Table, TenantId,
+    Time, Timestamp, To, Tx, refuse, spec,
 };
 pub use onebox_simulator::{Call, CallResult, Operation, Random, SentMessage, Workload};
 pub use scenario::{Check, Scenario, ServiceClients};
 pub use services::Services;
+#[cfg(feature = "functions")]
+pub use testing::check_function;
 pub use testing::{check_specs, uncovered_by_specs};
 pub use web::WebFile;
 
 mod binary;
 mod commands;
+mod functions;
 mod json;
 mod load;
 mod logging;
@@ -40,6 +44,7 @@ pub mod prelude {
         Read, Reader, Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx,
         events, refuse, spec,
     };
+    pub use crate::{CanvasProtected, CanvasWiped, CanvasWritten, Protection};
     pub use crate::{Compact, Compactor};
     #[cfg(feature = "scripts")]
     pub use crate::{ScriptError, Scripts};

@@ -9,13 +9,17 @@ use std::fmt::{Display, Write};
 
 pub use onebox_service::added_index::AddedIndex;
 pub use onebox_service::compaction::{CompactionRule, rule_of};
+use onebox_service::function::Runtime;
+pub use onebox_service::function::{
+    FunctionInfo, RefusalDecoder, decode_refusal, record, unimplemented,
+};
 pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
 pub use onebox_service::{
-    Apply, BadRequest, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook, IndexInfo,
-    Method, MethodId, MethodInfo, Outcome, Query, Read, Reader, Refusal, RefusalInfo,
-    RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable, Service, Spec,
-    Table, TableInfo, Timestamp, Tx, Verb,
+    Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
+    IndexInfo, Method, MethodId, MethodInfo, MethodLimits, Outcome, Query, Read, Reader, Refusal,
+    RefusalInfo, RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable,
+    Service, Spec, Table, TableInfo, Timestamp, Tx, Verb,
 };
 use prost::Message;
 pub use {onebox_service, pbjson, prost, serde, serde_json};
@@ -25,6 +29,24 @@ pub use crate::json::{
     response_to_json, set_enumeration, set_scalar,
 };
 pub use crate::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
+
+/// The runtime of functions.
+#[cfg(feature = "functions")]
+pub const FUNCTION_RUNTIME: Option<fn() -> &'static dyn Runtime> = Some(onebox_wasm::of_process);
+/// This build has no runtime of functions.
+#[cfg(not(feature = "functions"))]
+pub const FUNCTION_RUNTIME: Option<fn() -> &'static dyn Runtime> = None;
+
+/// Returns the canonical encoding of a function's response.
+///
+/// # Errors
+/// The bytes are not such a message, or the message has no JSON form, for example because of an
+/// unknown value of an enum.
+pub fn canonical<M: Message + Default + serde::Serialize>(bytes: &[u8]) -> Result<Vec<u8>, String> {
+    let message = M::decode(bytes).map_err(|error| error.to_string())?;
+    serde_json::to_writer(std::io::sink(), &message).map_err(|error| error.to_string())?;
+    Ok(message.encode_to_vec())
+}
 
 /// Appends the encoding of a key.
 pub fn pack<K: onebox_service::Key>(key: &K, out: &mut Vec<u8>) {
@@ -118,7 +140,7 @@ pub fn not_read_only(method: &str) -> ! {
 /// # Panics
 /// Always, because ids come from the schema of this build.
 pub fn no_such_method(method: MethodId, schema: &Schema) -> ! {
-    panic!("{} has {} methods, but none with id {}", schema.service, schema.methods.len(), method.0)
+    panic!("the generated code lacks the method {}", schema.info(method).name)
 }
 
 /// A message of an event with fields that older versions of `apply` do not know.

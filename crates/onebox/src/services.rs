@@ -76,6 +76,7 @@ impl Services {
     fn serve(self, arguments: &ArgMatches) -> Result<ExitCode, String> {
         let mut settings = binary::read_settings(Some(arguments))?;
         logging::start(&settings)?;
+        crate::functions::configure_for_nodes(&settings);
         let schemas: Vec<&Schema> =
             self.services.iter().map(|binary| binary.service.schema()).collect();
         let port = SharedPort::new(schemas);

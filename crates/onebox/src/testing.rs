@@ -32,11 +32,7 @@ pub fn check_specs(service: impl Service) {
     let service: Arc<dyn Service> = Arc::new(service);
     let (catalogue, mut specs) = (Catalogue::new(service.schema()), service.specs());
     specs.extend(spec_files(&catalogue).unwrap_or_else(|why| panic!("{why}")));
-    require_distinct(&specs).unwrap_or_else(|why| panic!("{why}"));
-    let verdicts =
-        run_specs(&service, &specs, Modes::All, cores()).unwrap_or_else(|fault| panic!("{fault}"));
-    let report = spec_report::to_text(&catalogue, &specs, &verdicts, Colours::none());
-    assert!(verdicts.iter().all(Result::is_ok), "\n{report}");
+    require_passed(&service, &catalogue, &specs);
     let failures = failures_with_older_versions(&service, &specs);
     let failures = failures.unwrap_or_else(|fault| panic!("{fault}"));
     assert!(
@@ -45,6 +41,33 @@ pub fn check_specs(service: impl Service) {
         failures.join("\n")
     );
     check_apply(&service).unwrap_or_else(|why| panic!("\n{why}"));
+}
+
+/// Runs specs with a WebAssembly module, like `spec --function`. `specs` is the text of a file of
+/// specs. If it is empty, the service's own specs of the module's methods run.
+///
+/// # Panics
+/// If the module is invalid, if there is no spec, or if a spec fails.
+#[cfg(feature = "functions")]
+pub fn check_function(service: impl Service, module: &[u8], specs: &str) {
+    let service = crate::functions::with_module(Arc::new(service), module, None);
+    let service = service.unwrap_or_else(|why| panic!("cannot use the module: {why}"));
+    let (catalogue, mut own) = (Catalogue::new(service.schema()), service.specs());
+    own.retain(|spec| service.methods().contains(&spec.method));
+    let specs = match specs {
+        "" => own,
+        text => text::parse(&catalogue, text).unwrap_or_else(|why| panic!("{why}")),
+    };
+    assert!(!specs.is_empty(), "no spec calls a method of the module");
+    require_passed(&(Arc::new(service) as Arc<dyn Service>), &catalogue, &specs);
+}
+
+fn require_passed(service: &Arc<dyn Service>, catalogue: &Catalogue, specs: &[Spec]) {
+    require_distinct(specs).unwrap_or_else(|why| panic!("{why}"));
+    let verdicts =
+        run_specs(service, specs, Modes::All, cores()).unwrap_or_else(|fault| panic!("{fault}"));
+    let report = spec_report::to_text(catalogue, specs, &verdicts, Colours::none());
+    assert!(verdicts.iter().all(Result::is_ok), "\n{report}");
 }
 
 /// Returns the methods, events and refusals of the schema that no spec covers. A test can require

@@ -45,7 +45,11 @@ impl Running {
             .arg(data)
             .arg("--stop-at-end-of-input")
             .env("ONEBOX_LOG_FORMAT", "json")
-            .env("ONEBOX_LOG_LEVEL", "warn,onebox_node::node=info,onebox_gateway=debug")
+            .env(
+                "ONEBOX_LOG_LEVEL",
+                "warn,onebox_node::node=info,onebox::functions=info,onebox_gateway=debug",
+            )
+            .env("ONEBOX_INTERPRET_FUNCTIONS", "true")
             .stdin(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
@@ -144,6 +148,7 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, String>>) {
             "INFO" if message.starts_with("serving ") => {
                 let _ = started.send(Ok(field("address").to_owned()));
             }
+            "INFO" if field("trace_of") == "function" => print(message),
             "WARN" | "ERROR" => {
                 let detail = field("detail");
                 let separator = if detail.is_empty() { "" } else { ": " };

@@ -34,6 +34,8 @@ static METHODS: &[MethodInfo] = &[
         routes: &[Route { verb: Verb::Post, path: "/v1/shelves/{shelf}:put", body: true }],
         request: "shop.v1.PutItemRequest",
         response: "shop.v1.PutItemResponse",
+        limits: &onebox_service::MethodLimits::DEFAULT,
+        function: None,
     },
     MethodInfo {
         name: "GetShelf",
@@ -42,6 +44,8 @@ static METHODS: &[MethodInfo] = &[
         routes: &[Route { verb: Verb::Get, path: "/v1/shelves/{shelf}", body: false }],
         request: "shop.v1.GetShelfRequest",
         response: "shop.v1.GetShelfResponse",
+        limits: &onebox_service::MethodLimits::DEFAULT,
+        function: None,
     },
 ];
 

@@ -25,6 +25,16 @@ pub(super) const STEP_INTERVAL: Duration = Duration::from_millis(200);
 /// The work of all recorders in one step. Recorders skip the remaining requests.
 pub(super) const STEP_BYTES_MAX: usize = 1 << 20;
 
+/// The wait for the leader of one partition. The command line abandons an attempt after 5 s.
+pub(super) const FUNCTION_COMMAND_TIME_MAX: Duration = Duration::from_secs(3);
+pub(super) const MODULE_NAME_BYTES_MAX: usize = 100;
+/// The fuel of a batch function on a node. It limits the time for which the function holds a view.
+pub(super) const BATCH_FUEL_MAX: u64 = 20_000_000_000;
+pub(super) const BATCH_OUTPUT_BYTES_MAX: usize = 8 << 20;
+/// A batch function that reads rows ends if its caller does not poll for this time. The node then
+/// also drops the output.
+pub(super) const BATCH_POLL_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
 /// The wait for the report of another node.
 pub(super) const REPORT_TIME_MAX: Duration = Duration::from_secs(2);
 pub(super) const LAG_ENTRIES_MAX: u64 = 1_000;

@@ -11,7 +11,7 @@ use std::time::Instant;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
-use onebox_service::{Bytes, EventId, Refusal, TenantId, Time, execute};
+use onebox_service::{Bytes, EventId, Refusal, TenantId, Time, canvas, execute};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 
@@ -140,7 +140,9 @@ impl Step {
             let events: Vec<_> = events.map(|event| (event.id, event.data.to_vec())).collect();
             // The events of timers and messages write no table of the service.
             let own = events.iter().map(|(id, data)| (*id, &data[..]));
-            let own = own.filter(|(id, _)| service.schema().events.iter().any(|it| it.id == *id));
+            let own = own.filter(|(id, _)| {
+                canvas::is_event(*id) || service.schema().events.iter().any(|it| it.id == *id)
+            });
             let (tenant, time) = (record.tenant, entry.header.time);
             execute::apply(service, own, &mut self.state, tenant, time).ok()?;
             let request = match record.session {

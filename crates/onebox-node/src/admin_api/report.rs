@@ -1,7 +1,7 @@
 //! Collects the condition of all members over the existing peer connections. A report needs neither
 //! the disk nor the replica, so a node with a hanging disk still sends it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -28,6 +28,8 @@ pub(crate) struct Report {
     pub(super) connected: Vec<String>,
     /// One for each partition.
     pub(super) replicas: Vec<Replica>,
+    /// The state of the compilation of each stored module.
+    pub(super) modules: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -171,6 +173,7 @@ impl Report {
             clock_micros: wall_clock(),
             connected: connected.map(|peer| name(peer.node)).collect(),
             replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
+            modules: lock(&partitions.module_states).clone(),
         }
     }
 

@@ -88,6 +88,9 @@ impl PartitionHandle {
             Some(RequestBody::Migrate(command)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Migrate(token, command.into())))
             }
+            Some(RequestBody::Function(command)) => {
+                self.submit_for_peer(responder, |token| Ok(Input::Function(token, command)))
+            }
             Some(RequestBody::Move(command)) => {
                 self.submit_for_peer(responder, |token| Ok(Input::Move(token, command)))
             }

@@ -14,6 +14,7 @@ use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
 };
+use onebox_service::function::registry::FunctionCommand;
 use onebox_service::usage::{QuotaChange, UsageQuery};
 use onebox_service::{Caller, Code, Schema, Time};
 use onebox_store::LogIndex;
@@ -118,7 +119,7 @@ pub(crate) struct PeerRequest {
     pub(crate) partition: u32,
     #[prost(
         oneof = "RequestBody",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26"
     )]
     pub(crate) body: Option<RequestBody>,
 }
@@ -169,6 +170,8 @@ pub(crate) enum RequestBody {
     Erasure(ErasureCommand),
     #[prost(message, tag = "25")]
     Migrate(MigrationCommand),
+    #[prost(message, tag = "26")]
+    Function(Box<FunctionCommand>),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

@@ -12,6 +12,7 @@ use onebox_service::{
     Bytes, Failure, Fault, Keyspace, KeyspaceMut, Schema, Service, TableInfo, TenantId,
     added_index, execute,
 };
+use onebox_service::{EventId, canvas};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::entry::{Entry, RecordKind};
@@ -104,7 +105,8 @@ impl<'s> EventReplay<'s> {
         let context = |event: &StreamEvent| (event.time(), event.version());
         for events in events.chunk_by(|left, right| context(left) == context(right)) {
             let (time, version) = context(&events[0]);
-            let events = events.iter().filter(|event| event.id().0 < PLATFORM_EVENT_ID_MIN);
+            let writes_tables = |id: EventId| id.0 < PLATFORM_EVENT_ID_MIN || canvas::is_event(id);
+            let events = events.iter().filter(|event| writes_tables(event.id()));
             let mut events = events.map(|event| (event.id(), event.data())).peekable();
             if events.peek().is_some() {
                 self.select_version(space, tenant, version).map_err(Failure::Fault)?;

@@ -243,7 +243,7 @@ impl Executor {
             Err(Failure::Bug(bug)) => {
                 return refuse(Code::Internal, format!("the code for {name} failed: {bug}"));
             }
-            Err(Failure::Refused(refusal)) if refusal.code == Code::Unavailable => {
+            Err(Failure::Refused(refusal)) if refusal.is_temporary() => {
                 return refuse(refusal.code, refusal.message);
             }
             Err(Failure::Refused(refusal)) => {

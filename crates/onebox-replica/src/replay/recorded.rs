@@ -93,10 +93,14 @@ impl<'r> Recorded<'r> {
         }
     }
 
-    /// Returns true if the watchdog or the size limit of replies may have caused the result.
+    /// Returns true if the watchdog, a compilation or the size limit of replies may have caused the
+    /// result.
     pub(super) fn was_interrupted(&self) -> bool {
         match &self.result {
-            Err(Refused::Timer(failed)) => failed.code == Code::Internal as i32,
+            Err(Refused::Timer(failed)) => {
+                failed.code == Code::Internal as i32
+                    || failed.message == onebox_service::function::COMPILING
+            }
             Err(Refused::Message(refused)) => refused.refusal == Code::ResourceExhausted.name(),
             Err(Refused::Sample(_)) | Ok(_) => false,
         }

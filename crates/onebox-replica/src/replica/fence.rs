@@ -23,6 +23,7 @@ impl Replica {
         | Input::Move(token, _)
         | Input::Migrate(token, _)
         | Input::SetApiKey(token, _)
+        | Input::Function(token, _)
         | Input::ChangeQuota(token, _)
         | Input::Erasure(token, ErasureCommand { begins: true, .. })
         | Input::TimerCommand(token, _)) = *input

@@ -113,6 +113,6 @@ impl Replica {
     }
 }
 
-fn done(response: &impl Message) -> Reply {
+pub(super) fn done(response: &impl Message) -> Reply {
     Reply::Done { response: response.encode_to_vec(), repeated: false }
 }

@@ -113,7 +113,16 @@ impl<const REBUILDS: bool> Apply for Written<REBUILDS> {
 
 const fn table<R: Row>() -> TableInfo {
     let (id, name, lifetime) = (R::TABLE, R::NAME, R::LIFETIME);
-    TableInfo { id, name, row: "", key: &[], indexes: &[], added_indexes: &[], lifetime }
+    TableInfo {
+        id,
+        name,
+        row: "",
+        key: &[],
+        indexes: &[],
+        added_indexes: &[],
+        lifetime,
+        is_canvas: false,
+    }
 }
 
 static CONVERTING: Schema =

@@ -326,6 +326,8 @@ const fn method(name: &'static str, read_only: bool) -> MethodInfo {
         routes: &[],
         request: "Request",
         response: "Response",
+        limits: &onebox_service::MethodLimits::DEFAULT,
+        function: None,
     }
 }
 

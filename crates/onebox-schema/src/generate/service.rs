@@ -223,7 +223,7 @@ fn versions_text(versions: (u32, u32)) -> String {
 }
 
 fn schema_text(model: &Model, draft: u32) -> String {
-    let methods: String = model.methods.iter().map(method_info).collect();
+    let methods: String = model.methods.iter().map(|method| method_info(model, method)).collect();
     let events: String = model
         .events
         .iter()
@@ -260,7 +260,7 @@ fn schema_text(model: &Model, draft: u32) -> String {
     )
 }
 
-fn method_info(method: &Method) -> String {
+fn method_info(model: &Model, method: &Method) -> String {
     let routes: String = method
         .routes
         .iter()
@@ -275,12 +275,14 @@ fn method_info(method: &Method) -> String {
         .collect();
     format!(
         "onebox_private::MethodInfo {{ name: {:?}, read_only: {}, allow: &{:?}, routes: &[{routes}], \
-         request: {:?}, response: {:?} }},\n",
+         request: {:?}, response: {:?}, limits: {}, function: {} }},\n",
         method.descriptor.name(),
         method.read_only,
         method.allow,
         method.descriptor.input().full_name(),
         method.descriptor.output().full_name(),
+        super::functions::limits(method),
+        super::functions::info(model, method),
     )
 }
 
@@ -296,12 +298,13 @@ fn table_info(table: &Table) -> String {
     format!(
         "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: &[{}], \
          added_indexes: <{row} as onebox_private::Row>::ADDED_INDEXES, lifetime: <{row} as \
-         onebox_private::Row>::LIFETIME }},\n",
+         onebox_private::Row>::LIFETIME, is_canvas: {} }},\n",
         table.id,
         table.name,
         table.row.full_name(),
         field_infos(&table.key),
         table.indexes.iter().map(index).collect::<String>(),
+        table.is_canvas,
         row = table.row.name(),
     )
 }

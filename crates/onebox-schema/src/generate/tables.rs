@@ -10,6 +10,10 @@ pub(crate) fn text(model: &Model) -> String {
     let mut methods = String::new();
     for table in &model.tables {
         text.push_str(&row_text(model, table));
+        if table.is_canvas {
+            let _ = writeln!(text, "impl onebox_private::Canvas for {} {{}}", table.row.name());
+            continue;
+        }
         text.push_str(&accessor_text(table));
         let accessor = names::accessor(&table.name);
         let _ = writeln!(

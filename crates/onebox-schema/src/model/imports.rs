@@ -28,11 +28,11 @@ pub(super) fn followed_service(method: &MethodDescriptor) -> Result<Option<Strin
     };
     let problem = if options::event(&input).is_none() {
         "the message is not an event; follow an event, or declare a request in this package"
-    } else if options::read_only(method) {
+    } else if options::method(method).read_only {
         "the method is read-only; remove `read_only`"
     } else if options::http(method).is_some() {
         "the method has an HTTP route; remove `google.api.http`"
-    } else if !options::allow(method).is_empty() {
+    } else if !options::method(method).allow.is_empty() {
         "only the followed service may call the method; remove `allow`"
     } else {
         return Ok(Some(service));

@@ -14,9 +14,21 @@ const KEY_FIELDS_MAX: usize = 12;
 /// Larger ids belong to the scratch tables of migrations.
 const TABLE_ID_MAX: u32 = (1 << 31) - 2;
 /// Methods of `Tx`, `Reader` and `Rows`. A table accessor with the same name would conflict.
-const RESERVED_TABLE_NAMES: [&str; 12] = [
-    "get", "scan", "now", "tenant", "version", "put", "delete", "apply", "record", "new_id",
-    "random", "as_read",
+const RESERVED_TABLE_NAMES: [&str; 14] = [
+    "get",
+    "scan",
+    "now",
+    "tenant",
+    "version",
+    "put",
+    "delete",
+    "apply",
+    "record",
+    "new_id",
+    "random",
+    "as_read",
+    "canvas",
+    "canvas_mut",
 ];
 /// Methods of every generated table accessor.
 const RESERVED_INDEX_NAMES: [&str; 4] = ["get", "all", "new", "range"];
@@ -69,7 +81,7 @@ pub(crate) fn read(
 
 fn read_one(
     row: &MessageDescriptor,
-    options: TableOptions,
+    mut options: TableOptions,
     newest_version: u32,
 ) -> Result<Table, String> {
     if options.id == 0 {
@@ -96,6 +108,10 @@ fn read_one(
             "the name `{}` is reserved for onebox; choose another name",
             options.name
         ));
+    }
+    if options.canvas {
+        check_canvas(row, &options)?;
+        options.key = vec!["page".to_owned()];
     }
     if options.key.is_empty() {
         return Err(
@@ -143,8 +159,22 @@ fn read_one(
         _ => return Err("it has rebuilt_in_version and converted_from; remove one".to_owned()),
     };
     let replaced_in = Some(options.replaced_in_version).filter(|version| *version > 0);
-    let (id, name) = (options.id, options.name);
-    Ok(Table { id, name, row: row.clone(), key, indexes, origin, replaced_in })
+    let (id, name, is_canvas) = (options.id, options.name, options.canvas);
+    Ok(Table { id, name, row: row.clone(), key, indexes, origin, replaced_in, is_canvas })
+}
+
+fn check_canvas(row: &MessageDescriptor, options: &TableOptions) -> Result<(), String> {
+    let (id, name) = (options.id, options.name.clone());
+    if *options != (TableOptions { id, name, canvas: true, ..TableOptions::default() }) {
+        return Err("a canvas has only an id and a name; remove its other options".to_owned());
+    }
+    let is_plain = row.fields().all(|field| is_singular(&field) && !is_optional(&field));
+    let fields = row.fields().map(|field| (field.number(), field.name().to_owned(), field.kind()));
+    let expected = [(1, "page".to_owned(), Kind::Uint64), (2, "data".to_owned(), Kind::Bytes)];
+    if is_plain && fields.eq(expected) {
+        return Ok(());
+    }
+    Err("a canvas has exactly the fields `uint64 page = 1;` and `bytes data = 2;`".to_owned())
 }
 
 fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {

@@ -295,7 +295,16 @@ where
 static SCHEMA: Schema = Schema {
     name: "fixture",
     service: "fixture.v1.Fixture",
-    methods: &[],
+    methods: &[onebox_service::MethodInfo {
+        name: "Run",
+        read_only: false,
+        allow: &[],
+        routes: &[],
+        request: "",
+        response: "",
+        limits: &onebox_service::MethodLimits::DEFAULT,
+        function: None,
+    }],
     events: &[EventInfo { id: EventId(5), name: "Changed" }],
     refusals: &[],
     tables: &[],

@@ -28,6 +28,7 @@ pub(super) const fn info<R: Row>() -> TableInfo {
         indexes: &[],
         added_indexes,
         lifetime,
+        is_canvas: false,
     }
 }
 

@@ -11,11 +11,13 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
 use onebox_service::{Service, Spec};
-use onebox_spec::{Catalogue, Modes, coverage, page, text};
+use onebox_spec::{Catalogue, Modes, Runner, SpecResult, coverage, page, text};
 
+use crate::commands::function::read_module;
 use crate::commands::run_specs::{cores, run_specs};
 use crate::commands::terminal::{Colours, print};
 use crate::commands::{remote_specs, spec_bench, spec_report};
+use crate::functions;
 
 pub(crate) fn command() -> Command {
     let flag = |name: &'static str, help: &'static str| {
@@ -63,6 +65,19 @@ pub(crate) fn command() -> Command {
             "Runs the specs on another implementation of the service, which serves onebox.spec.v1 \
              at this URL",
         ))
+        .arg(
+            value(
+                "function",
+                "FILE",
+                "Runs the specs with this WebAssembly module [default specs: those of its methods]",
+            )
+            .conflicts_with("against"),
+        )
+        .arg(
+            flag("trace", "Interprets the module, and prints each row and page that it touches")
+                .requires("function")
+                .conflicts_with("form"),
+        )
         .arg(flag("plain", "Runs each spec only as written"))
         .arg(
             value("jobs", "N", "Number of threads [default: one per core]")
@@ -72,7 +87,11 @@ pub(crate) fn command() -> Command {
 
 pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<ExitCode, String> {
     let catalogue = Catalogue::new(service.schema());
-    let specs = select_specs(service, &catalogue, arguments)?;
+    let mut specs = select_specs(service, &catalogue, arguments)?;
+    let service = &match arguments.get_one::<String>("function") {
+        Some(file) => with_function(service, file, &mut specs, arguments)?,
+        None => Arc::clone(service),
+    };
     if arguments.get_flag("text") {
         print(&text::print_all(&catalogue, &specs))?;
         return Ok(ExitCode::SUCCESS);
@@ -88,6 +107,7 @@ pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<
     }
     let verdicts = match arguments.get_one::<String>("against") {
         Some(url) => remote_specs::run(&catalogue, &specs, url)?,
+        None if arguments.get_flag("trace") => run_traced(service, &specs)?,
         None => {
             let modes = if arguments.get_flag("plain") { Modes::PlainOnly } else { Modes::All };
             run_specs(service, &specs, modes, jobs).map_err(|fault| fault.to_string())?
@@ -97,7 +117,8 @@ pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<
         true => spec_report::to_json(&catalogue, &specs, &verdicts),
         false => spec_report::to_text(&catalogue, &specs, &verdicts, Colours::of_stdout()),
     };
-    let are_all = ["filter", "from", "against"].iter().all(|name| !arguments.contains_id(name));
+    let are_all =
+        ["filter", "from", "against", "function"].iter().all(|name| !arguments.contains_id(name));
     if are_all && !arguments.get_flag("json") {
         for what in coverage::uncovered(&catalogue, &specs) {
             print(&format!("no spec covers {what}\n"))?;
@@ -105,6 +126,37 @@ pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<
     }
     print(&report)?;
     Ok(if verdicts.iter().all(Result::is_ok) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns the service with a module. Keeps only those specs of the service that call the module.
+fn with_function(
+    service: &Arc<dyn Service>,
+    file: &str,
+    specs: &mut Vec<Spec>,
+    arguments: &ArgMatches,
+) -> Result<Arc<dyn Service>, String> {
+    let tracer: fn(&str) = |trace| eprintln!("{trace}");
+    let (code, tracer) =
+        (read_module(file.as_ref())?, arguments.get_flag("trace").then_some(tracer));
+    let service = functions::with_module(Arc::clone(service), &code, tracer);
+    let service = service.map_err(|reason| format!("cannot use {file}: {reason}"))?;
+    if !arguments.contains_id("from") {
+        specs.retain(|spec| service.methods().contains(&spec.method));
+    }
+    if specs.is_empty() {
+        return Err(format!("no spec calls a method of {file}; name a file of specs with --from"));
+    }
+    Ok(Arc::new(service))
+}
+
+/// Runs each spec once, and prints its name before its traces.
+fn run_traced(service: &Arc<dyn Service>, specs: &[Spec]) -> Result<Vec<SpecResult>, String> {
+    let mut runner = Runner::new(Arc::clone(service)).map_err(|fault| fault.to_string())?;
+    let run = |spec: &Spec| {
+        eprintln!("\nSPEC {}", spec.name);
+        runner.run(spec, Modes::PlainOnly)
+    };
+    Ok(specs.iter().map(run).collect())
 }
 
 /// Returns the specs of the service or of a file that match the filter.

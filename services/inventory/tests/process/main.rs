@@ -26,6 +26,7 @@ mod erasure;
 mod events;
 mod fill;
 mod full_disk;
+mod functions;
 mod gateway_nodes;
 mod headers;
 mod history;

@@ -54,6 +54,7 @@ fn catalogue(fields: &str, tables: &[&'static str]) -> Catalogue {
         indexes: &[],
         added_indexes: &[],
         lifetime: onebox_service::Lifetime::UNLIMITED,
+        is_canvas: false,
     };
     Catalogue::new(Box::leak(Box::new(Schema {
         name: "test",

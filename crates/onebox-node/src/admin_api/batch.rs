@@ -1,0 +1,141 @@
+//! The operation `batch`: runs a read-only function on a frozen view of one tenant.
+//!
+//! The function runs on a thread of its own. The caller chooses the name of the run, and polls for
+//! its output. A node has one run at a time.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use onebox_gateway::AdminRequest;
+use onebox_service::function::{self, Batch, Output};
+use onebox_service::{Code, Outcome, Refusal};
+use serde_json::{Value, json};
+
+use super::limits::{BATCH_FUEL_MAX, BATCH_OUTPUT_BYTES_MAX, BATCH_POLL_INTERVAL_MAX};
+use super::{AdminApi, invalid, rejected, view_of};
+use crate::backend::find_tenant;
+use crate::peers::lock;
+
+/// The rows between two updates of a run's progress.
+const PROGRESS_ROWS: u64 = 1_024;
+
+/// The current or the last run of a batch function.
+pub(super) struct Run {
+    name: String,
+    rows: u64,
+    output: Vec<u8>,
+    polled_at: Instant,
+    /// `None` while the function runs.
+    result: Option<Result<(), String>>,
+}
+
+impl AdminApi {
+    pub(super) async fn batch(&self, request: &AdminRequest) -> Outcome<Value> {
+        if request.is_command {
+            self.start_batch(request).await?;
+        }
+        let mut run = lock(&self.batch);
+        let run = run.as_mut().filter(|run| run.name == request.get("run")).ok_or_else(|| {
+            let message = "this node has no such run; use the node that has started the run";
+            Refusal::platform(Code::NotFound, message)
+        })?;
+        run.polled_at = Instant::now();
+        let from = request.get("from").parse().unwrap_or(0);
+        Ok(json!({
+            "rows": run.rows,
+            "output": STANDARD.encode(run.output.get(from..).unwrap_or_default()),
+            "hasEnded": run.result.is_some(),
+            "error": run.result.clone().and_then(Result::err),
+        }))
+    }
+
+    async fn start_batch(&self, request: &AdminRequest) -> Outcome<()> {
+        let fuel = match request.get("fuel") {
+            "" => Some(BATCH_FUEL_MAX),
+            fuel => fuel.parse().ok().filter(|fuel| *fuel <= BATCH_FUEL_MAX),
+        };
+        let fuel = fuel.ok_or_else(|| {
+            invalid(format!("a node grants up to {BATCH_FUEL_MAX} units of fuel; use --offline"))
+        })?;
+        let (_, program) = self.compile(request).await?;
+        let (handle, tenant) = find_tenant(&self.partitions, &request.tenant).await?;
+        let (view, name) = (view_of(&handle)?, request.get("run").to_owned());
+        let mut current = lock(&self.batch);
+        match &*current {
+            Some(run) if run.name == name => return Ok(()),
+            Some(Run { result: None, .. }) => {
+                return Err(rejected("another batch function runs on this node; use another node"));
+            }
+            Some(_) | None => {}
+        }
+        let (service, input) = (Arc::clone(handle.service()), request.get("input").to_owned());
+        let mut progress = Progress { run: Arc::clone(&self.batch), rows: 0 };
+        let thread = std::thread::Builder::new().name("batch".to_owned()).spawn(move || {
+            let (now, input) = (view.position().time, input.as_bytes());
+            let batch = Batch { program: &*program, tenant, now, input, fuel };
+            let result = function::run_batch(&*service, &view, batch, &mut progress);
+            drop(view);
+            let name = progress.update(|run| {
+                run.result = Some(result);
+                run.name.clone()
+            });
+            forget_when_abandoned(&progress.run, &name);
+        });
+        thread.map_err(|error| rejected(format!("cannot start a thread: {error}")))?;
+        let polled_at = Instant::now();
+        *current = Some(Run { name, rows: 0, output: Vec::new(), polled_at, result: None });
+        Ok(())
+    }
+}
+
+/// Drops the output of a run that has ended, because it contains data of a tenant.
+fn forget_when_abandoned(current: &Mutex<Option<Run>>, name: &str) {
+    while lock(current).as_ref().is_some_and(|run| run.name == name) {
+        std::thread::sleep(Duration::from_secs(1));
+        lock(current).take_if(|run| run.name == name && run.is_abandoned());
+    }
+}
+
+impl Run {
+    fn is_abandoned(&self) -> bool {
+        self.polled_at.elapsed() > BATCH_POLL_INTERVAL_MAX
+    }
+}
+
+struct Progress {
+    run: Arc<Mutex<Option<Run>>>,
+    rows: u64,
+}
+
+impl Progress {
+    fn update<T>(&self, update: impl FnOnce(&mut Run) -> T) -> T {
+        let mut run = lock(&self.run);
+        let run = run.as_mut().expect("a run exists before its function runs");
+        run.rows = self.rows;
+        update(run)
+    }
+}
+
+impl Output for Progress {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.update(|run| {
+            if run.output.len() + bytes.len() > BATCH_OUTPUT_BYTES_MAX {
+                return Err(format!(
+                    "its output exceeds {BATCH_OUTPUT_BYTES_MAX} bytes; use --offline"
+                ));
+            }
+            run.output.extend_from_slice(bytes);
+            Ok(())
+        })
+    }
+
+    fn count_row(&mut self) -> Result<(), String> {
+        self.rows += 1;
+        match self.rows.is_multiple_of(PROGRESS_ROWS) && self.update(|run| run.is_abandoned()) {
+            true => Err("its caller has stopped polling".to_owned()),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! A module serves its methods from the record that activates it to the record that replaces it. No
+//! acknowledged command is lost, and no late command undoes a newer one.
+//!
+//! The checker derives the module of each method from the log alone, and passes it to the
+//! workloads. Their models then expect the results of this module.
+
+use onebox_service::function::ModuleId;
+use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
+use prost::Message;
+
+use super::Violation;
+use crate::functions::methods_of;
+use crate::workload::Workload;
+
+const NAME: &str = "functions switch in the log";
+
+#[derive(Default)]
+pub(crate) struct ActiveModules {
+    /// Positions in [`Workload::modules`], in the order of their activation.
+    active: Vec<usize>,
+    pub(crate) revision: u64,
+}
+
+impl ActiveModules {
+    /// Adds a committed command.
+    pub(crate) fn add(
+        &mut self,
+        command: &[u8],
+        workloads: &mut [Box<dyn Workload>],
+    ) -> Result<(), Violation> {
+        let command = FunctionCommand::decode(command).expect("the operator has encoded it");
+        if command.verb() == Verb::Store {
+            return Ok(());
+        }
+        if command.revision != self.revision {
+            let (sent, current) = (command.revision, self.revision);
+            return Err((NAME, format!("a command of revision {sent} took effect at {current}")));
+        }
+        self.revision += 1;
+        let (schema, modules) = (workloads[0].service().schema(), workloads[0].modules());
+        let changed = modules.iter().position(|code| ModuleId::of(code) == command.module.id());
+        let changed = changed.expect("the operator pushes only the modules of the workload");
+        self.active.retain(|module| *module != changed);
+        self.active.extend((command.verb() == Verb::Activate).then_some(changed));
+        for method in methods_of(schema, modules[changed]) {
+            let exports = |module: &usize| methods_of(schema, modules[*module]).contains(&method);
+            let module = self.active.iter().copied().rfind(exports);
+            workloads.iter_mut().for_each(|workload| workload.set_module(method, module));
+        }
+        Ok(())
+    }
+
+    /// Checks the response to a command that was sent at the revision `oldest`.
+    pub(crate) fn check_reported(&self, registry: &Registry, oldest: u64) -> Result<(), Violation> {
+        let (reported, possible) = (registry.revision, oldest..=self.revision);
+        if possible.contains(&reported) {
+            return Ok(());
+        }
+        Err((NAME, format!("a leader reported revision {reported}, and not one of {possible:?}")))
+    }
+}
