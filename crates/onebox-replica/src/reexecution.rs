@@ -7,8 +7,9 @@
 use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::buggify::buggify;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::function::registry::{self, Registry};
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
-use onebox_service::{Fault, TenantId, Time, function};
+use onebox_service::{Fault, Keyspace, Schema, TenantId, Time, function};
 use prost::Message;
 
 use crate::confirmation::RequestHashes;
@@ -147,18 +148,26 @@ fn find_difference(
     let id = RequestId { session, sequence, not_after: now };
     let (service, state) = (&*executor.service, &mut executor.state);
     let (savepoint, mut events) = (state.savepoint(), RecordedEvents::default());
-    executor.running.begin(&tenant_name, schema.info(method).name, private.request, Some(id));
-    let result = match &timer {
-        Some(timer) => execute::fire(service, method, timer, state, &context, &mut events),
-        None => execute::execute(service, method, private.request, state, &context, &mut events),
+    let result = loop {
+        executor.running.begin(&tenant_name, schema.info(method).name, private.request, Some(id));
+        let result = match &timer {
+            Some(timer) => execute::fire(service, method, timer, state, &context, &mut events),
+            None => {
+                execute::execute(service, method, private.request, state, &context, &mut events)
+            }
+        };
+        executor.running.end();
+        state.rollback_to(savepoint);
+        match &result {
+            Err(Failure::Refused(refusal)) if function::is_compiling(refusal) => {
+                compile_function(schema, record.method, state)?;
+            }
+            Ok(_) | Err(_) => break result,
+        }
     };
-    executor.running.end();
-    state.rollback_to(savepoint);
     let logged = private.events().map(|event| (event.id, event.data));
     Ok(match result {
         Err(Failure::Fault(fault)) => return Err(fault),
-        // This replica cannot verify the request yet, like a replica with another build.
-        Err(Failure::Refused(refusal)) if function::is_compiling(&refusal) => None,
         Err(Failure::Refused(_)) => Some("the feature refuses the request"),
         Err(Failure::Bug(_)) => Some("the feature panics"),
         Ok(_) if !events.iter().eq(logged) => Some("the events differ"),
@@ -166,6 +175,16 @@ fn find_difference(
         Ok(response) if !is_timer && response != private.response => Some("the response differs"),
         Ok(_) => None,
     })
+}
+
+/// Compiles the active module of a method. The follower waits for the compilation, because it would
+/// otherwise confirm a result that it has not checked.
+fn compile_function(schema: &Schema, method: &str, space: &dyn Keyspace) -> Result<(), Fault> {
+    let id = Registry::read(space)?.serving()[method];
+    let runtime = function::runtime(schema).expect("only a runtime can lack a module");
+    // The next execution reports a failed compilation.
+    let _ = runtime.compile(&registry::code(space, id)?);
+    Ok(())
 }
 
 /// Returns the timer that the first event of a record names.
