@@ -2,6 +2,8 @@
 //! others must serve requests. Then the broken machines are repaired, and must catch up while clients
 //! continue.
 
+use onebox_replica::replica::LEADER_MEMORY_FAILS;
+use onebox_service::buggify;
 use onebox_store::LogIndex;
 
 use crate::faults::Fault;
@@ -33,6 +35,9 @@ impl Simulation {
             return false;
         }
         count.0 += 1;
+        // A leader with a wrong state would be a further broken machine. The leader cannot prevent
+        // this itself, because a machine with a hanging disk still looks reachable.
+        buggify::disable(LEADER_MEMORY_FAILS);
         let mut random = Random::stream(self.options.seed, "broken minority", 0);
         let mut working: Vec<usize> = (0..self.machines.len()).collect();
         for _ in 0..=random.index(minority_max) {
