@@ -238,8 +238,10 @@ fn to_raw(number: Number, value: &str) -> String {
     match number.primitive {
         Primitive::F32 => format!("<u64>reinterpret<u32>({value})"),
         Primitive::F64 => format!("reinterpret<u64>({value})"),
-        _ if number.is_zigzag => format!("zigzag({value})"),
+        Primitive::I32 | Primitive::I64 if number.is_zigzag => format!("zigzag({value})"),
         Primitive::I32 => format!("<u64><i64>{value}"),
-        _ => format!("<u64>{value}"),
+        Primitive::Bool | Primitive::I64 | Primitive::U32 | Primitive::U64 => {
+            format!("<u64>{value}")
+        }
     }
 }

@@ -248,8 +248,10 @@ fn from_raw(number: Number, raw: &str) -> String {
     match number.primitive {
         Primitive::F32 => format!("OB_CAST(uint32_t, float, {raw})"),
         Primitive::F64 => format!("OB_CAST(uint64_t, double, {raw})"),
-        _ if number.is_zigzag => format!("ob_unzigzag({raw})"),
-        _ => raw.to_owned(),
+        Primitive::I32 | Primitive::I64 if number.is_zigzag => format!("ob_unzigzag({raw})"),
+        Primitive::Bool | Primitive::I32 | Primitive::I64 | Primitive::U32 | Primitive::U64 => {
+            raw.to_owned()
+        }
     }
 }
 
@@ -257,7 +259,9 @@ fn to_raw(number: Number, value: &str) -> String {
     match number.primitive {
         Primitive::F32 => format!("OB_CAST(float, uint32_t, {value})"),
         Primitive::F64 => format!("OB_CAST(double, uint64_t, {value})"),
-        _ if number.is_zigzag => format!("ob_zigzag({value})"),
-        _ => value.to_owned(),
+        Primitive::I32 | Primitive::I64 if number.is_zigzag => format!("ob_zigzag({value})"),
+        Primitive::Bool | Primitive::I32 | Primitive::I64 | Primitive::U32 | Primitive::U64 => {
+            value.to_owned()
+        }
     }
 }

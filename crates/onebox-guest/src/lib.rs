@@ -70,10 +70,11 @@ pub fn files(
     entry: &Entry,
     name: &str,
 ) -> Result<Vec<File>, String> {
-    let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
-    if name.is_empty() || name.starts_with('-') || !name.chars().all(is_plain) {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    if !name.starts_with(|c: char| c.is_ascii_alphabetic()) || !name.chars().all(is_plain) {
         return Err(format!(
-            "cannot name a module {name:?}: use letters, digits, `-`, `_` and `.`"
+            "cannot name a module {name:?}: begin with a letter, and use letters, digits, `-` \
+             and `_`"
         ));
     }
     let model = Model::read(descriptors, service)?;

@@ -221,7 +221,11 @@ fn from_raw(number: Number, raw: &str) -> String {
 fn to_raw(number: Number, value: &str) -> String {
     match number.primitive {
         Primitive::F32 | Primitive::F64 => format!("{value}.to_bits() as u64"),
-        _ if number.is_zigzag => format!("wire::zigzag({value} as i64)"),
-        _ => format!("{value} as u64"),
+        Primitive::I32 | Primitive::I64 if number.is_zigzag => {
+            format!("wire::zigzag({value} as i64)")
+        }
+        Primitive::Bool | Primitive::I32 | Primitive::I64 | Primitive::U32 | Primitive::U64 => {
+            format!("{value} as u64")
+        }
     }
 }

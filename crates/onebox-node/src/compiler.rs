@@ -1,5 +1,5 @@
-//! Compiles the stored modules of all partitions in the background, so that no request waits for a
-//! compilation.
+//! Compiles the stored modules of all partitions in the background, so that the leader does not
+//! stop for a compilation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +49,8 @@ fn compile_next(partitions: &Partitions) -> bool {
     *lock(&partitions.module_states) = BTreeMap::from_iter(states);
     let is_missing = |(module, _): &(Module, _)| state(schema, module) == Ok(COMPILING);
     let Some((module, handle)) = modules.into_iter().find(is_missing) else { return false };
-    let runtime = function::runtime(schema).expect("only a runtime can lack a module");
+    let runtime = function::runtime(schema)
+        .expect("a module waits for its compilation only in a build with a runtime");
     compile(runtime, handle, module.id()).unwrap_or_else(|fault| {
         handle.report_fault(fault);
         false

@@ -181,7 +181,8 @@ fn find_difference(
 /// otherwise confirm a result that it has not checked.
 fn compile_function(schema: &Schema, method: &str, space: &dyn Keyspace) -> Result<(), Fault> {
     let id = Registry::read(space)?.serving()[method];
-    let runtime = function::runtime(schema).expect("only a runtime can lack a module");
+    let runtime = function::runtime(schema)
+        .expect("a module waits for its compilation only in a build with a runtime");
     // The next execution reports a failed compilation.
     let _ = runtime.compile(&registry::code(space, id)?);
     Ok(())

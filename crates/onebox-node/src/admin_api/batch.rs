@@ -20,6 +20,8 @@ use crate::peers::lock;
 
 /// The rows between two updates of a run's progress.
 const PROGRESS_ROWS: u64 = 1_024;
+/// The pause between two checks whether the caller of an ended run still polls.
+const ABANDONMENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The current or the last run of a batch function.
 pub(super) struct Run {
@@ -93,7 +95,7 @@ impl AdminApi {
 /// Drops the output of a run that has ended, because it contains data of a tenant.
 fn forget_when_abandoned(current: &Mutex<Option<Run>>, name: &str) {
     while lock(current).as_ref().is_some_and(|run| run.name == name) {
-        std::thread::sleep(Duration::from_secs(1));
+        std::thread::sleep(ABANDONMENT_CHECK_INTERVAL);
         lock(current).take_if(|run| run.name == name && run.is_abandoned());
     }
 }

@@ -24,7 +24,7 @@ use super::terminal::print;
 
 const PATH: &str = "/onebox/v1/admin/functions";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The wait for the compilation on all nodes that respond.
+/// The wait for the compilation on all ready nodes.
 const COMPILATION_TIME_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) fn command() -> Command {

@@ -135,6 +135,7 @@ fn functions_are_pushed_and_rolled_back_under_load_and_kills() {
             let victim = if version % 2 == 0 { cluster.leading() } else { fastrand::usize(..3) };
             let (survivor, words) = (cluster.server((victim + 1) % 3).address(), push(version));
             let pushing = scope.spawn(move || function(&words, &survivor.to_string()));
+            // The delay selects the step of the push that the kill interrupts.
             thread::sleep(Duration::from_millis(fastrand::u64(..150)));
             cluster.take(victim).kill();
             pushing.join().unwrap().unwrap();

@@ -58,11 +58,6 @@ pub(super) fn run(schema: &Schema, arguments: &ArgMatches) -> Result<(), String>
     };
     let absolute = std::path::absolute(folder).unwrap_or_default();
     let name = absolute.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
-    if !name.starts_with(|letter: char| letter.is_ascii_alphabetic()) || !name.chars().all(is_plain)
-    {
-        return Err(format!("{name:?} cannot name a module; use a folder such as `pricing`"));
-    }
     let entry = entry(schema, arguments)?;
     let files = onebox_guest::files(schema.descriptors, schema.service, language, &entry, name)?;
     let mut out = String::new();
