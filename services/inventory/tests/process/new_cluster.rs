@@ -1,10 +1,11 @@
 //! The first start of nodes, and the start of a node whose data directory is lost. Every node
 //! always starts with the same command line, and only `cluster init` creates a cluster.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use serde_json::json;
+use tokio::net::TcpSocket;
 
 use crate::client::{Connection, Reply, Request, number};
 use crate::exclusive_turn;
@@ -18,19 +19,30 @@ struct Nodes {
     clients: Vec<SocketAddr>,
     /// The addresses for other nodes.
     peers: Vec<String>,
+    _reservations: Vec<TcpSocket>,
+}
+
+/// Reserves a free port. A node can listen on the port, but Linux assigns it to no other socket.
+///
+/// The socket must not listen. A process that another test starts has a copy of every socket until
+/// its `exec`. A listening copy would accept a connection that is meant for a node, and reset it.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().expect("a socket can be created");
+    socket.set_reuseaddr(true).expect("the option exists");
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a port is free");
+    socket
 }
 
 impl Nodes {
     fn new(name: &str) -> Nodes {
-        // All ports are open at once, so that no two are the same.
-        let open: Vec<TcpListener> =
-            (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port is free")).collect();
+        let reservations: Vec<TcpSocket> = (0..6).map(|_| reserve_port()).collect();
         let ports: Vec<SocketAddr> =
-            open.iter().map(|port| port.local_addr().expect("the port is open")).collect();
+            reservations.iter().map(|port| port.local_addr().expect("the port is bound")).collect();
         Nodes {
             folder: TestFolder::new(name),
             clients: ports[..3].to_vec(),
             peers: ports[3..].iter().map(SocketAddr::to_string).collect(),
+            _reservations: reservations,
         }
     }
 
