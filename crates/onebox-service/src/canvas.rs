@@ -17,7 +17,7 @@ use crate::budget::Resource;
 use crate::keyspace::{self, pack_onto};
 use crate::mutant::mutant;
 use crate::tx::Access;
-use crate::{Apply, Code, Event, EventId, Outcome, Read, Reader, Refusal, Row, Rows, Tx};
+use crate::{Apply, Code, Event, EventId, Outcome, Read, Reader, Refusal, Rows, Tx};
 
 /// The size of a page in bytes.
 pub const PAGE_BYTES: usize = 4096;
@@ -25,7 +25,15 @@ pub const PAGE_BYTES: usize = 4096;
 pub(crate) const PAGES: u64 = 1 << 52;
 
 /// A table with the option `canvas`. Generated code implements this trait.
-pub trait Canvas: Row {}
+///
+/// A canvas does not implement [`Row`](crate::Row), because [`Rows::put`] would ignore the
+/// protection of a page.
+pub trait Canvas {
+    /// The id of the table.
+    const TABLE: u32;
+    /// The name of the table, for error messages.
+    const NAME: &'static str;
+}
 
 /// Read access to a canvas.
 pub struct CanvasReader<'a> {

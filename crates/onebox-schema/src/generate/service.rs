@@ -295,17 +295,20 @@ fn table_info(table: &Table) -> String {
             index.unique
         )
     };
+    let row = format!("<{} as onebox_private::Row>", table.row.name());
+    let (added_indexes, lifetime) = match table.is_canvas {
+        true => ("&[]".to_owned(), "onebox_private::Lifetime::UNLIMITED".to_owned()),
+        false => (format!("{row}::ADDED_INDEXES"), format!("{row}::LIFETIME")),
+    };
     format!(
         "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: &[{}], \
-         added_indexes: <{row} as onebox_private::Row>::ADDED_INDEXES, lifetime: <{row} as \
-         onebox_private::Row>::LIFETIME, is_canvas: {} }},\n",
+         added_indexes: {added_indexes}, lifetime: {lifetime}, is_canvas: {} }},\n",
         table.id,
         table.name,
         table.row.full_name(),
         field_infos(&table.key),
         table.indexes.iter().map(index).collect::<String>(),
         table.is_canvas,
-        row = table.row.name(),
     )
 }
 

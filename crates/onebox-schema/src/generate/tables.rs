@@ -9,11 +9,11 @@ pub(crate) fn text(model: &Model) -> String {
     let mut text = String::new();
     let mut methods = String::new();
     for table in &model.tables {
-        text.push_str(&row_text(model, table));
         if table.is_canvas {
-            let _ = writeln!(text, "impl onebox_private::Canvas for {} {{}}", table.row.name());
+            text.push_str(&canvas_text(table));
             continue;
         }
+        text.push_str(&row_text(model, table));
         text.push_str(&accessor_text(table));
         let accessor = names::accessor(&table.name);
         let _ = writeln!(
@@ -36,6 +36,15 @@ pub(crate) fn text(model: &Model) -> String {
          onebox_private::Read {{ self }}\n}}\n"
     );
     text
+}
+
+fn canvas_text(Table { id, name, row, .. }: &Table) -> String {
+    format!(
+        "impl onebox_private::Canvas for {} {{\n\
+         const TABLE: u32 = {id};\n\
+         const NAME: &'static str = {name:?};\n}}\n",
+        row.name()
+    )
 }
 
 fn row_text(model: &Model, table: &Table) -> String {
