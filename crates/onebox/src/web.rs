@@ -112,3 +112,37 @@ pub(crate) fn media_type(path: &str) -> &'static str {
         _ => "application/octet-stream",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use onebox_service::timer::TimerSet;
+    use onebox_service::{Event, Timestamp};
+    use prost::Message;
+
+    use super::*;
+
+    static SCHEMA: Schema = Schema {
+        name: "test",
+        service: "test.Test",
+        methods: &[],
+        events: &[],
+        refusals: &[],
+        tables: &[],
+        draft: 0,
+        descriptors: &[],
+    };
+
+    #[test]
+    fn an_event_without_a_json_form_is_delivered_as_protobuf() {
+        let format = |seconds| {
+            let event =
+                TimerSet { at: Some(Timestamp { seconds, nanos: 0 }), ..TimerSet::default() };
+            let bytes = event.encode_to_vec();
+            let (_, text) = event_format(&SCHEMA)(TimerSet::ID, &bytes).unwrap();
+            (serde_json::from_str::<serde_json::Value>(&text).unwrap(), bytes)
+        };
+        assert_eq!(format(60).0["at"], "1970-01-01T00:01:00Z");
+        let (json, bytes) = format(1 << 40);
+        assert_eq!(json, json!({ "@protobuf": STANDARD.encode(bytes) }));
+    }
+}

@@ -141,3 +141,41 @@ impl Output for Progress {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn polled_before(time: Duration) -> Progress {
+        let (name, polled_at) = ("first".to_owned(), Instant::now() - time);
+        let run = Run { name, rows: 0, output: Vec::new(), polled_at, result: None };
+        Progress { run: Arc::new(Mutex::new(Some(run))), rows: 0 }
+    }
+
+    const TOO_LONG: Duration = BATCH_POLL_INTERVAL_MAX.saturating_add(Duration::from_secs(1));
+
+    #[test]
+    fn the_output_is_limited() {
+        let mut progress = polled_before(Duration::ZERO);
+        assert_eq!(progress.write(&vec![1; BATCH_OUTPUT_BYTES_MAX]), Ok(()));
+        assert!(progress.write(&[2]).unwrap_err().contains("use --offline"));
+        assert_eq!(progress.update(|run| run.output.len()), BATCH_OUTPUT_BYTES_MAX);
+    }
+
+    #[test]
+    fn a_run_ends_if_its_caller_stops_polling() {
+        let read =
+            |mut progress: Progress| (0..PROGRESS_ROWS).try_for_each(|_| progress.count_row());
+        assert_eq!(read(polled_before(Duration::ZERO)), Ok(()));
+        assert!(read(polled_before(TOO_LONG)).unwrap_err().contains("stopped polling"));
+    }
+
+    #[test]
+    fn only_the_thread_of_an_abandoned_run_drops_its_output() {
+        let Progress { run, .. } = polled_before(TOO_LONG);
+        forget_when_abandoned(&run, "earlier");
+        assert!(lock(&run).is_some());
+        forget_when_abandoned(&run, "first");
+        assert!(lock(&run).is_none());
+    }
+}
