@@ -14,6 +14,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::commands::simulate::NewWorkload;
 use crate::commands::spec_service::SpecService;
+use crate::functions::{self, Compilation};
 use crate::web::WebFile;
 use crate::{Load, commands, logging};
 
@@ -352,7 +353,6 @@ fn serve(
         Ok(settings) => settings,
         Err(error) => return exit_code(name, Err(error)),
     };
-    crate::functions::configure_for_nodes(&settings);
     let specs = match arguments.get_flag("specs").then(|| SpecService::new(&service)).transpose() {
         Ok(specs) => specs.map(|service| Arc::new(service) as Arc<dyn SpecRunner>),
         Err(fault) => return failed(fault.to_string()),
@@ -361,8 +361,10 @@ fn serve(
     let formats = crate::web::formats(service.schema());
     let stop = Box::pin(stop_requested(arguments.get_flag("stop-at-end-of-input")));
     if let Some(source) = commands::second_site::source(arguments) {
+        functions::configure(&settings, Compilation::FirstQuery);
         return end(onebox_node::second_site::follow(&service, &settings, source, pages, stop));
     }
+    functions::configure(&settings, Compilation::Background);
     end(onebox_node::serve(service, &settings, specs, pages, formats, None, stop))
 }
 

@@ -6,19 +6,28 @@ use onebox_node::Settings;
 use onebox_service::Service;
 use onebox_service::with_function::WithFunction;
 
-/// Configures the runtime of a process that runs nodes.
+/// The thread that compiles a stored module.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compilation {
+    /// A background thread of the node, because a leader must not stop for a compilation.
+    Background,
+    /// The first query that needs the module. A second site has no leader and no such thread.
+    FirstQuery,
+}
+
+/// Configures the runtime of a process that serves clients.
 #[cfg(feature = "functions")]
-pub(crate) fn configure_for_nodes(settings: &Settings) {
+pub(crate) fn configure(settings: &Settings, compilation: Compilation) {
     let log: fn(&str) = |trace| tracing::info!(trace_of = "function", "{trace}");
     onebox_wasm::configure_process(onebox_wasm::Options {
         interprets: settings.interpret_functions,
         tracer: settings.interpret_functions.then_some(log),
-        compiles_in_background: true,
+        compiles_in_background: compilation == Compilation::Background,
     });
 }
 
 #[cfg(not(feature = "functions"))]
-pub(crate) fn configure_for_nodes(_: &Settings) {}
+pub(crate) fn configure(_: &Settings, _: Compilation) {}
 
 /// Returns the service as it is after a push of the module. With a tracer, the module runs in the
 /// interpreter.

@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::binary::{self, Binary, exit_code};
 use crate::commands::demo;
+use crate::functions::{self, Compilation};
 use crate::{Scenario, logging, web};
 
 /// Several services in one process. Each one has a log and a cluster of its own.
@@ -76,7 +77,7 @@ impl Services {
     fn serve(self, arguments: &ArgMatches) -> Result<ExitCode, String> {
         let mut settings = binary::read_settings(Some(arguments))?;
         logging::start(&settings)?;
-        crate::functions::configure_for_nodes(&settings);
+        functions::configure(&settings, Compilation::Background);
         let schemas: Vec<&Schema> =
             self.services.iter().map(|binary| binary.service.schema()).collect();
         let port = SharedPort::new(schemas);

@@ -30,7 +30,7 @@ fn function(words: &str, at: &str) -> Result<String, String> {
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
-fn on(server: &Server, words: &str) -> Result<String, String> {
+pub(crate) fn on(server: &Server, words: &str) -> Result<String, String> {
     function(words, &server.address().to_string())
 }
 
@@ -54,12 +54,12 @@ fn reserve(tenant: &str, code: &str, quantity: i64) -> Request {
     post(tenant, "/v1/reservations", json!({ "code": code, "lines": lines }))
 }
 
-fn quote(tenant: &str) -> Request {
+pub(crate) fn quote(tenant: &str) -> Request {
     post(tenant, "/v1/quotes", json!({ "lines": [{ "sku": "GPU", "quantity": 10 }] }))
 }
 
 /// Writes a module that quotes its version as the price, and passes reservations to Rust.
-fn write_module(folder: &TestFolder, version: u64) -> PathBuf {
+pub(crate) fn write_module(folder: &TestFolder, version: u64) -> PathBuf {
     let zigzag = 2 * version;
     let (low, high) = (zigzag & 0x7f | 0x80, zigzag >> 7);
     let text = format!(
@@ -190,6 +190,7 @@ fn the_examples_run_on_a_node() {
     ] {
         assert!(on(&server, words).unwrap_err().contains(error), "{words}");
     }
+    check_name_limit(&server, &folder);
     check_report(&server, &data);
     let late = json!({ "action": "activate", "module": limit, "revisions": "1" });
     let late = connection.request(&Request::post("/onebox/v1/admin/functions", &late));
@@ -200,6 +201,13 @@ fn the_examples_run_on_a_node() {
     let server = Server::start(&data, &settings);
     assert_eq!(number(&server.connect().succeed(&quote("default"))["cents"]), 9_000);
     server.await_line("read products.by_sku");
+}
+
+fn check_name_limit(server: &Server, folder: &TestFolder) {
+    let file = folder.join(&format!("{}.wasm", "n".repeat(96)));
+    std::fs::rename(write_module(folder, 1), &file).expect("the folder is writable");
+    let rejected = on(server, &format!("push {}", file.display())).unwrap_err();
+    assert!(rejected.contains("up to 100 bytes"), "{rejected}");
 }
 
 fn check_report(server: &Server, data: &Path) {

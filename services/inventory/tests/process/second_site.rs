@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::backup::{run, stock};
 use crate::client::{Connection, Reply, Request, number};
+use crate::functions::{on, quote, write_module};
 use crate::headers::{add_product_and_location, put};
 use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
@@ -134,6 +135,28 @@ fn a_promotion_without_the_store_fences_the_primary_and_loses_nothing() {
     run(&["backup", "--to", &url, "--at", &at]).unwrap();
     let verified = run(&["archive", "verify", "--from", &url, "--timeline", timeline]).unwrap();
     assert_eq!(verified.matches("entries 1 to").count(), 2, "{verified}");
+}
+
+#[test]
+fn a_second_site_runs_the_functions_of_the_primary() {
+    let _turn = turn();
+    let sites = Sites::new("site-functions");
+    let primary = sites.start("first", &[]);
+    let push = |version| format!("push {}", write_module(&sites.0, version).display());
+    on(&primary, &push(1)).unwrap();
+    sites.await_archive();
+    let second = sites.follow(&[]);
+    let price_at_site = || {
+        let quoted = primary.connect().request(&quote("default"));
+        let position = quoted.header("onebox-position").unwrap();
+        let request = quote("default").with("Onebox-At-Least", position);
+        number(&second.connect().succeed(&request)["cents"])
+    };
+    assert_eq!(price_at_site(), 1);
+    on(&primary, &push(2)).unwrap();
+    assert_eq!(price_at_site(), 2);
+    on(&primary, "rollback").unwrap();
+    assert_eq!(price_at_site(), 1);
 }
 
 #[test]
