@@ -683,8 +683,11 @@ pub(crate) fn variable(setting: &str) -> String {
     format!("ONEBOX_{}", setting.replace('.', "_").to_uppercase())
 }
 
+/// The variables of command line options that are not settings.
+const OTHER_VARIABLES: [&str; 2] = ["ONEBOX_SETTINGS", "ONEBOX_TOKEN"];
+
 fn apply_variable(table: &mut toml::Table, name: &str, value: &str) -> Result<(), SettingsError> {
-    if !name.starts_with("ONEBOX_") || name == "ONEBOX_SETTINGS" {
+    if !name.starts_with("ONEBOX_") || OTHER_VARIABLES.contains(&name) {
         return Ok(());
     }
     let Some(setting) = SETTINGS.iter().find(|setting| variable(setting.name) == name) else {

@@ -10,6 +10,18 @@ use crate::server::{Server, command};
 use crate::test_folder::{TestFolder, file_names};
 
 #[test]
+fn a_command_sends_the_token_of_its_variable() {
+    let folder = TestFolder::new("token-variable");
+    let server = Server::start(&folder.join("data"), &[]);
+    let called = command(&[("ONEBOX_TOKEN", "ob_1_2")])
+        .args(["call", "ListReports", "--at", &server.address().to_string()])
+        .output()
+        .expect("the binary can be started");
+    let error = String::from_utf8_lossy(&called.stderr);
+    assert!(error.contains("the API key is unknown"), "{error}");
+}
+
+#[test]
 fn a_second_process_on_the_same_data_is_rejected() {
     let folder = TestFolder::new("holder");
     let data = folder.join("data");
