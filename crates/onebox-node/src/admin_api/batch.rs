@@ -39,7 +39,7 @@ impl AdminApi {
             self.start_batch(request).await?;
         }
         let mut run = lock(&self.batch);
-        let run = run.as_mut().filter(|run| run.name == request.get("run")).ok_or_else(|| {
+        let run = run.as_mut().filter(|run| run.name == run_name(request)).ok_or_else(|| {
             let message = "this node has no such run; use the node that has started the run";
             Refusal::platform(Code::NotFound, message)
         })?;
@@ -63,7 +63,7 @@ impl AdminApi {
         })?;
         let (_, program) = self.compile(request).await?;
         let (handle, tenant) = find_tenant(&self.partitions, &request.tenant).await?;
-        let (view, name) = (view_of(&handle)?, request.get("run").to_owned());
+        let (view, name) = (view_of(&handle)?, run_name(request));
         let mut current = lock(&self.batch);
         match &*current {
             Some(run) if run.name == name => return Ok(()),
@@ -90,6 +90,11 @@ impl AdminApi {
         *current = Some(Run { name, rows: 0, output: Vec::new(), polled_at, result: None });
         Ok(())
     }
+}
+
+/// Returns the full name of a run. Requests of different callers or tenants never share a run.
+fn run_name(request: &AdminRequest) -> String {
+    format!("{:?}", (&request.caller, &request.tenant, request.get("run")))
 }
 
 /// Drops the output of a run that has ended, because it contains data of a tenant.

@@ -192,6 +192,7 @@ fn the_examples_run_on_a_node() {
     }
     check_name_limit(&server, &folder);
     check_report(&server, &data);
+    check_run_belongs_to_its_tenant(&mut connection);
     let late = json!({ "action": "activate", "module": limit, "revisions": "1" });
     let late = connection.request(&Request::post("/onebox/v1/admin/functions", &late));
     assert_eq!(late.code(), "ABORTED", "a late activation does not undo the rollback");
@@ -208,6 +209,16 @@ fn check_name_limit(server: &Server, folder: &TestFolder) {
     std::fs::rename(write_module(folder, 1), &file).expect("the folder is writable");
     let rejected = on(server, &format!("push {}", file.display())).unwrap_err();
     assert!(rejected.contains("up to 100 bytes"), "{rejected}");
+}
+
+fn check_run_belongs_to_its_tenant(connection: &mut Connection) {
+    // The module has a memory and an empty function `run`.
+    let code = "AGFzbQEAAAABBQFgAX8AAwIBAAUDAQABBxACBm1lbW9yeQIAA3J1bgAACgQBAgAL";
+    let start = json!({ "run": "r", "code": code });
+    connection.succeed(&post("default", "/onebox/v1/admin/batch", start));
+    let poll = || Request::get("/onebox/v1/admin/batch?run=r");
+    connection.succeed(&poll());
+    assert_eq!(connection.request(&poll().with("Onebox-Tenant", "other")).code(), "NOT_FOUND");
 }
 
 fn check_report(server: &Server, data: &Path) {
