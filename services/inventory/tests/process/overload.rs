@@ -7,9 +7,10 @@
 //! - 3 x 64 MiB bodies in flight (`gateway.bodies_in_flight_bytes_max`): as received, as decoded,
 //!   and as queued for the executor with the copy that is kept to be sent again,
 //! - 64 MiB responses, entries that are being written, and connections,
-//! - 416 MiB that no setting limits, such as free memory that the allocator has not returned.
+//! - 416 MiB for the rest, whose parts are not identified.
 //!
-//! The last part grows with the duration. A run of 90 seconds has reached 831 MiB.
+//! Longer runs exceed the limit: the memory rises and falls between about 450 and 830 MiB. The peak
+//! was 800 MiB in 60 seconds, and 811 MiB in 200 seconds.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
