@@ -93,6 +93,16 @@ fn a_canvas_has_a_fixed_shape() {
 }
 
 #[test]
+fn a_page_of_a_canvas_cannot_be_written_as_a_row() {
+    let is_row = |option| {
+        let table = format!("option (onebox.table) = {{ id: 1 name: \"heap\" {option} }};");
+        let compiled = compile_text(&format!("message Heap {{ {table} {PAGES} }}"), None).unwrap();
+        compiled.rust.contains("Row for Heap")
+    };
+    assert_eq!([is_row("key: \"page\""), is_row("canvas: true")], [true, false]);
+}
+
+#[test]
 fn a_stored_table_cannot_become_a_canvas() {
     let schema = |option| {
         format!(

@@ -215,7 +215,9 @@ fn check_run_belongs_to_its_tenant(connection: &mut Connection) {
     // The module has a memory and an empty function `run`.
     let code = "AGFzbQEAAAABBQFgAX8AAwIBAAUDAQABBxACBm1lbW9yeQIAA3J1bgAACgQBAgAL";
     let start = json!({ "run": "r", "code": code });
-    connection.succeed(&post("default", "/onebox/v1/admin/batch", start));
+    let start = |tenant| post(tenant, "/onebox/v1/admin/batch", start.clone());
+    connection.succeed(&start("default"));
+    assert_eq!(connection.request(&start("other")).code(), "NOT_FOUND");
     let poll = || Request::get("/onebox/v1/admin/batch?run=r");
     connection.succeed(&poll());
     assert_eq!(connection.request(&poll().with("Onebox-Tenant", "other")).code(), "NOT_FOUND");

@@ -1,5 +1,5 @@
 //! Sends more writes than the disk can sync. The server rejects some with status 429, and its
-//! memory stays below a limit.
+//! memory stays below a limit for the default duration of 5 seconds.
 //!
 //! `ONEBOX_OVERLOAD_SECONDS` sets the duration. The limit of 768 MiB consists of
 //! - 32 MiB cache of the checkpoint (`cache_bytes`),
@@ -10,7 +10,7 @@
 //! - 416 MiB for the rest, whose parts are not identified.
 //!
 //! Longer runs exceed the limit: the memory rises and falls between about 450 and 830 MiB. The peak
-//! was 800 MiB in 60 seconds, and 811 MiB in 200 seconds.
+//! was 800 MiB in 60 seconds, 831 MiB in 90 seconds, and 811 MiB in 200 seconds.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
