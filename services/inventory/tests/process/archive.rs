@@ -145,7 +145,7 @@ fn writes_continue_while_the_store_fails_and_a_new_node_starts_from_the_archive(
     let joining = [&common[..], &[("ONEBOX_PEERS", &peer)]].concat();
     let second = Server::start_node(&folder.join("second"), &joining);
     second.await_line("fetched the state from the archive");
-    second.await_line("is a voter of its cluster");
+    second.await_voter();
     assert!(!second.log().contains("fetching a snapshot"), "{}", second.log());
     assert_eq!(stock_events(&second).len(), 1);
 }

@@ -195,7 +195,7 @@ fn a_backup_under_load_is_one_moment_of_the_cluster() {
     for name in ["second", "third"] {
         let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", &peer)];
         let node = Server::start_node(&folder.join(name), &settings);
-        node.await_line("is a voter of its cluster");
+        node.await_voter();
         nodes.push(node);
     }
     for node in &nodes {
@@ -349,7 +349,7 @@ fn a_cluster_that_lost_a_majority_is_recovered_from_the_last_node() {
     let peer = node.peer_address().to_string();
     let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", &peer[..])];
     let joined = Server::start_node(&cluster.data(10), &settings);
-    joined.await_line("is a voter of its cluster");
+    joined.await_voter();
     for server in [&node, &joined] {
         await_condition("the node is ready", || server.is_ready());
         assert_eq!(stock(&mut server.connect(), location), 7);

@@ -69,7 +69,7 @@ impl Cluster {
         };
         (0..3).for_each(|number| cluster.start_node(number));
         for number in 1..3 {
-            cluster.server(number).await_line("is a voter of its cluster");
+            cluster.server(number).await_voter();
         }
         cluster.await_all_ready();
         cluster
@@ -299,7 +299,7 @@ fn a_node_that_lost_its_disk_is_replaced_under_load() {
         let gone = gone[..16].trim().to_owned();
         cluster.admin(&["remove", &gone]).expect("two of three are a majority");
         cluster.start_node(0);
-        cluster.server(0).await_line("is a voter of its cluster");
+        cluster.server(0).await_voter();
         let status = cluster.admin(&["status"]).expect("a node responds to the admin command");
         assert!(!status.lines().any(|line| line.starts_with(&gone)), "{status}");
         assert_eq!(
@@ -525,7 +525,7 @@ fn nodes_with_tls_connect_only_to_nodes_with_a_valid_certificate() {
     first.create_cluster(&tls);
     let at = first.peer_address().to_string();
     let second = start("second", &settings(&ours[1], &at));
-    second.await_line("is a voter of its cluster");
+    second.await_voter();
     let clear = start("clear", &settings(&[], &at));
     clear.await_line("this node does not use TLS, and the other may require it");
     // A certificate of the same authority, but for a host that is not in the list.
@@ -573,7 +573,7 @@ fn a_certificate_proves_only_the_nodes_of_its_hosts() {
     let (succeeded, error) = admin(&one, &["init", "--force"]);
     assert!(succeeded, "{error}");
     let second = start("second", &two, "127.0.0.2:0", &at);
-    second.await_line("is a voter of its cluster");
+    second.await_voter();
     // The node rejects the connection before it reads the id.
     check_denied(&["remove", "2f"]);
     await_reason(&start_gateway(&first, &stranger), "for no host of this cluster");

@@ -209,7 +209,7 @@ fn a_cluster_works_without_its_original_events() {
     site.copy_keyring("a", "b");
     let b = site.join("b", &a);
     b.await_line("fetched the state from the archive");
-    b.await_line("is a voter of its cluster");
+    b.await_voter();
     assert_eq!(events_after(&b, old[0]["id"].as_str()), Err("OUT_OF_RANGE".to_owned()));
     let left = events_after(&b, None).unwrap();
     assert!(number(&left[0]["data"]["onHand"]) > 3, "{left:?}");

@@ -122,9 +122,7 @@ impl Machines {
             machines.nodes[machine] = Some(server);
         }
         machines.admin(&["init"]);
-        (2..=NODES).for_each(|machine| {
-            drop(machines.node(machine).await_line("is a voter of its cluster"))
-        });
+        (2..=NODES).for_each(|machine| machines.node(machine).await_voter());
         machines.await_calm();
         machines
     }
@@ -240,7 +238,7 @@ impl Machines {
     fn add_and_remove_node(&mut self, meanwhile: impl FnOnce(&mut Machines)) {
         self.start_node(MACHINES);
         meanwhile(self);
-        self.node(MACHINES).await_line("is a voter of its cluster");
+        self.node(MACHINES).await_voter();
         let mut known = None;
         // The queried node may have just restarted and not have the new membership yet.
         await_condition("the other nodes show the new role", || {

@@ -67,7 +67,7 @@ fn other_nodes_refuse_a_request_that_does_not_end_on_the_leader() {
     let peers = leader.peer_address().to_string();
     let followers = ["second", "third"].map(|name| start(&folder.join(name), &settings(&peers)));
     for follower in &followers {
-        follower.await_line("is a voter of its cluster");
+        follower.await_voter();
         await_condition("the follower is ready", || follower.is_ready());
     }
     create_tenant(&mut leader.connect());

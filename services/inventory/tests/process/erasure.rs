@@ -139,7 +139,7 @@ fn an_erased_tenant_is_unreadable_in_all_nodes_backups_and_the_archive() {
     );
     a.create_cluster(&[]);
     let [b, c] = ["b", "c"].map(|machine| site.join(machine, &a));
-    [&b, &c].iter().for_each(|node| drop(node.await_line("is a voter of its cluster")));
+    [&b, &c].iter().for_each(|node| node.await_voter());
     ["acme", "globex"].iter().for_each(|tenant| plant(&a, tenant));
     b.connect().succeed(&Request::get("/onebox/v1/events").with("Onebox-Tenant", "acme"));
     let before = a.connect().request(&add("acme", "last"));

@@ -76,7 +76,7 @@ fn requests_and_streams_survive_a_killed_leader_and_a_new_member() {
     // The only configured peer is gone, and the next leader is younger than the gateway.
     cluster.admin(&["remove", &killed]).expect("the node is removed");
     let new = cluster.grow();
-    cluster.server(new).await_line("is a voter of its cluster");
+    cluster.server(new).await_voter();
     cluster.admin(&["transfer", &cluster.name(new)]).expect("the new node leads");
     let mut connection = gateway.connect();
     for worker in &mut workers {

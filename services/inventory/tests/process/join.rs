@@ -44,7 +44,7 @@ fn a_node_joins_a_loaded_cluster() {
             let began = Instant::now();
             if name == "join" {
                 let number = cluster.grow();
-                cluster.server(number).await_line("is a voter of its cluster");
+                cluster.server(number).await_voter();
                 nodes.push(cluster.server(number).address());
             } else {
                 thread::sleep(WITHOUT);

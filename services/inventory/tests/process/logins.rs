@@ -182,9 +182,10 @@ fn start_node(data: &Path, peer: Option<&Server>, setting: (&str, &str)) -> Serv
     let node = Server::run(command);
     node.await_line("listening for other nodes");
     match peer {
-        Some(_) => node.await_line("is a voter of its cluster"),
+        Some(_) => node.await_voter(),
         None => {
-            output_of(auth(&[]).args(["cluster", "init", "--at", &node.peer_address().to_string()]))
+            let at = node.peer_address().to_string();
+            output_of(auth(&[]).args(["cluster", "init", "--at", &at]));
         }
     };
     node.await_line("serving ");

@@ -141,7 +141,7 @@ fn a_node_whose_data_is_lost_joins_its_cluster_and_creates_none() {
         nodes.await_ready(node);
     }
     for server in &servers[1..] {
-        server.await_line("is a voter of its cluster");
+        server.await_voter();
     }
     for (path, body) in [
         ("/v1/products", json!({ "skus": ["GPU"] })),
@@ -205,7 +205,7 @@ fn a_cluster_is_created_once() {
             nodes.init(2, &["--force"]).expect_err("the nodes already belong to a cluster");
         refused.contains("belongs to the cluster")
     });
-    servers[2].await_line("is a voter of its cluster");
+    servers[1..].iter().for_each(Server::await_voter);
     let name = created.split(' ').nth(3).expect("the output contains the id of the cluster");
     for node in 0..3 {
         let status = nodes.admin(node, &["status"]).expect("the node runs");

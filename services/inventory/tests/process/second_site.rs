@@ -205,9 +205,7 @@ fn a_site_follows_and_fences_three_nodes_whose_leader_is_killed() {
     leader.create_cluster(&[]);
     let at = leader.peer_address().to_string();
     let others = ["b", "c"].map(|name| sites.start(name, &[peer, ["--peers", &at]].concat()));
-    await_condition("both partitions have three voters", || {
-        others.iter().all(|node| node.log().matches("is a voter of its cluster").count() >= 2)
-    });
+    others.iter().for_each(Server::await_voter);
     sites.await_archive();
     let mut writer = others[0].connect();
     let (product, location) = add_product_and_location(&mut writer, "thing");

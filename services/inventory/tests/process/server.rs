@@ -1,6 +1,7 @@
 //! Starts the server as a process, reads its log and sends signals. The process is killed at the
 //! end of the test, also if the test fails.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -164,6 +165,21 @@ impl Server {
     pub(crate) fn await_line(&self, words: &str) -> String {
         let line = self.log.await_line(|line| line.contains(words));
         line.unwrap_or_else(|| panic!("the server did not log {words:?}:\n{}", self.log()))
+    }
+
+    /// Waits until a joining node is a voter of all partitions. Until then, the node can restart
+    /// to load the snapshot of a further partition.
+    pub(crate) fn await_voter(&self) {
+        const IS_VOTER: &str = "is a voter of its cluster";
+        let partitions = |words| -> BTreeSet<Option<u64>> {
+            let log = self.log();
+            let lines = log.lines().filter(|line| line.contains(words));
+            let lines = lines.map(|line| serde_json::from_str::<Value>(line).unwrap_or_default());
+            lines.map(|line| line["span"]["number"].as_u64()).collect()
+        };
+        self.await_line(IS_VOTER);
+        let opened = partitions("opened the partition");
+        await_condition("the node is a voter of all partitions", || partitions(IS_VOTER) == opened);
     }
 
     /// Sends SIGKILL and waits for the end of the process.
