@@ -116,6 +116,7 @@ impl LocalReplica {
             bootstrap: Bootstrap::Single,
             ack_policy: AckPolicy::Committed,
             durability: Durability::Disk,
+            format_max: onebox_service::Format::NEWEST,
         };
         let Opened { replica, writer, .. } =
             Replica::open(&disk, Arc::new(Inventory), config).expect("the disk opens");

@@ -52,6 +52,7 @@ fuzz_target!(|data: &[u8]| {
         bootstrap: Bootstrap::Voters(voters),
         ack_policy: AckPolicy::Committed,
         durability: Durability::Disk,
+        format_max: onebox_service::Format::NEWEST,
     };
     let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
     let Opened { mut replica, .. } =

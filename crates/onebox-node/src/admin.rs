@@ -7,9 +7,10 @@ use onebox_client::home_partition;
 use onebox_gateway::check_tenant_name;
 use onebox_replica::api_keys::API_KEYS_MAX;
 pub use onebox_replica::api_keys::ApiKey;
+use onebox_replica::entry::RecordKind;
 pub use onebox_replica::timer_commands::{TimerAction, TimerCommand, TimerList};
 use onebox_service::attempt::Reply;
-use onebox_service::{Schema, WRONG_PARTITION};
+use onebox_service::{Format, Schema, WRONG_PARTITION};
 
 use crate::admin_socket;
 use crate::authentication;
@@ -93,6 +94,14 @@ pub struct ClusterStatus {
     pub archive_failures: u32,
     /// Grows when a tenant arrives or departs.
     pub residences_version: u64,
+    /// The active format of the partition.
+    pub format: Format,
+    /// The newest format of the node's build.
+    pub format_max: Format,
+    /// The version of onebox that the node runs.
+    pub release: String,
+    /// The connected gateway nodes and observers with an older build, and their newest formats.
+    pub outdated: Vec<(String, Format)>,
 }
 
 impl ClusterStatus {
@@ -114,6 +123,14 @@ pub struct KnownNode {
     pub is_connected: bool,
 }
 
+impl KnownNode {
+    /// Returns the address of this node for a client that has found it through `at`. A node that
+    /// runs alone names its socket as seen from its own folder.
+    pub(crate) fn address_seen_from<'a>(&'a self, at: &'a str) -> &'a str {
+        if self.address.starts_with(admin_socket::SCHEME) { at } else { &self.address }
+    }
+}
+
 /// An admin command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
@@ -131,6 +148,10 @@ pub enum Command {
     Drain(u64),
     /// Resumes outgoing work.
     Resume,
+    /// Pauses outgoing work.
+    Pause,
+    /// Activates a format. [`crate::cluster_format::activate`] checks all nodes first.
+    ActivateFormat(Format),
 }
 
 /// Decides whether a node may become a voter although another voter is on the same host.
@@ -152,6 +173,8 @@ impl Command {
             Command::Promote(node, _) => status.voters.contains(&node),
             Command::Transfer(node) => status.leader == Some(node),
             Command::Resume => !status.is_paused,
+            Command::Pause => status.is_paused,
+            Command::ActivateFormat(format) => status.format >= format,
             Command::Activate | Command::Drain(_) => false,
         }
     }
@@ -165,9 +188,28 @@ impl Command {
             Command::Activate => (AdminCommandKind::Activate, 0),
             Command::Drain(node) => (AdminCommandKind::Drain, node),
             Command::Resume => (AdminCommandKind::Resume, 0),
+            Command::Pause => (AdminCommandKind::Pause, 0),
+            Command::ActivateFormat(_) => (AdminCommandKind::ActivateFormat, 0),
         };
         let allow_same_host = matches!(self, Command::Promote(_, SameHost::Allowed));
-        AdminCommand { kind: kind as i32, node, allow_same_host, timeline: 0 }
+        let format = if let Command::ActivateFormat(format) = self { format.0 } else { 0 };
+        AdminCommand { kind: kind as i32, node, allow_same_host, timeline: 0, format }
+    }
+
+    /// Checks that a partition has the format of the command. The leader checks this, too, but a
+    /// leader with an older build could not name the reason.
+    fn check_format(self, active: Format) -> Result<(), String> {
+        match self {
+            Command::Pause => active.require(RecordKind::PauseOutgoing.format(), "`pause`"),
+            Command::Add(_)
+            | Command::Remove(_)
+            | Command::Promote(..)
+            | Command::Transfer(_)
+            | Command::Activate
+            | Command::Drain(_)
+            | Command::Resume
+            | Command::ActivateFormat(_) => Ok(()),
+        }
     }
 }
 
@@ -451,10 +493,7 @@ impl AdminClient<'_> {
             let status = self.status(address).await?;
             let leader = status.known.iter().find(|known| Some(known.node) == status.leader);
             if let Some(leader) = leader {
-                // A node that runs alone names its socket as seen from its own folder.
-                let is_socket = leader.address.starts_with(admin_socket::SCHEME);
-                let leader = if is_socket { address } else { &leader.address[..] };
-                let response = self.request(leader, body.clone()).await;
+                let response = self.request(leader.address_seen_from(address), body.clone()).await;
                 if let Ok(Some(reply @ (ReplyMessage::Done(_) | ReplyMessage::Refused(_)))) =
                     response.map(|response| response.response.reply)
                 {
@@ -470,7 +509,9 @@ impl AdminClient<'_> {
         match command {
             Command::Transfer(to) => self.transfer(address, to).await,
             Command::Drain(_) | Command::Activate => self.send_to_leader(address, command).await,
-            Command::Resume => self.send_and_wait(address, command).await,
+            Command::Resume | Command::Pause | Command::ActivateFormat(_) => {
+                self.send_and_wait(address, command).await
+            }
             Command::Remove(node) => {
                 self.transfer_from(address, node).await?;
                 self.send_and_wait(address, command).await
@@ -595,7 +636,7 @@ impl AdminClient<'_> {
             let is_in_progress = attempt > 0 && status.is_changing;
             if let Some(leader) = leader.filter(|_| !is_in_progress) {
                 let body = RequestBody::AdminCommand(command.message());
-                let response = self.request(&leader.address, body).await;
+                let response = self.request(leader.address_seen_from(address), body).await;
                 let reply = response
                     .map(|response| response.response.reply.map(|reply| reply.decode(self.schema)));
                 match reply {
@@ -603,8 +644,8 @@ impl AdminClient<'_> {
                     Ok(Some(Ok(Reply::Refused(refusal)))) => return Err(refusal.message),
                     // This node is not the leader anymore. The next status shows whether the
                     // command took effect.
-                    Ok(Some(Ok(Reply::NotLeader(_) | Reply::Retry(_) | Reply::Unknown(_))))
-                    | Err(_) => {}
+                    Ok(Some(Ok(Reply::NotLeader(_) | Reply::Unknown(_)))) | Err(_) => {}
+                    Ok(Some(Ok(Reply::Retry(_)))) => command.check_format(status.format)?,
                     Ok(Some(Ok(other))) => {
                         return Err(format!(
                             "the node at {address} replied {other:?}; check the status and retry"
@@ -658,7 +699,12 @@ impl AdminClient<'_> {
 
 fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
     let known = status.known.into_iter();
+    let outdated = status.outdated.into_iter();
     ClusterStatus {
+        release: peers::release_of(&hello),
+        format_max: Format::from_field(hello.format_max),
+        format: Format::from_field(status.format),
+        outdated: outdated.map(|client| (client.description, Format(client.format_max))).collect(),
         cluster: hello.cluster,
         node: hello.node,
         leader: (status.leader != 0).then_some(status.leader),

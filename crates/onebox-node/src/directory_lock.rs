@@ -31,8 +31,8 @@ impl DirectoryLock {
     /// state". The error of another process that tries to lock the directory contains the purpose.
     ///
     /// # Errors
-    /// Another process holds the lock, the file cannot be written, or a restore into the directory
-    /// was interrupted.
+    /// Another process holds the lock, the file cannot be written, this build does not support the
+    /// format, or a restore into the directory was interrupted.
     pub(crate) fn acquire(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
         let lock = DirectoryLock::lock(data, purpose)?;
         if data.join(FOLLOWING).exists() {
@@ -130,6 +130,18 @@ impl DirectoryLock {
     }
 
     fn lock(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
+        crate::data_format::check(data)?;
+        DirectoryLock::acquire_in_any_format(data, purpose)
+    }
+
+    /// Locks a data directory without any check of its content.
+    ///
+    /// # Errors
+    /// Another process holds the lock, or the file cannot be written.
+    pub(crate) fn acquire_in_any_format(
+        data: &Path,
+        purpose: &str,
+    ) -> Result<DirectoryLock, String> {
         let path = data.join(LOCK);
         let shown = path.display();
         let opened =

@@ -48,7 +48,12 @@ impl Folder {
                 return Err(fault("fsync", &parent.display().to_string(), &error));
             }
         }
-        Ok(Folder { root, keyring: Keyring::default(), partition: 0 })
+        Ok(Folder::existing(&root))
+    }
+
+    /// Like [`Folder::open`], but creates and syncs nothing.
+    pub(crate) fn existing(root: &Path) -> Folder {
+        Folder { root: root.to_owned(), keyring: Keyring::default(), partition: 0 }
     }
 
     /// Opens the directory of a partition, whose data the keyring encrypts.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use onebox_replica::Status;
+use onebox_service::Format;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -19,7 +20,7 @@ use crate::partitions::{Partitions, folder_of};
 /// A value of a partition, with its name and its description.
 type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);
 
-const STATUS_GAUGES: [StatusGauge; 7] = [
+const STATUS_GAUGES: [StatusGauge; 9] = [
     ("leader", "1 if this node leads the partition, otherwise 0", |status| {
         u64::from(status.is_leader)
     }),
@@ -37,6 +38,8 @@ const STATUS_GAUGES: [StatusGauge; 7] = [
     ("writes_refused", "1 if writes are refused because the disk is nearly full", |status| {
         u64::from(status.disk_low)
     }),
+    ("format_active", "Active format of the partition", |status| u64::from(status.format.0)),
+    ("format_max", "Newest format that this build supports", |_| u64::from(Format::NEWEST.0)),
 ];
 
 /// These are reported only with an archive.

@@ -65,7 +65,7 @@ impl MigrationClient {
         let status = admin::status(schema, settings, at, 0)?;
         let timeline = cluster::parse_name(&status.cluster).map(timeline_of);
         let timeline = timeline.ok_or_else(|| format!("the node at {at} has no cluster"))?;
-        let leaders = Leaders::new(schema, settings, timeline, vec![at.to_owned()])?;
+        let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.to_owned()])?;
         let (settings, partitions) = (settings.clone(), status.partitions);
         Ok(MigrationClient {
             schema,

@@ -71,8 +71,13 @@ pub fn run(
             {
                 tracing::info!(%timeline, partitions, "mirroring a cluster");
                 mirror.follow(&local_cluster(settings, &keyring, timeline, partitions)?)?;
-                let leaders =
-                    Leaders::new(service.schema(), settings, timeline, addresses.to_vec());
+                let leaders = Leaders::new(
+                    service.schema(),
+                    "mirror",
+                    settings,
+                    timeline,
+                    addresses.to_vec(),
+                );
                 followed = Some((timeline, leaders?));
             }
         }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use onebox_replica::archive::{ArchiveConfig, Descriptor, Progress, fetch_missing_state};
 use onebox_replica::replica::Opened;
 use onebox_replica::{Bootstrap, Input, PeerId, Replica, ReplicaConfig, Status, StopReason};
-use onebox_service::{Fault, FaultKind, Service};
+use onebox_service::{Fault, FaultKind, Format, Service};
 use onebox_store::Disk;
 use onebox_store::names::NodeId;
 use onebox_store::objects::ObjectStore;
@@ -217,6 +217,7 @@ pub(crate) fn replica_config(
         bootstrap,
         ack_policy: settings.ack_policy.try_into()?,
         durability: settings.durability.into(),
+        format_max: Format::NEWEST,
     })
 }
 

@@ -648,6 +648,7 @@ impl Host for EffectHost {
                 tracing::error!(%fault, "an erasure is incomplete; retrying")
             }
             Notice::Rejoined => tracing::info!("this node has rejoined after an unclean stop"),
+            Notice::FormatActivated(format) => tracing::info!(%format, "the format is active"),
             Notice::HistoryComplete => {
                 tracing::info!("this node has all events: the missing ones were fetched from peers")
             }

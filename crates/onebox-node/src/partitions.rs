@@ -15,7 +15,7 @@ use onebox_client::home_partition;
 use onebox_gateway::{Answer, Health};
 use onebox_replica::request_ids::RequestOwner;
 use onebox_service::attempt::{Reply, RequestId};
-use onebox_service::{Code, Refusal, Service, Time};
+use onebox_service::{Code, Format, Refusal, Service, Time};
 use onebox_store::LogIndex;
 use tokio::time::Instant;
 
@@ -433,6 +433,10 @@ impl PeerHandler for Partitions {
 
     fn handle_disconnect(&self, node: u64) {
         self.all().for_each(|handle| handle.handle_disconnect(node));
+    }
+
+    fn format(&self) -> Format {
+        self.all().map(|handle| handle.format()).max().unwrap_or_default()
     }
 }
 

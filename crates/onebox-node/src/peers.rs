@@ -8,6 +8,7 @@
 mod connection;
 mod incoming;
 mod observers;
+mod outdated;
 mod registry;
 mod server;
 pub(crate) mod tls;
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use onebox_service::Format;
 use prost::Message;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc};
@@ -28,11 +30,14 @@ pub(crate) use self::connection::{
     AdminResponse, ObserverConnection, fetch_hello, send_admin_request,
 };
 use self::observers::Observers;
+use self::outdated::OutdatedClients;
+pub(crate) use self::outdated::release_of;
 pub(crate) use self::registry::{HOST_CHARS_MAX, PeerRegistry, is_address, is_host};
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};
 use self::wire::{
-    Body, Hello, KnownPeer, NodeAddress, Packet, PeerRequest, PeerResponse, ReplicaMessage,
+    Body, Hello, KnownPeer, NodeAddress, OutdatedClient, Packet, PeerRequest, PeerResponse,
+    ReplicaMessage,
 };
 use crate::cluster_key::ClusterKey;
 
@@ -67,6 +72,8 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
     fn handle_response(&self, node: u64, response: PeerResponse);
     /// The connection to a node has ended. Requests without a response will not get one.
     fn handle_disconnect(&self, node: u64);
+    /// Returns the newest format that a partition has activated.
+    fn format(&self) -> Format;
 }
 
 /// Why a packet was not sent.
@@ -96,6 +103,7 @@ pub(crate) struct Peers {
     /// The outboxes of the nodes with a connection.
     outboxes: Mutex<HashMap<u64, Outbox>>,
     observers: Observers,
+    outdated: OutdatedClients,
     /// An injected fault: the node to which nothing is sent.
     cut: Mutex<Option<u64>>,
     /// The nodes with a connecting task, and a signal that the node has connected to this one.
@@ -124,6 +132,7 @@ impl Peers {
             outboxes: Mutex::default(),
             cut: Mutex::default(),
             observers: Observers::default(),
+            outdated: OutdatedClients::default(),
             connecting: Mutex::default(),
             last_rejection: Mutex::default(),
             handler,
@@ -173,6 +182,11 @@ impl Peers {
             .collect()
     }
 
+    /// Lists the connected gateway nodes and observers that run an older build.
+    pub(crate) fn outdated_clients(&self) -> Vec<OutdatedClient> {
+        self.outdated.list()
+    }
+
     /// Returns the connected node that follows `node` in a cycle, or `node` if there is none.
     pub(crate) fn next_connected(&self, node: u64) -> u64 {
         let connected = self.known().into_iter().filter(|peer| peer.is_connected);
@@ -206,17 +220,8 @@ impl Peers {
     fn hello(&self) -> Hello {
         let known = lock(&self.registry).addresses();
         let Identity { service, cluster, node, partitions } = &self.local;
-        let (service, cluster) = ((*service).to_owned(), cluster.clone());
-        Hello {
-            protocol: PROTOCOL,
-            service,
-            cluster,
-            node: *node,
-            known,
-            partitions: *partitions,
-            is_creating: false,
-            cluster_key: Vec::new(),
-        }
+        let (cluster, node, partitions) = (cluster.clone(), *node, *partitions);
+        Hello { cluster, node, known, partitions, ..Hello::without_cluster(service) }
     }
 
     /// The reply to a node without a cluster, or to an admin client. A joining node stores the key.
@@ -316,6 +321,13 @@ impl Outbox {
     /// Returns true if the connection has ended.
     fn is_closed(&self) -> bool {
         self.packets.is_closed()
+    }
+
+    /// Ends the connection without the waiting packets.
+    fn close(&self) {
+        self.must_close.store(true, Ordering::Relaxed);
+        // The packet wakes the stream, and is not sent.
+        let _ = self.send(Packet::of(Body::Pong(())));
     }
 
     fn send(&self, packet: Packet) -> Result<(), SendError> {
@@ -428,6 +440,9 @@ mod tests {
         fn handle_request(&self, _: Responder, _: PeerRequest) {}
         fn handle_response(&self, _: u64, _: PeerResponse) {}
         fn handle_disconnect(&self, _: u64) {}
+        fn format(&self) -> Format {
+            Format::NEWEST
+        }
     }
 
     #[test]

@@ -62,7 +62,7 @@ pub fn read(
     let client = AdminClient { security: &security, schema, partition };
     let keys = Keyring::open(schema, settings)?.keys(partition);
     block_on(async {
-        let mut connection = ObserverConnection::open(schema, settings, at).await?;
+        let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let status = client.status(at).await?;
         let mut committed = status.committed;
         let mut next = match part {

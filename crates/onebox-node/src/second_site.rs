@@ -90,7 +90,7 @@ pub fn follow(
         followers.iter_mut().map(first).collect::<Result<_, _>>()?;
     let timeline = TimelineId(site.timeline);
     let backend = SiteBackend::new(service, settings, timeline, receivers, authentication, pages);
-    let leaders = Leaders::new(service.schema(), settings, timeline, site.primary)?;
+    let leaders = Leaders::new(service.schema(), "second site", settings, timeline, site.primary)?;
     let (ended, end) = oneshot::channel();
     let own_settings = settings.clone();
     // The thread ends with the process. Its entries are durable, so a stop does not wait for it.
@@ -168,7 +168,7 @@ pub fn promote(
     let id = TimelineId(site.timeline);
     if site.promoted_after.is_empty() {
         let primary = if primary.is_empty() { site.primary.clone() } else { primary };
-        let mut leaders = Leaders::new(service.schema(), settings, id, primary)?;
+        let mut leaders = Leaders::new(service.schema(), "second site", settings, id, primary)?;
         let mut followers = site.open(service, settings)?;
         let Takeover { is_ready, report } = take_over(&mut followers, &mut leaders, loss)?;
         if !is_ready {

@@ -477,19 +477,29 @@ impl Settings {
         file: Option<&Path>,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Settings, SettingsError> {
+        let file = file.map(|path| Settings::read_file(path).map(|table| (path, table)));
+        Settings::from_sources(file.transpose()?, variables)
+    }
+
+    pub(crate) fn read_file(path: &Path) -> Result<toml::Table, SettingsError> {
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| SettingsError(format!("cannot read {}: {error}", path.display())))?;
+        text.parse().map_err(|error| SettingsError(format!("{}: {error}", path.display())))
+    }
+
+    /// Applies the variables to the content of a file.
+    pub(crate) fn from_sources(
+        file: Option<(&Path, toml::Table)>,
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Settings, SettingsError> {
         let of = |table: toml::Table, source: &dyn fmt::Display| {
             Settings::deserialize(table).map_err(|error| {
                 SettingsError(format!("{source}: {}", error.to_string().trim_end()))
             })
         };
         let mut table = toml::Table::new();
-        if let Some(path) = file {
-            let text = std::fs::read_to_string(path).map_err(|error| {
-                SettingsError(format!("cannot read {}: {error}", path.display()))
-            })?;
-            table = text
-                .parse()
-                .map_err(|error| SettingsError(format!("{}: {error}", path.display())))?;
+        if let Some((path, content)) = file {
+            table = content;
             of(table.clone(), &path.display())?;
         }
         for (name, value) in variables {

@@ -436,6 +436,8 @@ pub enum Notice {
         /// The last entry in the checkpoint.
         at: LogIndex,
     },
+    /// The partition has activated a format.
+    FormatActivated(onebox_service::Format),
     /// The history has all entries from the first one on.
     HistoryComplete,
     /// This replica has caught up after an unclean stop, and votes again.

@@ -20,7 +20,7 @@
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::version::FIRST_VERSION;
-use onebox_service::{Caller, EventId, TenantId, Time};
+use onebox_service::{Caller, EventId, Format, TenantId, Time};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use crate::requests::Retention;
@@ -89,6 +89,25 @@ pub enum RecordKind {
     /// Stores, activates or deactivates a module. `request` is an encoded
     /// [`FunctionCommand`](onebox_service::function::registry::FunctionCommand).
     Function = 23,
+    /// Activates a format. `request` is the format (4 bytes, big endian).
+    ActivateFormat = 24,
+    /// Pauses outgoing work.
+    PauseOutgoing = 25,
+}
+
+impl RecordKind {
+    /// Returns the first format with this kind of record.
+    #[must_use]
+    pub fn format(self) -> Format {
+        use RecordKind::*;
+        match self {
+            Call | CreateTenant | OpenSession | TouchSession | Withdraw | ActivateVersion
+            | PlaceTenant | BeginTimeline | ResumeOutgoing | Refuse | SetApiKey | Timer
+            | FillIndex | Delivery | Received | ResetTime | Fence | SetQuota | Removal
+            | RemoveRows | MoveTenant | ImportRows | Migrate | Function => Format::V3,
+            ActivateFormat | PauseOutgoing => Format::V4,
+        }
+    }
 }
 
 /// A decoded record: one executed request. Its fields are the clear part, which an erasure keeps.
@@ -264,8 +283,8 @@ impl<'e> Private<'e> {
 pub struct EntryHeader {
     /// The entry's log time.
     pub time: Time,
-    /// The entry format version: [`APPLY_VERSION`] of the build that executed it.
-    pub apply_version: u32,
+    /// The format that is active at the end of the entry.
+    pub format: Format,
     /// The active version of the service's apply functions at the start of the entry.
     pub service_version: u32,
     /// Seed of the random numbers that requests draw.
@@ -277,9 +296,6 @@ pub struct EntryHeader {
     /// Hash of the rows that were written after the last record.
     pub rows_hash: u128,
 }
-
-/// The entry format version of this build. It changes when the same entry would write other rows.
-pub const APPLY_VERSION: u32 = 3;
 
 /// Encodes the records of the open entry.
 #[derive(Debug, Default)]
@@ -400,7 +416,7 @@ impl EntryWriter {
     pub fn seal(&mut self, header: &EntryHeader) -> (Vec<u8>, u128) {
         let mut out = Vec::with_capacity(self.records.len() + 96 + 24 * self.methods.len());
         put_fixed(&mut out, 1, header.time.0);
-        put_number(&mut out, 2, u64::from(header.apply_version));
+        put_number(&mut out, 2, u64::from(header.format.0));
         if header.service_version != FIRST_VERSION {
             put_number(&mut out, 3, u64::from(header.service_version));
         }
@@ -448,7 +464,7 @@ impl<'e> Entry<'e> {
         let mut wire = Wire(bytes);
         let mut header = EntryHeader {
             time: Time(0),
-            apply_version: 0,
+            format: Format(0),
             service_version: FIRST_VERSION,
             seed: 0,
             retention: Retention { session_idle_micros: 0, idempotency_micros: 0 },
@@ -461,7 +477,7 @@ impl<'e> Entry<'e> {
             let Some((field, value)) = wire.next()? else { break rest };
             match (field, value) {
                 (1, Value::Fixed(time)) => header.time = Time(time),
-                (2, Value::Number(version)) => header.apply_version = version as u32,
+                (2, Value::Number(version)) => header.format = decode_format(version)?,
                 (3, Value::Number(version)) => header.service_version = version as u32,
                 (4, Value::Fixed(seed)) => header.seed = seed,
                 (5, Value::Number(micros)) => header.retention.session_idle_micros = micros,
@@ -590,6 +606,15 @@ fn decode_u32(number: u64) -> Result<u32, String> {
     u32::try_from(number).map_err(|_| format!("{number} exceeds 32 bits"))
 }
 
+/// The format precedes all fields that depend on it.
+fn decode_format(number: u64) -> Result<Format, String> {
+    let (format, oldest, newest) = (Format(decode_u32(number)?), Format::OLDEST, Format::NEWEST);
+    if format.is_supported() {
+        return Ok(format);
+    }
+    Err(format!("it has format {format}, and this build supports {oldest} to {newest}"))
+}
+
 fn decode_kind(number: u64) -> Result<RecordKind, String> {
     match number {
         0 => Ok(RecordKind::Call),
@@ -616,6 +641,8 @@ fn decode_kind(number: u64) -> Result<RecordKind, String> {
         21 => Ok(RecordKind::ImportRows),
         22 => Ok(RecordKind::Migrate),
         23 => Ok(RecordKind::Function),
+        24 => Ok(RecordKind::ActivateFormat),
+        25 => Ok(RecordKind::PauseOutgoing),
         other => Err(format!("unknown record kind {other}")),
     }
 }

@@ -21,7 +21,7 @@ mod schema {
         #[prost(fixed64, tag = "1")]
         pub(super) time: u64,
         #[prost(uint32, tag = "2")]
-        pub(super) apply_version: u32,
+        pub(super) format: u32,
         #[prost(uint32, tag = "3")]
         pub(super) service_version: u32,
         #[prost(fixed64, tag = "4")]
@@ -176,7 +176,7 @@ impl Random {
         let records = records.collect();
         schema::Entry {
             time: self.number(),
-            apply_version: 1,
+            format: 3,
             service_version: [0, 2, u32::MAX][self.below(3) as usize],
             seed: self.number(),
             session_idle_micros: self.number(),
@@ -379,7 +379,7 @@ fn encode(entry: &schema::Entry) -> Vec<u8> {
     }
     let header = EntryHeader {
         time: Time(entry.time),
-        apply_version: entry.apply_version,
+        format: onebox_service::Format(entry.format),
         service_version: entry.service_version.max(1),
         seed: entry.seed,
         retention: Retention {
@@ -446,18 +446,11 @@ fn decode(bytes: &[u8]) -> Result<schema::Entry, String> {
             private: Some(private).filter(|private| *private != schema::Private::default()),
         });
     }
-    let EntryHeader {
-        time,
-        apply_version,
-        service_version,
-        seed,
-        retention,
-        chain_before,
-        rows_hash,
-    } = entry.header;
+    let EntryHeader { time, format, service_version, seed, retention, chain_before, rows_hash } =
+        entry.header;
     Ok(schema::Entry {
         time: time.0,
-        apply_version,
+        format: format.0,
         // Version 1 is not encoded.
         service_version: if service_version == 1 { 0 } else { service_version },
         seed,
@@ -523,7 +516,7 @@ fn a_writer_can_be_reused() {
     let retention = Retention { session_idle_micros: 0, idempotency_micros: 0 };
     let header = EntryHeader {
         time: Time(1),
-        apply_version: 1,
+        format: onebox_service::Format::V3,
         service_version: 1,
         seed: 4,
         retention,
@@ -694,7 +687,7 @@ fn the_encoding_has_not_changed() {
     let opened = schema::Record { kind: 2, ..with_private(private) };
     let entry = schema::Entry {
         time: 1_700_000_000_000_000,
-        apply_version: 1,
+        format: 3,
         service_version: 0,
         seed: 0x0102_0304_0506_0708,
         session_idle_micros: 3_600_000_000,
@@ -709,7 +702,7 @@ fn the_encoding_has_not_changed() {
         .map(|line| line.iter().map(|byte| format!("{byte:02x}")).collect())
         .collect();
     expect![[r#"
-        0900401e18240a060010012108070605040302012880c8ceb40d3080c0ddeec1
+        0900401e18240a060010032108070605040302012880c8ceb40d3080c0ddeec1
         023a10aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa4210bbbbbbbbbbbbbbbbbbbbbb
         bbbbbbbbbb4a004a03536574521030024808720a1a080000000000000007528d
         010801100218ac0220ab022a05616c6963653801400748065005580260056a10

@@ -9,6 +9,7 @@
 
 mod by_record;
 mod delivery;
+mod format;
 mod migration;
 mod removal;
 mod tenant_move;
@@ -27,7 +28,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
 use onebox_service::usage::Quota;
 use onebox_service::{
-    ANONYMOUS, Caller, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, Service,
+    ANONYMOUS, Caller, Code, Event, EventId, Fault, FaultKind, Format, MethodId, Refusal, Service,
     TenantId, Time, version,
 };
 use onebox_store::LogIndex;
@@ -40,8 +41,7 @@ use crate::delivery::RowChanges;
 use crate::effect::StopReason;
 use crate::encryption::{decrypt_entry, encrypt_entry};
 use crate::entry::{
-    APPLY_VERSION, Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private,
-    Record, RecordKind,
+    Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private, Record, RecordKind,
 };
 use crate::erasure::{self, Erasures};
 use crate::limits::Limits;
@@ -98,6 +98,8 @@ pub struct Executor {
     removed_until: Vec<u8>,
     pub(crate) recent_events: RecentEvents,
     pub(crate) comparison: Comparison,
+    /// The newest format that this executor applies.
+    pub(crate) format_max: Format,
 }
 
 /// The entry that collects executed requests until it is sealed.
@@ -117,6 +119,8 @@ struct OpenEntry {
     counted: i64,
     /// The active version of the service's apply functions when the entry began.
     service_version: u32,
+    /// The active format, including an activation in this entry.
+    format: Format,
     /// The savepoint before the first request. `None` if no entry has begun.
     start: Option<Savepoint>,
 }
@@ -183,6 +187,7 @@ impl Executor {
             removed_until: Vec::new(),
             recent_events: RecentEvents::default(),
             comparison: Comparison::default(),
+            format_max: Format::NEWEST,
         }
     }
 
@@ -259,10 +264,16 @@ impl Executor {
         self.open.secret = secret;
         self.open.seed = entry_seed(secret);
         self.open.service_version = version::active(&self.state)?;
+        self.open.format = self.active_format()?;
         self.is_fenced()?;
         self.open.start = Some(self.state.savepoint());
         self.timers_checked = Time(0);
         Ok(())
+    }
+
+    /// Replaces the seed of the open entry, whose requests were executed elsewhere.
+    pub(crate) fn set_entry_seed(&mut self, seed: u64) {
+        self.open.seed = seed;
     }
 
     fn assert_entry_has_begun(&self) {
@@ -333,6 +344,14 @@ impl Executor {
         self.assert_entry_has_begun();
         timeline::resume(&mut self.state)?;
         self.add_platform_record(RecordKind::ResumeOutgoing, &[]);
+        Ok(())
+    }
+
+    /// Pauses outgoing work, in the open entry.
+    pub(crate) fn pause_outgoing(&mut self) -> Result<(), Fault> {
+        self.assert_entry_has_begun();
+        timeline::pause(&mut self.state)?;
+        self.add_platform_record(RecordKind::PauseOutgoing, &[]);
         Ok(())
     }
 
@@ -635,7 +654,7 @@ impl Executor {
         let rows_hash = self.finish_entry(time, retention)?;
         let (data, chain) = self.open.writer.seal(&EntryHeader {
             time,
-            apply_version: APPLY_VERSION,
+            format: self.open.format,
             service_version: self.open.service_version,
             seed: self.open.seed,
             retention,
@@ -791,13 +810,7 @@ impl Executor {
 
     fn check_versions(&self, index: LogIndex, entry: &Entry<'_>) -> Result<(), StopReason> {
         let header = entry.header;
-        if header.apply_version != APPLY_VERSION {
-            let what = format!(
-                "it has entry format version {}, and this build supports {APPLY_VERSION}",
-                header.apply_version
-            );
-            return Err(StopReason::CannotApply { at: index, what });
-        }
+        self.check_format(index, entry)?;
         // A new partition begins with version 1, and activates its real version in its first record.
         let activates = |record: Record<'_>| record.kind == RecordKind::ActivateVersion;
         if header.chain_before != 0
@@ -926,6 +939,14 @@ impl Executor {
             RecordKind::ResumeOutgoing => {
                 has_session = false;
                 timeline::resume(&mut self.state).map_err(StopReason::Fault)?;
+            }
+            RecordKind::PauseOutgoing => {
+                has_session = false;
+                timeline::pause(&mut self.state).map_err(StopReason::Fault)?;
+            }
+            RecordKind::ActivateFormat => {
+                has_session = false;
+                self.apply_activation(index, header, private.request)?;
             }
             RecordKind::SetApiKey => {
                 has_session = false;
@@ -1373,7 +1394,7 @@ impl Executor {
 
     /// Adds a record to the open entry, writes the rows of its idempotency key, and retains its
     /// response.
-    fn add_record(
+    pub(crate) fn add_record(
         &mut self,
         mut record: NewRecord<'_>,
         recorded: &RecordedEvents,
@@ -1412,12 +1433,13 @@ impl Executor {
     }
 
     /// Adds a record to the open entry, with the hash of all rows since the previous record.
-    fn push_record(
+    pub(crate) fn push_record(
         &mut self,
         mut record: NewRecord<'_>,
         key: Option<&HashKey>,
         recorded: &RecordedEvents,
     ) {
+        self.assert_format_has(record.kind);
         record.rows_hash = self.take_rows_hash(key);
         self.open.writer.push(&record, recorded);
     }
@@ -1480,7 +1502,7 @@ enum CallRecord {
 }
 
 /// Returns a record of the platform's own tenant, with an empty method, request and response.
-fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
+pub(crate) fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
     NewRecord {
         kind,
         tenant: TenantId::PLATFORM,
@@ -1542,7 +1564,7 @@ pub(crate) fn timer_seed(entry_seed: u64, timer: TimerId, offset: usize) -> u64 
 
 /// Hashes a request and the name of its caller, to recognize a different request with the same
 /// idempotency key. The response to one caller must not be repeated to another.
-fn fingerprint(caller: &Caller, method: &str, request: &[u8]) -> u128 {
+pub(crate) fn fingerprint(caller: &Caller, method: &str, request: &[u8]) -> u128 {
     let mut hash = xxhash_rust::xxh3::Xxh3::new();
     hash.update(&(caller.name.len() as u64).to_le_bytes());
     hash.update(caller.name.as_bytes());

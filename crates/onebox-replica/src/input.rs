@@ -3,7 +3,7 @@
 use onebox_service::attempt::{Attempt, RequestId};
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::usage::{QuotaChange, UsageQuery};
-use onebox_service::{Fault, MethodId, TenantId, Time};
+use onebox_service::{Fault, Format, MethodId, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::log::Appended;
 
@@ -76,6 +76,10 @@ pub enum Input {
     /// Executes a step that sets log time back to the wall clock. Sent to the only member of a new
     /// timeline before it has clients. [`reset_time`](crate::timeline::reset_time) sends all steps.
     ResetTime(Token, TenantId),
+    /// Activates a format, if the builds of all members support it. Only the leader accepts it.
+    ActivateFormat(Token, Format),
+    /// Pauses outgoing work. Only the leader accepts it.
+    PauseOutgoing(Token),
     /// Resumes outgoing work. Only the leader accepts it.
     ResumeOutgoing(Token),
     /// Ends all writes of the current timeline. Only the leader accepts it.

@@ -48,6 +48,9 @@ pub struct PeerMessage {
     /// The id of the sender's keyring; 0 for none. Only replicas with the same id form a cluster.
     #[prost(fixed64, tag = "20")]
     pub keyring: u64,
+    /// The newest format of the sender's build, see [`Format::to_field`](onebox_service::Format).
+    #[prost(uint32, tag = "21")]
+    pub format_max: u32,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -67,6 +70,7 @@ impl PeerMessage {
             known_write_position: 0,
             execution: None,
             keyring: 0,
+            format_max: 0,
             body: Some(body),
         })
     }
@@ -327,6 +331,9 @@ pub struct SnapshotChunk {
     /// Replaces `after_key` and `rows` in the backups and the archive of a cluster with a keyring.
     #[prost(bytes = "bytes", tag = "13")]
     pub encrypted: Bytes,
+    /// The format that is active in the rows, see [`Format::to_field`](onebox_service::Format).
+    #[prost(uint32, tag = "14")]
+    pub format: u32,
 }
 
 /// See [`PeerBody::EntriesRequest`].

@@ -9,6 +9,7 @@
 //! - `replica/cluster.rs` handles peers, membership, leadership transfer and snapshots.
 //! - `replica/maintenance.rs` runs background jobs and completes a shutdown.
 //! - `replica/fence.rs` stops the work of a cluster that a second site has replaced.
+//! - `replica/format.rs` activates formats, and rejects the commands of inactive ones.
 //! - `replica/tenants.rs` changes quotas and reports the usage of tenants.
 //! - `replica/erasure.rs` deletes the rows of tenants, and destroys their keys.
 //! - `replica/tenant_move.rs` admits the commands that move a tenant.
@@ -18,6 +19,7 @@
 mod cluster;
 mod erasure;
 mod fence;
+mod format;
 mod functions;
 mod maintenance;
 mod migration;
@@ -29,8 +31,8 @@ mod write;
 
 use std::sync::Arc;
 
-use onebox_service::Time;
 use onebox_service::attempt::Reply;
+use onebox_service::{Format, Time};
 use onebox_store::log::{LogReader, WritePosition};
 use onebox_store::state::View;
 use onebox_store::{LogIndex, NodeId, Term};
@@ -50,6 +52,7 @@ use crate::divergence::Divergence;
 use crate::durability::{Durability, UncleanFile};
 use crate::effect::{Effects, StopReason};
 use crate::entries_transfer::EntriesSender;
+use crate::entry::RecordKind;
 use crate::execution_observer::ExecutionObserver;
 use crate::executor::Executor;
 use crate::history_transfer::{HistoryReceiver, HistorySender};
@@ -113,6 +116,7 @@ pub struct Replica {
     index_fill: IndexFill,
     migration: Schedule,
     removals: erasure::RemovalSchedule,
+    formats: format::Formats,
     ticks: u64,
     /// The position at which the log writes its next frame.
     write_position: WritePosition,
@@ -189,6 +193,8 @@ pub struct Status {
     pub is_rejoining: bool,
     /// Whether the replica waits to be added to its partition.
     pub is_joining: bool,
+    /// The active format, as of the last tick.
+    pub format: Format,
 }
 
 impl Replica {
@@ -236,6 +242,12 @@ impl Replica {
                 self.execute_command(clock, token, |executor| executor.begin_timeline(ended))
             }
             Input::ResetTime(token, tenant) => self.reset_time(clock, token, tenant),
+            Input::ActivateFormat(token, format) => self.activate_format(clock, token, format),
+            Input::PauseOutgoing(token) => {
+                if self.admit_in_format(token, RecordKind::PauseOutgoing.format(), "`pause`") {
+                    self.execute_command(clock, token, Executor::pause_outgoing)
+                }
+            }
             Input::ResumeOutgoing(token) => {
                 self.execute_command(clock, token, Executor::resume_outgoing)
             }
@@ -276,6 +288,7 @@ impl Replica {
             leader.set_uptime(clock.uptime);
             self.executor.activity.set_uptime(clock.uptime);
             self.check_keyring().map_err(StopReason::Fault)?;
+            self.activate_first_format()?;
             self.fence_if_requested(clock).map_err(StopReason::Fault)?;
             self.fill_index(clock).map_err(StopReason::Fault)?;
             self.continue_removal(clock).map_err(StopReason::Fault)?;
@@ -308,6 +321,7 @@ impl Replica {
             .check_divergence()
             .and_then(|()| self.check_lost_checkpoint())
             .and_then(|()| self.compare_states())
+            .and_then(|()| self.follow_format().map_err(StopReason::Fault))
             .and_then(|()| self.destroy_keys().map_err(StopReason::Fault))
         {
             return self.stop(stop);
@@ -341,6 +355,8 @@ impl Replica {
             | Input::ActivateVersion(token)
             | Input::BeginTimeline(token, _)
             | Input::ResetTime(token, _)
+            | Input::ActivateFormat(token, _)
+            | Input::PauseOutgoing(token)
             | Input::ResumeOutgoing(token)
             | Input::Fence(token, _)
             | Input::Move(token, _)
@@ -458,6 +474,7 @@ impl Replica {
             events_missing,
             is_rejoining: self.consensus.is_rejoining(),
             is_joining: self.is_joining(),
+            format: self.formats.active,
         }
     }
 

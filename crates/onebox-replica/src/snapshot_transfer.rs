@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, FaultKind, Time};
+use onebox_service::{Fault, FaultKind, Format, Time};
 use onebox_store::state::{
     Chain, CheckpointMetadata, SnapshotImport, SnapshotSource, State, StateDigest, StatePosition,
 };
@@ -419,8 +419,15 @@ pub(crate) fn read_chunk(
     after_key: Bytes,
     bytes: usize,
 ) -> Result<SnapshotChunk, Fault> {
-    let CheckpointMetadata { applied, chain, digest, rows: rows_total, membership, log_hash } =
-        source.metadata();
+    let CheckpointMetadata {
+        applied,
+        chain,
+        digest,
+        rows: rows_total,
+        membership,
+        log_hash,
+        format,
+    } = source.metadata();
     let (rows, last) = source.rows_after(&after_key, bytes)?;
     let copied = |row: (onebox_service::Bytes, onebox_service::Bytes)| SnapshotRow {
         key: Bytes::copy_from_slice(&row.0),
@@ -439,6 +446,7 @@ pub(crate) fn read_chunk(
         is_last: last,
         keyring: source.keys().id(),
         encrypted: Bytes::new(),
+        format: format.to_field(),
         log_hash: Bytes::copy_from_slice(&log_hash.0.to_le_bytes()),
     })
 }
@@ -452,6 +460,8 @@ pub(crate) fn metadata_of(chunk: &SnapshotChunk) -> Result<CheckpointMetadata, F
             Fault::new(FaultKind::Corruption, "install", "snapshot", detail)
         })
     };
+    let format = Format::from_file_version(chunk.format, Format::V3.to_field())
+        .map_err(|detail| Fault::new(FaultKind::Version, "install", "snapshot", detail))?;
     Ok(CheckpointMetadata {
         applied: StatePosition {
             index: LogIndex(chunk.snapshot_index),
@@ -463,6 +473,7 @@ pub(crate) fn metadata_of(chunk: &SnapshotChunk) -> Result<CheckpointMetadata, F
         rows: chunk.rows_total,
         membership: Some(chunk.membership.to_vec()),
         log_hash: LogHash(number(&chunk.log_hash)?),
+        format,
     })
 }
 

@@ -150,7 +150,7 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
         space.delete(&fence_key())?;
     }
     space.put(&platform_key(index::ENDED, &ended.id.0), &ended.last.0.to_be_bytes())?;
-    space.put(&platform_key(index::PAUSED, &()), &[])
+    pause(space)
 }
 
 /// Sets the log time of a new timeline back to the wall clock. `step` sends
@@ -202,7 +202,7 @@ pub(crate) fn fence(space: &mut dyn KeyspaceMut, encoded: &[u8]) -> Result<(), F
         return Ok(());
     }
     space.put(&fence_key(), encoded)?;
-    space.put(&platform_key(index::PAUSED, &()), &[])
+    pause(space)
 }
 
 /// Returns the fence of a state.
@@ -215,6 +215,11 @@ pub fn fenced(space: &dyn Keyspace) -> Result<Option<Fence>, Fault> {
 
 pub(crate) fn fence_key() -> Vec<u8> {
     platform_key(index::FENCED, &())
+}
+
+/// Pauses outgoing work.
+pub(crate) fn pause(space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
+    space.put(&platform_key(index::PAUSED, &()), &[])
 }
 
 /// Ends the pause of outgoing work.

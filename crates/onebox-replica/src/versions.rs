@@ -1,5 +1,5 @@
-//! Records which versions of the service's `apply` the builds of the members support, and decides
-//! whether a newer version can be activated.
+//! Records which formats and which versions of the service's `apply` the builds of the members
+//! support, and decides whether a newer one can be activated.
 //!
 //! Race to avoid: a member reports a new build and then restarts with an older one. If the leader
 //! activates a version because of the outdated report, the member can no longer apply the log.
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use onebox_service::migration::Migration;
 use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, FaultKind, Service, version};
+use onebox_service::{Fault, FaultKind, Format, Service, version};
 use onebox_store::state::{Chain, State};
 
 use crate::input::Clock;
@@ -25,6 +25,7 @@ pub(crate) struct PeerVersions(BTreeMap<PeerId, Report>);
 #[derive(Debug, Default)]
 struct Report {
     newest_version: u32,
+    format_max: Format,
     /// The peer's wall clock when it sent the report. The later of two reports counts.
     sent_at: u64,
     /// The tick at which the report arrived.
@@ -40,7 +41,8 @@ impl PeerVersions {
         }
         let report = self.0.entry(PeerId(message.from)).or_default();
         if sent_at >= report.sent_at {
-            *report = Report { newest_version, sent_at, received_at: ticks };
+            let format_max = Format::from_field(message.format_max);
+            *report = Report { newest_version, format_max, sent_at, received_at: ticks };
         }
     }
 
@@ -65,25 +67,50 @@ impl PeerVersions {
             return Ok(());
         }
         for peer in members.peers().into_iter().filter(|peer| *peer != own) {
-            let report = self.0.get(&peer);
-            match report.filter(|report| ticks - report.received_at <= VERSION_REPORT_TICKS_MAX) {
-                Some(report) if report.newest_version >= version => {}
-                Some(Report { newest_version, .. }) => {
-                    return Err(format!(
-                        "node {peer} runs a build that supports apply versions up to \
-                         {newest_version}, not {version}; upgrade that node first"
-                    ));
-                }
-                None => {
-                    return Err(format!(
-                        "node {peer} has not reported its version: it is unreachable, or its clock \
-                         is more than {} s off; reconnect it, correct its clock, or remove it",
-                        VERSION_REPORT_SKEW_MAX / 1_000_000
-                    ));
-                }
+            let Report { newest_version, .. } = self.recent_report(peer, ticks)?;
+            if *newest_version < version {
+                return Err(format!(
+                    "node {peer} runs a build that supports apply versions up to \
+                     {newest_version}, not {version}; upgrade that node first"
+                ));
             }
         }
         Ok(())
+    }
+
+    /// Like [`PeerVersions::check_support`], for a format. `own` has the newest format of this build.
+    pub(crate) fn check_format_support(
+        &self,
+        format: Format,
+        members: &Membership,
+        (own, own_max): (PeerId, Format),
+        ticks: u64,
+    ) -> Result<(), String> {
+        for peer in members.peers() {
+            if peer != own && mutant("format activated that a member cannot read") {
+                continue;
+            }
+            let max =
+                if peer == own { own_max } else { self.recent_report(peer, ticks)?.format_max };
+            if max < format {
+                return Err(format!(
+                    "node {peer} runs a build that supports formats up to {max}, not {format}; \
+                     upgrade that node first"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn recent_report(&self, peer: PeerId, ticks: u64) -> Result<&Report, String> {
+        let is_recent = |report: &&Report| ticks - report.received_at <= VERSION_REPORT_TICKS_MAX;
+        self.0.get(&peer).filter(is_recent).ok_or_else(|| {
+            format!(
+                "node {peer} has not reported its version: it is unreachable, or its clock is more \
+                 than {} s off; reconnect it, correct its clock, or remove it",
+                VERSION_REPORT_SKEW_MAX / 1_000_000
+            )
+        })
     }
 }
 

@@ -18,6 +18,7 @@ use onebox_store::log::LogEntry;
 use crate::invariants::applied_by_a_majority::AppliedPositions;
 use crate::invariants::erased_tenants_are_gone::{FIRST_SHORT_LIVED, ShortLivedTenants};
 use crate::invariants::events_are_numbered::EventNumbers;
+use crate::invariants::formats_wait_for_activation::Formats;
 use crate::invariants::functions_switch_in_the_log::ActiveModules;
 use crate::invariants::messages_execute_once::{Messages, position_of};
 use crate::invariants::one_leader_per_term::Leaders;
@@ -44,6 +45,7 @@ pub(crate) struct Checker {
     pub(crate) messages: Messages,
     pub(crate) webhook: Webhook,
     pub(crate) functions: ActiveModules,
+    pub(crate) formats: Formats,
     /// All keys, including those that the machines have destroyed.
     pub(crate) keys: Keys,
     pub(crate) short_lived: ShortLivedTenants,
@@ -113,6 +115,7 @@ impl Checker {
         let undecodable = |message| ("entries can be decoded", message);
         let decrypted = decrypt_entry(&self.keys, &data).map_err(undecodable)?;
         let decoded = Entry::decode(&decrypted).map_err(undecodable)?;
+        self.formats.add(entry.index, &decoded)?;
         for record in decoded.records() {
             let record = record.map_err(undecodable)?;
             if record.kind == RecordKind::Migrate {

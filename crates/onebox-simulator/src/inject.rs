@@ -5,11 +5,11 @@ use std::ops::ControlFlow;
 
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Bootstrap, Input, MembershipChange};
-use onebox_service::{Bytes, Keyspace, buggify};
+use onebox_service::{Bytes, Format, Keyspace, buggify};
 use onebox_store::memory::MemoryDisk;
 
 use crate::faults::{CONDITIONAL, Fault, Injection};
-use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
+use crate::machine::{Build, Machine, Process, ReplicaId, RunningReplica};
 use crate::network::Disturbance;
 use crate::partition::Partition;
 use crate::plan::Plan;
@@ -498,7 +498,9 @@ impl Simulation {
                 machine.disk.restart_process();
             }
             machine.build = Build::New;
-            if machine.process.as_ref().is_some_and(|process| process.build == Build::Old) {
+            machine.format_max = Format::NEWEST;
+            let is_old = |it: &Process| it.build == Build::Old || it.format_max < Format::NEWEST;
+            if machine.process.as_ref().is_some_and(is_old) {
                 self.drain(number);
             }
             self.at(now + 1_000, Event::Start(number));

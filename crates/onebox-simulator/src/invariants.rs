@@ -8,6 +8,7 @@ pub(crate) mod bytes_are_counted;
 pub(crate) mod erased_tenants_are_gone;
 pub(crate) mod events_are_kept;
 pub(crate) mod events_are_numbered;
+pub(crate) mod formats_wait_for_activation;
 pub(crate) mod functions_switch_in_the_log;
 pub(crate) mod messages_execute_once;
 pub(crate) mod one_leader_per_term;

@@ -42,6 +42,7 @@ pub mod random;
 mod rebuild;
 mod recovery;
 pub mod register;
+mod releases;
 mod restore;
 pub mod shrink;
 mod simulation;

@@ -12,7 +12,7 @@ use onebox_replica::{
 };
 use onebox_service::attempt::RequestId;
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, Service, Time};
+use onebox_service::{Fault, Format, Service, Time};
 use onebox_store::log::LogWriter;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
@@ -58,6 +58,8 @@ pub(crate) struct Machine {
     pub(crate) process: Option<Process>,
     /// The build that the next process runs.
     pub(crate) build: Build,
+    /// The newest format of the next process.
+    pub(crate) format_max: Format,
     /// Changes with each process, so that events for an earlier process are ignored.
     pub(crate) incarnation: u64,
     /// For each partition, the commit index that is on the disk.
@@ -111,6 +113,7 @@ pub(crate) struct Machine {
 pub(crate) struct Process {
     pub(crate) started: u64,
     pub(crate) build: Build,
+    pub(crate) format_max: Format,
     pub(crate) ticks: u64,
     /// The replicas, one for each partition.
     pub(crate) replicas: Vec<RunningReplica>,
@@ -251,6 +254,7 @@ impl Machine {
             archive: None,
             process: None,
             build: Build::New,
+            format_max: Format::NEWEST,
             incarnation: 0,
             committed: Vec::new(),
             events: Vec::new(),
@@ -333,7 +337,8 @@ impl Machine {
         self.committed =
             replicas.iter().map(|running| running.replica.status().committed).collect();
         self.promises.resize_with(plan.partitions, Promises::default);
-        self.process = Some(Process { started: now, build: self.build, ticks: 0, replicas });
+        let (build, format_max) = (self.build, self.format_max);
+        self.process = Some(Process { started: now, build, format_max, ticks: 0, replicas });
         Ok(())
     }
 
@@ -348,6 +353,7 @@ impl Machine {
             election_ticks: plan.election_ticks,
             bootstrap: self.bootstrap.clone(),
             durability: plan.durability,
+            format_max: self.format_max,
             ack_policy: match plan.ack_policy {
                 AckPolicy::Executed { .. } => AckPolicy::Executed { build: self.build as u64 },
                 AckPolicy::Committed | AckPolicy::Applied => plan.ack_policy,

@@ -13,7 +13,7 @@ use crate::trace::TraceEventKind;
 use crate::workload::TENANTS;
 
 /// Microseconds after the start of a node until all peers have received the version of its build.
-const BUILD_KNOWN: u64 = 3_000_000;
+pub(crate) const BUILD_KNOWN: u64 = 3_000_000;
 /// Microseconds between two checks of the membership.
 pub(crate) const OPERATOR_INTERVAL: u64 = 250_000;
 
@@ -22,8 +22,10 @@ impl Simulation {
         self.at(self.now + OPERATOR_INTERVAL, Event::Operator);
         self.rehearse_recovery();
         self.continue_upgrade();
+        self.upgrade_release();
         for partition in 0..self.partitions.len() {
             self.change_members(partition);
+            self.operate_format(partition);
             self.move_subscriber(partition);
             self.operate_functions(partition);
             if !self.partitions[partition].has_second_tenant {

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use onebox_replica::Bootstrap;
 use onebox_replica::limits::REQUEST_RESTART_AFTER;
+use onebox_replica::{Bootstrap, timeline};
 use onebox_service::buggify::FireCounts;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
-use onebox_service::{added_index, version};
+use onebox_service::{Format, added_index, version};
 use onebox_store::LogIndex;
 
 use crate::faults::Fault;
@@ -157,6 +157,8 @@ impl Simulation {
                 (status.applied, status.last) == (last, last)
                     && running.has_all_events()
                     && upgraded
+                    && status.format == Format::NEWEST
+                    && timeline::is_paused(running.replica.view()) == Ok(false)
                     && !status.is_rejoining
                     && matches!(fill, Ok(None))
                     && migration.is_ok_and(|migration| migration.stage() == Stage::Idle)

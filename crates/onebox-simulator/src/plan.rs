@@ -104,6 +104,8 @@ pub(crate) struct Plan {
     pub(crate) encodes_messages: bool,
     /// True if the machines begin with the previous build of the service.
     pub(crate) upgrades: bool,
+    /// True if the machines begin with the previous release of onebox, which lacks the newest format.
+    pub(crate) upgrades_format: bool,
     pub(crate) ack_policy: AckPolicy,
     pub(crate) durability: Durability,
     /// True if faults should leave a majority that can vote, with a quorum in memory.
@@ -184,6 +186,7 @@ impl Plan {
             link_delay: random.choose(&[(50, 50), (200, 300), (500, 2_000)]),
             encodes_messages: random.one_in(4),
             upgrades: random.one_in(3) && has_previous_build,
+            upgrades_format: Random::stream(options.seed, "format", 0).one_in(3),
             ack_policy: random.choose(&[
                 AckPolicy::Committed,
                 AckPolicy::Committed,

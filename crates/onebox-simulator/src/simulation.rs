@@ -21,7 +21,7 @@ use onebox_service::buggify::{self, FireCounts};
 use onebox_service::execute::{self, Context};
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::older_build::OlderBuild;
-use onebox_service::{Code, Failure, FaultKind, Service, Time};
+use onebox_service::{Code, Failure, FaultKind, Format, Service, Time};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
 use crate::archive::{ArchiveCounts, ClusterArchive};
@@ -41,6 +41,7 @@ use crate::panics::{InRun, catch};
 use crate::partition::Partition;
 use crate::plan::{Options, Plan};
 use crate::random::Random;
+use crate::releases::ReleaseUpgrade;
 use crate::trace::{Location, Trace, TraceEventKind};
 use crate::traffic::GATEWAY_TICK;
 use crate::turn_effects::TurnEffects;
@@ -173,6 +174,7 @@ pub(crate) struct Simulation {
     /// True once the operator has requested the newest version of apply while all machines run the
     /// next build. Afterwards no machine returns to the previous build.
     pub(crate) activating: bool,
+    pub(crate) release_upgrade: ReleaseUpgrade,
     /// True if the newest version of apply replaces tables.
     pub(crate) migrates: bool,
     pub(crate) migration_counts: MigrationCounts,
@@ -326,6 +328,7 @@ impl Simulation {
         let keyring = Keyring::create(plan.is_encrypted);
         let machine = |(number, node): (usize, &NodeId)| Machine {
             build,
+            format_max: if plan.upgrades_format { Format::OLDEST } else { Format::NEWEST },
             archive: archive.clone(),
             keyring: keyring.original(),
             ..Machine::new(options.seed, number, *node, Bootstrap::Voters(voters.clone()))
@@ -342,6 +345,7 @@ impl Simulation {
                     let workloads = workloads.by_ref().take(TENANTS.len()).collect();
                     let members = Membership::of_voters(voters.clone());
                     let mut partition = Partition::new(members, workloads, keyring.keys(number));
+                    partition.checker.formats.allow_activation(!plan.upgrades_format);
                     partition.checker.history = migrates.then(Vec::new);
                     partition
                 })
@@ -355,6 +359,7 @@ impl Simulation {
             service: Arc::clone(&service),
             previous_service,
             activating: false,
+            release_upgrade: ReleaseUpgrade::new(options.seed),
             migrates,
             migration_counts: MigrationCounts::new(),
             gateways: (0..plan.gateways)

@@ -4,6 +4,7 @@
 //! or async runtime. FORMAT.md in this crate's directory specifies the file formats.
 
 pub mod disk;
+pub mod format_file;
 pub mod history;
 pub mod keys;
 pub mod log;

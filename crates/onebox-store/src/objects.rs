@@ -5,10 +5,11 @@
 
 use std::fmt::Debug;
 
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, Format};
 
 const MAGIC: &[u8; 8] = b"oneboxar";
-const FORMAT_VERSION: u32 = 2;
+/// The version of an object in format 3.
+const VERSION_IN_V3: u32 = 2;
 /// LZ4 compresses by less than this factor. A larger content length is invalid.
 const COMPRESSION_MAX: usize = 256;
 
@@ -44,10 +45,12 @@ pub trait ObjectStore: Send + Sync + Debug {
 }
 
 /// Wraps the content of an object. The checksum covers the name, so a misplaced object is invalid.
-pub fn encode(name: &str, content: &[u8]) -> Vec<u8> {
+/// `format` is the oldest format whose builds can use the content.
+pub fn encode(name: &str, content: &[u8], format: Format) -> Vec<u8> {
     let compressed = lz4_flex::block::compress_prepend_size(content);
     let checksum = checksum(name, &compressed);
-    [&MAGIC[..], &FORMAT_VERSION.to_le_bytes(), &checksum, &compressed].concat()
+    let version = format.to_file_version(VERSION_IN_V3);
+    [&MAGIC[..], &version.to_le_bytes(), &checksum, &compressed].concat()
 }
 
 /// Verifies an object and returns its content.
@@ -58,11 +61,8 @@ pub fn decode(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
     let corrupt = || corruption(name, "checksum mismatch");
     let bytes = bytes.strip_prefix(MAGIC).ok_or_else(corrupt)?;
     let (version, bytes) = bytes.split_first_chunk().ok_or_else(corrupt)?;
-    let version = u32::from_le_bytes(*version);
-    if version != FORMAT_VERSION {
-        let detail = format!("the object has format {version}; install the build that wrote it");
-        return Err(Fault::new(FaultKind::Version, "read", name, detail));
-    }
+    Format::from_file_version(u32::from_le_bytes(*version), VERSION_IN_V3)
+        .map_err(|detail| Fault::new(FaultKind::Version, "read", name, detail))?;
     let (stored, compressed) = bytes.split_first_chunk().ok_or_else(corrupt)?;
     let (length, block) = lz4_flex::block::uncompressed_size(compressed).map_err(|_| corrupt())?;
     if *stored != checksum(name, compressed) || length > block.len() * COMPRESSION_MAX {
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_changed_truncated_or_renamed_object_is_rejected() {
-        let bytes = encode("a", &[7; 1_000]);
+        let bytes = encode("a", &[7; 1_000], Format::V3);
         assert_eq!(decode("a", &bytes), Ok(vec![7; 1_000]));
         assert!(decode("b", &bytes).is_err());
         for at in 0..bytes.len() {

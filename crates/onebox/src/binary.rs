@@ -113,6 +113,10 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
             name,
             with_settings(&|settings| commands::replay::run(&service, settings, arguments)),
         ),
+        Some(("pause", arguments)) => exit_code(
+            name,
+            with_settings(&|settings| commands::backup::pause(&service, settings, arguments)),
+        ),
         Some(("resume", arguments)) => exit_code(
             name,
             with_settings(&|settings| commands::backup::resume(&service, settings, arguments)),
@@ -278,6 +282,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::backup::backup_command())
         .subcommand(commands::backup::restore_command())
         .subcommand(commands::second_site::promote_command())
+        .subcommand(commands::backup::pause_command())
         .subcommand(commands::backup::resume_command())
         .subcommand(commands::archive::command())
         .subcommand(commands::replay::command())

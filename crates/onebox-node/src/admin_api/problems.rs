@@ -51,8 +51,8 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
     }
     if cluster.members.iter().flat_map(Member::replicas).any(|replica| replica.is_paused) {
         let title = "Timers, webhooks and messages are paused".to_owned();
-        let advice =
-            "This cluster was restored. Check that the original cluster has stopped, then resume:";
+        let advice = "An operator ran `pause`, or this cluster was restored. After a restore, check that the \
+             original cluster has stopped. Then resume:";
         problems.push(Problem::new("paused", title, advice, &command("resume")));
     }
     problems

@@ -92,7 +92,8 @@ pub fn backup(
         partitions: before[0].partitions,
         created_at: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros),
     };
-    let mut writer = BackupWriter::create(to, header.clone())?;
+    let format = before.iter().map(|status| status.format).max().unwrap_or_default();
+    let mut writer = BackupWriter::create(to, header.clone(), format)?;
     let fetched =
         admin::block_on(fetch_all(schema, settings, at, &committed, &mut writer, progress));
     // Each partition has its own moment, so a tenant that moves could be in two of them, or in none.
@@ -143,7 +144,7 @@ pub fn backup_to_archive(
     let mut summary = BackupSummary { cluster, created_at, partitions: Vec::new(), bytes: 0 };
     let progress = &mut |partition| progress(BackupProgress::Partition(partition));
     admin::block_on(async {
-        let connection = &mut ObserverConnection::open(schema, settings, at).await?;
+        let connection = &mut ObserverConnection::open(schema, settings, at, "backup").await?;
         for (partition, committed) in (0..).zip(committed) {
             let missing = connection.entries(partition, 1, 1).await?.missing;
             let missing = missing.map(|missing| missing.position()).transpose().map_err(text)?;
@@ -257,7 +258,7 @@ pub fn copy_rows(
     let committed = committed_at_leaders(schema, settings, &before)?;
     let new = NewData::create(schema, data, settings, before[0].partitions)?;
     admin::block_on(async {
-        let mut connection = ObserverConnection::open(schema, settings, at).await?;
+        let mut connection = ObserverConnection::open(schema, settings, at, "export").await?;
         for (partition, committed) in (0..).zip(committed) {
             let mut restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
             let mut write = |record| match record {
@@ -315,7 +316,7 @@ async fn fetch_all(
     writer: &mut BackupWriter,
     progress: &mut dyn FnMut(BackupProgress),
 ) -> Result<Vec<PartitionSummary>, String> {
-    let mut connection = ObserverConnection::open(schema, settings, at).await?;
+    let mut connection = ObserverConnection::open(schema, settings, at, "backup").await?;
     let keyring = Keyring::open(schema, settings)?;
     let mut progress = |partition| progress(BackupProgress::Partition(partition));
     let mut partitions = Vec::new();

@@ -10,11 +10,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use onebox_replica::peer::{EntriesChunk, SnapshotChunk};
+use onebox_service::Format;
 use prost::Message;
 use rustix::fs::{FlockOperation, flock};
 
 const MAGIC: &[u8; 8] = b"oneboxbk";
-const FORMAT_VERSION: u32 = 1;
+/// The version of a backup in format 3.
+const VERSION_IN_V3: u32 = 1;
 /// Bytes of a record, before and after its compression.
 const RECORD_BYTES_MAX: usize = 256 << 20;
 /// The length of the record that does not exist: the hash follows.
@@ -68,6 +70,8 @@ pub(crate) struct BackupWriter {
     file: BufWriter<File>,
     hash: blake3::Hasher,
     bytes: u64,
+    /// The newest format that the file may contain.
+    format: Format,
 }
 
 impl BackupWriter {
@@ -75,7 +79,11 @@ impl BackupWriter {
     ///
     /// # Errors
     /// The target exists, another process writes it, or the file cannot be written.
-    pub(crate) fn create(target: &Path, header: Header) -> Result<BackupWriter, String> {
+    pub(crate) fn create(
+        target: &Path,
+        header: Header,
+        format: Format,
+    ) -> Result<BackupWriter, String> {
         let shown = target.display();
         if target.try_exists().map_err(|error| format!("cannot access {shown}: {error}"))? {
             return Err(format!("{shown} exists already; choose another file, or remove it"));
@@ -96,10 +104,11 @@ impl BackupWriter {
             file: BufWriter::new(file),
             hash: blake3::Hasher::new(),
             bytes: 0,
+            format,
         };
         writer.file.get_ref().set_len(0).map_err(|error| writer.error(&error))?;
         writer.write(MAGIC)?;
-        writer.write(&FORMAT_VERSION.to_le_bytes())?;
+        writer.write(&format.to_file_version(VERSION_IN_V3).to_le_bytes())?;
         writer.add(RecordBody::Header(header))?;
         Ok(writer)
     }
@@ -112,8 +121,12 @@ impl BackupWriter {
     /// Adds a record.
     ///
     /// # Errors
-    /// The file cannot be written.
+    /// The file cannot be written, or rows have a newer format than the file.
     pub(crate) fn add(&mut self, body: RecordBody) -> Result<(), String> {
+        if matches!(&body, RecordBody::Rows(rows) if Format::from_field(rows.format) > self.format)
+        {
+            return Err("a format was activated during the backup; repeat the backup".to_owned());
+        }
         let record = Record { body: Some(body) }.encode_to_vec();
         if record.len() > RECORD_BYTES_MAX {
             return Err(format!("a record of {} bytes is too large for a backup", record.len()));
@@ -189,14 +202,8 @@ impl BackupReader {
         if !is_backup {
             return Err(format!("{} is not a backup of onebox", path.display()));
         }
-        let version = reader.read_length()?;
-        if version != FORMAT_VERSION {
-            return Err(format!(
-                "the backup {} has format version {version}, and this build supports \
-                 {FORMAT_VERSION}; install the version of onebox that wrote it, or a newer one",
-                path.display()
-            ));
-        }
+        Format::from_file_version(reader.read_length()?, VERSION_IN_V3)
+            .map_err(|why| format!("cannot read the backup {}: {why}", path.display()))?;
         match reader.next()? {
             Some(RecordBody::Header(header)) => reader.header = header,
             Some(RecordBody::Rows(_) | RecordBody::Entries(_)) | None => {
@@ -300,12 +307,12 @@ mod tests {
     }
 
     fn write(path: &Path) {
-        let mut writer = BackupWriter::create(path, header()).expect("the file is new");
+        let mut writer = BackupWriter::create(path, header(), Format::V4).expect("the file is new");
         let row = SnapshotRow { key: vec![1; 100].into(), value: vec![2; 1_000].into() };
         let chunk = SnapshotChunk { rows: vec![row], is_last: true, ..SnapshotChunk::default() };
         writer.add(RecordBody::Rows(chunk)).expect("the disk works");
         assert!(!path.exists(), "an incomplete backup has another name");
-        let error = BackupWriter::create(path, header()).err().unwrap_or_default();
+        let error = BackupWriter::create(path, header(), Format::V4).err().unwrap_or_default();
         assert!(error.contains("another process writes"), "{error}");
         writer.finish().expect("the disk works");
     }

@@ -6,7 +6,7 @@ use onebox_replica::tenant_move::residences_version;
 use onebox_replica::timeline::Fence;
 use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
 use onebox_service::attempt::Reply;
-use onebox_service::{Code, Time};
+use onebox_service::{Code, Format, Time};
 use onebox_store::LogIndex;
 
 use super::{PartitionHandle, PartitionStatus, ReplyTo, Sent};
@@ -155,10 +155,19 @@ impl PartitionHandle {
 
     fn status_message(&self) -> StatusMessage {
         let known = self.peers.get().map_or_else(Vec::new, |peers| peers.known());
+        let outdated = self.peers.get().map_or_else(Vec::new, |peers| peers.outdated_clients());
+        let format = self.format().to_field();
         let (health, partitions) = (self.health().reason, self.partitions);
         let Some(PartitionStatus { replica, members, digest, is_paused, .. }) = self.status()
         else {
-            return StatusMessage { known, health, partitions, ..StatusMessage::default() };
+            return StatusMessage {
+                known,
+                health,
+                partitions,
+                format,
+                outdated,
+                ..StatusMessage::default()
+            };
         };
         // A rejoining replica never campaigns, so it keeps the id of a lost leader. That id would
         // block `cluster recover`.
@@ -188,7 +197,14 @@ impl PartitionHandle {
                 .published_view()
                 .and_then(|view| residences_version(&view).ok())
                 .unwrap_or(0),
+            format,
+            outdated,
         }
+    }
+
+    /// Returns the format of the published state.
+    pub(crate) fn format(&self) -> Format {
+        self.status().map(|status| status.replica.format).unwrap_or_default()
     }
 
     /// Explains why a node must not become a voter: another voter is on the same host.
@@ -249,6 +265,10 @@ pub(super) fn admin_input(token: Token, command: AdminCommand) -> Result<Input, 
         AdminCommandKind::Transfer => Some(Input::TransferLeadership(token, PeerId(command.node))),
         AdminCommandKind::Activate => Some(Input::ActivateVersion(token)),
         AdminCommandKind::Resume => Some(Input::ResumeOutgoing(token)),
+        AdminCommandKind::Pause => Some(Input::PauseOutgoing(token)),
+        AdminCommandKind::ActivateFormat => {
+            Some(Input::ActivateFormat(token, Format(command.format)))
+        }
         AdminCommandKind::Fence => {
             let fence =
                 Fence { timeline: TimelineId(command.timeline), site: PeerId(command.node) };

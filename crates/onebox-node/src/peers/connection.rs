@@ -359,7 +359,7 @@ pub(crate) struct ObserverConnection {
 }
 
 impl ObserverConnection {
-    /// Connects to the node at an address.
+    /// Connects to the node at an address. `purpose` names this process, like `mirror`.
     ///
     /// # Errors
     /// The connection or the handshake failed.
@@ -367,11 +367,14 @@ impl ObserverConnection {
         schema: &Schema,
         settings: &Settings,
         address: &str,
+        purpose: &str,
     ) -> Result<ObserverConnection, String> {
         let security = &Security::read(&settings.peer_tls)?;
         let id = observer_id(u64::from_le_bytes(entropy()?));
         let (outbox, batches) = Outbox::new();
-        send_first(&outbox, Body::Hello(Hello::without_cluster(schema.service)))?;
+        let hello =
+            Hello { observer: purpose.to_owned(), ..Hello::without_cluster(schema.service) };
+        send_first(&outbox, Body::Hello(hello))?;
         let (received, hello, packets) = connect(security, address, batches).await?;
         let packets = packets.into_iter();
         Ok(ObserverConnection {

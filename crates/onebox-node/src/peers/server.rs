@@ -2,8 +2,9 @@
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use tokio::net::TcpListener;
@@ -19,6 +20,7 @@ use tokio_stream::{Stream, StreamExt};
 
 use super::connection::EXCHANGE;
 use super::incoming::{Handshakes, Incoming};
+use super::outdated::OlderBuild;
 use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
@@ -36,6 +38,8 @@ pub(crate) struct Sender {
     node: Option<u64>,
     is_gateway: bool,
     proof: HostProof,
+    /// `None` if the sender supports the newest format.
+    older_build: Option<Arc<OlderBuild>>,
 }
 
 /// Handles the connections to the port for nodes.
@@ -50,6 +54,12 @@ pub(crate) trait Acceptor: Send + Sync + 'static {
         hello: &Hello,
         proof: &HostProof,
     ) -> Result<(Hello, bool), Status>;
+
+    /// Checks that the build of a sender supports the active format: before its first packet, and
+    /// again before each further one. An error ends the connection.
+    fn check_format(&self, _sender: &Sender, _packet: Option<&Packet>) -> Result<(), Status> {
+        Ok(())
+    }
 
     /// Handles a packet after the hello. Responses to the sender go into `outbox`.
     fn handle(self: Arc<Self>, sender: &Sender, outbox: &Outbox, packet: Packet);
@@ -164,7 +174,7 @@ impl StreamingService<Batch> for Exchange {
         let PeerService { acceptor, handshakes, .. } = self.service.clone();
         let (proof, from) = (self.proof.clone(), request.remote_addr());
         Box::pin(async move {
-            let response = accept(acceptor, proof, request.into_inner()).await?;
+            let response = accept(acceptor, proof, from, request.into_inner()).await?;
             handshakes.complete(from);
             Ok(response)
         })
@@ -177,6 +187,7 @@ type Responses = Pin<Box<dyn Stream<Item = Result<Batch, Status>> + Send>>;
 async fn accept(
     acceptor: Arc<dyn Acceptor>,
     proof: Result<HostProof, Status>,
+    from: Option<SocketAddr>,
     mut received: Streaming<Batch>,
 ) -> Result<Response<Responses>, Status> {
     let first = tokio::time::timeout(CONNECT_TIMEOUT, received.message()).await;
@@ -189,21 +200,30 @@ async fn accept(
     };
     let (reply, is_peer) = Arc::clone(&acceptor).handshake(&hello, &proof)?;
     let is_gateway = hello.node == GATEWAY_NODE && !hello.cluster.is_empty();
-    let sender = Sender { node: is_peer.then_some(hello.node), is_gateway, proof };
+    let older_build = OlderBuild::of(&hello, from);
+    let sender = Sender { node: is_peer.then_some(hello.node), is_gateway, proof, older_build };
+    acceptor.check_format(&sender, None)?;
     let (outbox, batches) = Outbox::new();
     let sent = outbox.send(Packet::of(PacketBody::Hello(reply)));
     sent.map_err(|_| Status::resource_exhausted("the hello is larger than an outbox"))?;
-    let rest: Vec<Packet> = packets.collect();
+    let mut packets: Vec<Packet> = packets.collect();
+    let rejection = Arc::new(OnceLock::new());
+    let last = Arc::clone(&rejection);
     tokio::spawn(async move {
-        rest.into_iter().for_each(|packet| Arc::clone(&acceptor).handle(&sender, &outbox, packet));
-        while let Ok(Some(batch)) = received.message().await {
-            batch
-                .packets
-                .into_iter()
-                .for_each(|packet| Arc::clone(&acceptor).handle(&sender, &outbox, packet));
+        loop {
+            for packet in packets {
+                if let Err(status) = acceptor.check_format(&sender, Some(&packet)) {
+                    rejection.get_or_init(|| status);
+                    return outbox.close();
+                }
+                Arc::clone(&acceptor).handle(&sender, &outbox, packet);
+            }
+            let Ok(Some(batch)) = received.message().await else { return };
+            packets = batch.packets;
         }
     });
-    Ok(Response::new(Box::pin(batches.map(Ok))))
+    let last = tokio_stream::once(()).filter_map(move |()| last.get().cloned().map(Err));
+    Ok(Response::new(Box::pin(batches.map(Ok).chain(last))))
 }
 
 impl Acceptor for Peers {
@@ -224,6 +244,16 @@ impl Acceptor for Peers {
             self.node_is_reachable(hello.node);
         }
         Ok((reply, is_peer))
+    }
+
+    fn check_format(&self, sender: &Sender, packet: Option<&Packet>) -> Result<(), Status> {
+        let Some(build) = &sender.older_build else { return Ok(()) };
+        match packet {
+            Some(packet) => build.count(matches!(packet.body, Some(PacketBody::Replica(_)))),
+            None => self.outdated.add(build),
+        }
+        let checked = build.check(self.handler.format());
+        checked.inspect_err(|why| self.log_rejection(why)).map_err(Status::failed_precondition)
     }
 
     fn handle(self: Arc<Self>, sender: &Sender, outbox: &Outbox, packet: Packet) {

@@ -14,9 +14,10 @@ use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
 };
+use onebox_service::format::RELEASE;
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::usage::{QuotaChange, UsageQuery};
-use onebox_service::{Caller, Code, Schema, Time};
+use onebox_service::{Caller, Code, Format, Schema, Time};
 use onebox_store::LogIndex;
 
 use crate::gateway_node::wire::{EventRequest, LeaderStatusRequest};
@@ -83,6 +84,15 @@ pub(crate) struct Hello {
     /// The secret key of the cluster, in the reply to a hello without a cluster. Otherwise empty.
     #[prost(bytes = "vec", tag = "8")]
     pub(crate) cluster_key: Vec<u8>,
+    /// The newest format of the sender's build, see [`Format::to_field`].
+    #[prost(uint32, tag = "9")]
+    pub(crate) format_max: u32,
+    /// The version of onebox in the sender's build. Empty in a build of format 3.
+    #[prost(string, tag = "10")]
+    pub(crate) release: String,
+    /// The purpose of an observer, like `mirror`. Otherwise empty.
+    #[prost(string, tag = "11")]
+    pub(crate) observer: String,
 }
 
 /// The address of a node.
@@ -299,6 +309,9 @@ pub(crate) struct AdminCommand {
     /// The current timeline, for `Fence`.
     #[prost(uint32, tag = "4")]
     pub(crate) timeline: u32,
+    /// The format, for `ActivateFormat`.
+    #[prost(uint32, tag = "5")]
+    pub(crate) format: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
@@ -313,6 +326,8 @@ pub(crate) enum AdminCommandKind {
     Drain = 6,
     Resume = 7,
     Fence = 8,
+    ActivateFormat = 9,
+    Pause = 10,
 }
 
 impl AdminCommand {
@@ -328,6 +343,8 @@ impl AdminCommand {
             | AdminCommandKind::Drain
             | AdminCommandKind::Resume
             | AdminCommandKind::Fence
+            | AdminCommandKind::ActivateFormat
+            | AdminCommandKind::Pause
             | AdminCommandKind::Unspecified => None,
         }
     }
@@ -448,6 +465,22 @@ pub(crate) struct StatusMessage {
     /// Grows when a tenant arrives or departs.
     #[prost(uint64, tag = "20")]
     pub(crate) residences_version: u64,
+    /// The active format, see [`Format::to_field`].
+    #[prost(uint32, tag = "21")]
+    pub(crate) format: u32,
+    /// The connected gateway nodes and observers whose builds are older than that of the node.
+    #[prost(message, repeated, tag = "22")]
+    pub(crate) outdated: Vec<OutdatedClient>,
+}
+
+/// A gateway node or an observer with an older build.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct OutdatedClient {
+    /// Its purpose, its address and its release, in words.
+    #[prost(string, tag = "1")]
+    pub(crate) description: String,
+    #[prost(uint32, tag = "2")]
+    pub(crate) format_max: u32,
 }
 
 /// A node in the peer registry of another node.
@@ -496,7 +529,13 @@ pub(crate) enum RequestStatusKind {
 impl Hello {
     /// The hello of an admin client, or of a node that looks for a cluster.
     pub(crate) fn without_cluster(service: &str) -> Hello {
-        Hello { protocol: super::PROTOCOL, service: service.to_owned(), ..Hello::default() }
+        Hello {
+            protocol: super::PROTOCOL,
+            service: service.to_owned(),
+            format_max: Format::NEWEST.to_field(),
+            release: RELEASE.to_owned(),
+            ..Hello::default()
+        }
     }
 }
 

@@ -29,6 +29,8 @@ const PAUSE_HEARTBEATS: u64 = 5;
 
 pub(crate) struct Leaders {
     schema: &'static Schema,
+    /// The name of this process in the reports of the primary site, such as `mirror`.
+    purpose: &'static str,
     settings: Settings,
     timeline: TimelineId,
     configured: Vec<String>,
@@ -44,6 +46,7 @@ pub(crate) struct Leaders {
 impl Leaders {
     pub(crate) fn new(
         schema: &'static Schema,
+        purpose: &'static str,
         settings: &Settings,
         timeline: TimelineId,
         configured: Vec<String>,
@@ -53,6 +56,7 @@ impl Leaders {
         let (discovered, leaders, connections) = Default::default();
         Ok(Leaders {
             schema,
+            purpose,
             settings,
             timeline,
             configured,
@@ -157,6 +161,7 @@ impl Leaders {
             self.schema,
             &self.settings,
             address,
+            self.purpose,
         ))?;
         if cluster::parse_name(&connection.cluster).map(timeline_of) != Some(self.timeline) {
             return Err(format!("the node does not belong to timeline {}", self.timeline));
@@ -189,7 +194,7 @@ impl Primary for Leaders {
 
     fn fence(&mut self, partition: u32, site: PeerId) -> Result<(), String> {
         let (kind, timeline) = (AdminCommandKind::Fence as i32, self.timeline.0);
-        let command = AdminCommand { kind, node: site.0, allow_same_host: false, timeline };
+        let command = AdminCommand { kind, node: site.0, timeline, ..AdminCommand::default() };
         let body = RequestBody::AdminCommand(command);
         let (address, _) = self.find(partition)?;
         match self

@@ -1,7 +1,7 @@
 //! The names and contents of the objects in an archive, as FORMAT.md specifies them.
 
 use bytes::Bytes;
-use onebox_service::{Fault, Time};
+use onebox_service::{Fault, Format, Time};
 use onebox_store::log::LogEntry;
 use onebox_store::objects::{self, ObjectStore, corruption};
 use onebox_store::{LogHash, LogIndex};
@@ -222,7 +222,18 @@ pub(super) fn decode_hash(bytes: &[u8]) -> LogHash {
 
 /// Creates an object. Returns false if the name exists already.
 pub(super) fn create(store: &dyn ObjectStore, name: &str, content: &[u8]) -> Result<bool, Fault> {
-    store.create(name, objects::encode(name, content))
+    store.create(name, objects::encode(name, content, Format::V3))
+}
+
+/// Like [`create`], for an object of a checkpoint. Its envelope has the format of the rows, so that
+/// no older build restores them. The entries in a chunk state their own format.
+pub(super) fn create_for_rows(
+    store: &dyn ObjectStore,
+    name: &str,
+    content: &[u8],
+    rows: &SnapshotChunk,
+) -> Result<bool, Fault> {
+    store.create(name, objects::encode(name, content, Format::from_field(rows.format)))
 }
 
 /// Reads and verifies an object, if it exists.

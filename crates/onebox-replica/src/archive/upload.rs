@@ -158,7 +158,7 @@ impl CheckpointUpload {
         let hash = xxhash_rust::xxh3::xxh3_64(&content);
         self.manifest.parts.push(Part { rows_before: self.check.rows(), hash });
         let name = to.archive.descriptor.part_name(&self.manifest, part);
-        if let Err(fault) = objects::create(&*to.archive.store, &name, &content)
+        if let Err(fault) = objects::create_for_rows(&*to.archive.store, &name, &content, rows)
             && !mutant("checkpoint archived without a part")
         {
             self.manifest.parts.pop();
@@ -190,6 +190,7 @@ impl CheckpointUpload {
         self.manifest.entries_bytes =
             chunk.ok_or_else(|| other_log(archive, name.index))?.end.bytes;
         let name = archive.descriptor.manifest_name(name);
-        objects::create(&*archive.store, &name, &self.manifest.encode_to_vec()).map(drop)
+        let content = self.manifest.encode_to_vec();
+        objects::create_for_rows(&*archive.store, &name, &content, &self.manifest.head).map(drop)
     }
 }

@@ -6,7 +6,7 @@ use onebox_service::buggify::buggify;
 use onebox_service::migration::Migration;
 use onebox_service::mutant::mutant;
 use onebox_service::version::{self, FIRST_VERSION};
-use onebox_service::{Code, Fault, FaultKind, TenantId};
+use onebox_service::{Code, Fault, FaultKind, Format, TenantId};
 use onebox_store::log::WritePosition;
 use onebox_store::{LogIndex, Term};
 
@@ -43,6 +43,13 @@ impl Replica {
                 return self.stop(StopReason::Fault(fault));
             }
             let (from, what) = (PeerId(message.from), fault.to_string());
+            return self.effects.notices.push(Notice::InvalidPeerMessage { from, what });
+        }
+        if let Some(PeerBody::Raft(_)) = message.body
+            && Format::from_field(message.format_max) < self.formats.active
+        {
+            let what = format!("its build lacks format {}; upgrade it", self.formats.active);
+            let from = PeerId(message.from);
             return self.effects.notices.push(Notice::InvalidPeerMessage { from, what });
         }
         if self.lacks_writes(&message) && !mutant("old copy of the data accepted") {
@@ -128,6 +135,7 @@ impl Replica {
             message.sent_at = clock.wall.0;
             message.keyring = self.executor.state.keys().id();
             message.service_version_max = newest_version;
+            message.format_max = self.executor.format_max.to_field();
             message.applied_index = applied;
             message.execution = self.ack_policy.build().map(|_| self.confirmations.report());
             message.declines_leadership = unfit_to_lead;

@@ -19,6 +19,8 @@ impl Replica {
     pub(super) fn reject_if_fenced(&mut self, input: &Input) -> bool {
         let (Input::Read(Read { token, consistency: Consistency::Linearizable, .. })
         | Input::ActivateVersion(token)
+        | Input::ActivateFormat(token, _)
+        | Input::PauseOutgoing(token)
         | Input::ResumeOutgoing(token)
         | Input::Move(token, _)
         | Input::Migrate(token, _)

@@ -6,12 +6,13 @@
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, FaultKind, Service};
+use onebox_service::{Fault, FaultKind, Format, Service};
 use onebox_store::history::History;
 use onebox_store::log::{self, HardState, LogOptions, TornWrite};
 use onebox_store::state::{State, StateOptions, install_snapshot};
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
+use super::format::Formats;
 use super::{Replica, Role};
 use crate::ack_policy::AckPolicy;
 use crate::archive::reader::ArchiveReader;
@@ -61,6 +62,8 @@ pub struct ReplicaConfig {
     pub ack_policy: AckPolicy,
     /// The condition for acknowledging an entry.
     pub durability: Durability,
+    /// [`Format::NEWEST`], unless a simulation runs the replica as an older build.
+    pub format_max: Format,
 }
 
 /// The membership with which a replica without data begins.
@@ -106,11 +109,14 @@ impl Replica {
             bootstrap,
             ack_policy,
             durability,
+            format_max,
         } = config;
+        let formats = Formats::open(disk, &bootstrap, format_max)?;
         let log_options = LogOptions { segment_bytes, node };
         install_snapshot(disk, log_options)?;
         let options = StateOptions { cache_bytes, hash_seed: seed, flush_bytes_target, node };
         let (mut state, checkpoint) = State::open(Arc::clone(disk), options)?;
+        let formats = formats.with_checkpoint(checkpoint.format, format_max)?;
         versions::check_active(&*service, &state)?;
         let lost = find_lost_checkpoint(disk, log_options, checkpoint.applied.index)?;
         let (applied, term) = lost.unwrap_or((checkpoint.applied.index, checkpoint.applied.term));
@@ -181,6 +187,7 @@ impl Replica {
         if !executor.is_partial() {
             comparison.applied(checkpoint.applied.index, checkpoint.digest);
         }
+        executor.format_max = format_max;
         executor.reexecution = Reexecution::new(ack_policy.build());
         let replica = Replica {
             limits,
@@ -214,6 +221,7 @@ impl Replica {
             index_fill: IndexFill::default(),
             migration: Default::default(),
             removals: Default::default(),
+            formats,
             ticks: 0,
             write_position: log.writer.write_position(),
             persisted_at: 0,

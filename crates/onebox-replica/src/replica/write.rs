@@ -250,6 +250,11 @@ impl Replica {
         }
         let time = self.log_time(clock);
         self.clock.seen(time);
+        self.begin_entry_at(time)
+    }
+
+    /// Begins an entry with this log time. The open entry must be empty.
+    pub(super) fn begin_entry_at(&mut self, time: Time) -> Result<(), Fault> {
         let is_new = self.executor.is_new();
         self.entry_seed = xxhash_rust::xxh3::xxh3_64_with_seed(b"entry", self.entry_seed);
         self.executor.begin_entry(time, self.entry_seed)?;
@@ -326,7 +331,7 @@ impl Replica {
     }
 
     /// Seals the open entry and proposes it. Returns false if the entry was rejected and undone.
-    fn seal(&mut self) -> Result<bool, StopReason> {
+    pub(super) fn seal(&mut self) -> Result<bool, StopReason> {
         let Role::Leader(leader) = &mut self.role else { return Ok(false) };
         let time = self.executor.entry_time();
         // Without a majority that disagrees with the leader, nobody can tell whose state is

@@ -129,6 +129,7 @@ pub(crate) struct Member {
     pub(crate) bootstrap: Bootstrap,
     pub(crate) ack_policy: AckPolicy,
     pub(crate) durability: Durability,
+    pub(crate) format_max: onebox_service::Format,
 }
 
 pub(crate) struct Harness {
@@ -164,6 +165,7 @@ impl Harness {
             bootstrap: Bootstrap::Single,
             ack_policy: AckPolicy::Committed,
             durability: Durability::Disk,
+            format_max: onebox_service::Format::NEWEST,
         };
         let mut harness = Harness::open(
             MemoryDisk::new(),
@@ -215,6 +217,7 @@ impl Harness {
             bootstrap: member.bootstrap.clone(),
             ack_policy: member.ack_policy,
             durability: member.durability,
+            format_max: member.format_max,
         };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let Opened { replica, writer, .. } =

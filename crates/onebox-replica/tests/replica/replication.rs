@@ -58,6 +58,7 @@ impl Cluster {
             bootstrap: Bootstrap::Voters(ids.clone()),
             ack_policy,
             durability,
+            format_max: onebox_service::Format::NEWEST,
         };
         let harnesses = nodes
             .map(|node| Harness::member(limits, SEGMENT_BYTES, FLUSH_BYTES, member(node)))

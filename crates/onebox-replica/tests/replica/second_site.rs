@@ -259,6 +259,7 @@ pub(crate) fn config() -> ReplicaConfig {
         bootstrap: Bootstrap::Single,
         ack_policy: AckPolicy::Committed,
         durability: Durability::Disk,
+        format_max: onebox_service::Format::NEWEST,
     }
 }
 

@@ -106,6 +106,16 @@ impl History {
         Ok(History { disk, files, ranges, archived, trimmed, file: None, block: Vec::new() })
     }
 
+    /// Removes the files that begin after an entry, from a history that no replica uses yet.
+    ///
+    /// # Errors
+    /// Returns the disk's fault.
+    pub fn remove_after(disk: &dyn Disk, index: LogIndex) -> Result<(), Fault> {
+        let files = disk.list(FOLDER)?;
+        let mut later = files.iter().filter_map(|name| parse(name)).filter(|it| it.0 > index);
+        later.try_for_each(|(first, last)| disk.remove(&path(first, last)))
+    }
+
     /// Adds a file that was written.
     pub fn add(&mut self, range: HistoryRange) {
         if range.first <= self.trimmed {

@@ -19,7 +19,7 @@ pub const FORMAT_VERSION: u32 = 1;
 pub const MEMBERSHIP_BYTES_MAX: usize = SEGMENT_HEADER_BYTES as usize - MEMBERSHIP_AT;
 
 pub(super) const SEGMENT_HEADER_BYTES: u64 = SECTOR_BYTES;
-pub(super) const FRAME_HEADER_BYTES: usize = 64;
+pub(crate) const FRAME_HEADER_BYTES: usize = 64;
 
 /// The program version recorded in new segments.
 pub(super) const WRITER: &str = env!("CARGO_PKG_VERSION");
@@ -59,7 +59,7 @@ impl fmt::Display for SegmentNumber {
 
 /// The number of a frame, starting at 1 and consecutive across segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Sequence(pub(super) u64);
+pub(crate) struct Sequence(pub(crate) u64);
 
 impl Sequence {
     pub(super) fn next(self) -> Sequence {
@@ -69,9 +69,9 @@ impl Sequence {
 
 /// A byte position in the log. Positions are ordered by segment, then by offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct LogPosition {
-    pub(super) segment: SegmentNumber,
-    pub(super) offset: u64,
+pub(crate) struct LogPosition {
+    pub(crate) segment: SegmentNumber,
+    pub(crate) offset: u64,
 }
 
 /// The header in the first sector of a segment.
@@ -174,12 +174,12 @@ fn header_crc(bytes: &[u8]) -> u32 {
 
 /// The header of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct FrameHeader {
+pub(crate) struct FrameHeader {
     /// The length of header and records, without padding.
-    pub(super) length: u32,
-    pub(super) records: u32,
-    pub(super) sequence: Sequence,
-    pub(super) position: LogPosition,
+    pub(crate) length: u32,
+    pub(crate) records: u32,
+    pub(crate) sequence: Sequence,
+    pub(crate) position: LogPosition,
     pub(super) durable: DurableEnd,
 }
 
@@ -194,13 +194,13 @@ pub(super) struct DurableEnd {
 
 impl FrameHeader {
     /// Returns the length including padding.
-    pub(super) fn padded_bytes(&self) -> u64 {
+    pub(crate) fn padded_bytes(&self) -> u64 {
         u64::from(self.length).next_multiple_of(SECTOR_BYTES)
     }
 
     /// Decodes a frame header after checking only the magic number and the length. The caller must
     /// verify the checksum of the whole frame.
-    pub(super) fn decode_unverified(bytes: &[u8], bytes_max: u64) -> Option<FrameHeader> {
+    pub(crate) fn decode_unverified(bytes: &[u8], bytes_max: u64) -> Option<FrameHeader> {
         if bytes[..4] != *FRAME_MAGIC {
             return None;
         }
@@ -221,7 +221,7 @@ impl FrameHeader {
 }
 
 /// Verifies the checksum of a padded frame.
-pub(super) fn is_frame_intact(frame: &[u8], node: NodeId) -> bool {
+pub(crate) fn is_frame_intact(frame: &[u8], node: NodeId) -> bool {
     frame_crc(frame, node) == get_u32(frame, FRAME_CRC_AT)
 }
 
@@ -229,7 +229,7 @@ pub(super) fn is_frame_intact(frame: &[u8], node: NodeId) -> bool {
 /// the checksum.
 ///
 /// A flipped bit changes the checksum by a value that depends only on the number of bits after it.
-pub(super) fn has_flipped_bit(frame: &[u8], node: NodeId) -> bool {
+pub(crate) fn has_flipped_bit(frame: &[u8], node: NodeId) -> bool {
     /// The reversed polynomial of CRC-32/ISCSI.
     const POLYNOMIAL: u32 = 0x82f6_3b78;
     let difference = frame_crc(frame, node) ^ get_u32(frame, FRAME_CRC_AT);
@@ -307,7 +307,7 @@ pub(super) fn encode_frame(
 
 /// A record of a frame.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Record<'f> {
+pub(crate) enum Record<'f> {
     Entry { index: LogIndex, term: Term, kind: u8, data: &'f [u8] },
     HardState(HardState),
     Membership(&'f [u8]),
@@ -315,7 +315,7 @@ pub(super) enum Record<'f> {
 
 /// Why a record of an intact frame cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RecordError {
+pub(crate) enum RecordError {
     /// This build does not support the record kind.
     UnknownKind(u8),
     /// The record's length does not match its kind or exceeds the frame.
@@ -324,7 +324,7 @@ pub(super) enum RecordError {
 
 /// Decodes the record at offset `at` of a frame without padding. Returns the record and the offset
 /// of the next one.
-pub(super) fn record_at(frame: &[u8], at: usize) -> Result<(Record<'_>, usize), RecordError> {
+pub(crate) fn record_at(frame: &[u8], at: usize) -> Result<(Record<'_>, usize), RecordError> {
     let head = frame.get(at..at + RECORD_HEADER_BYTES).ok_or(RecordError::Malformed)?;
     let start = at + RECORD_HEADER_BYTES;
     let end = start + get_u32(head, 1) as usize;

@@ -9,7 +9,7 @@
 //! that are not durable. The log does not interpret the data of entries. FORMAT.md documents its
 //! bytes.
 
-mod format;
+pub(crate) mod format;
 mod history_copy;
 mod index;
 mod open;

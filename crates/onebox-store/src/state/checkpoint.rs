@@ -517,6 +517,12 @@ fn panicked(operation: &'static str, what: &dyn Fn() -> String) -> Fault {
     corruption(operation, format!("{}: corrupt pages", what()))
 }
 
+/// Returns the storage of a redb file whose first sector has two copies.
+pub(crate) fn backend(file: Arc<dyn DiskFile>) -> Result<impl StorageBackend, Fault> {
+    let (reads, first_fault) = Default::default();
+    Ok(Backend { file: TwinHeader::open(file)?, reads, first_fault })
+}
+
 /// Implements redb's storage interface on a [`DiskFile`].
 #[derive(Debug)]
 struct Backend {

@@ -2,7 +2,7 @@
 //!
 //! These functions do not access the disk. Decoding verifies all checksums.
 
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, Format};
 
 use super::digest::{Chain, StateDigest};
 use super::{CheckpointMetadata, NodeId, StatePosition};
@@ -12,8 +12,8 @@ use onebox_service::Time;
 /// The checkpoint's file name.
 pub const CHECKPOINT_FILE: &str = "checkpoint.redb";
 
-/// The version of the checkpoint format that this build writes and reads.
-pub(crate) const FORMAT_VERSION: u32 = 2;
+/// The version of the record in format 3.
+const VERSION_IN_V3: u32 = 2;
 
 pub(crate) const CHECKSUM_BYTES: usize = 4;
 const FIXED_BYTES: usize = 108;
@@ -25,7 +25,7 @@ pub(crate) fn encode_record(node: NodeId, metadata: &CheckpointMetadata) -> Vec<
     let membership_bytes = u32::try_from(membership.len()).expect("a membership fits 4 GiB");
     let mut out = Vec::with_capacity(FIXED_BYTES + membership.len());
     out.extend_from_slice(&[0; CHECKSUM_BYTES]);
-    out.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
+    out.extend_from_slice(&metadata.format.to_file_version(VERSION_IN_V3).to_le_bytes());
     out.extend_from_slice(&node.0.to_le_bytes());
     out.extend_from_slice(&metadata.applied.index.0.to_le_bytes());
     out.extend_from_slice(&metadata.applied.term.0.to_le_bytes());
@@ -53,15 +53,12 @@ pub(crate) fn decode_record(bytes: &[u8]) -> Result<(NodeId, CheckpointMetadata)
         return corrupt("checksum mismatch");
     }
     let mut fields = Fields { rest };
-    let version = fields.next().map(u32::from_le_bytes);
-    if let Some(version) = version.filter(|version| *version != FORMAT_VERSION) {
-        let detail = format!(
-            "unsupported checkpoint format {version}, this build supports {FORMAT_VERSION}; \
-             install a version that supports format {version}"
-        );
-        return Err(Fault::new(FaultKind::Version, "open", CHECKPOINT_FILE, detail));
-    }
-    fields.record().map_or_else(|| corrupt("wrong length"), Ok)
+    let Some(version) = fields.next().map(u32::from_le_bytes) else {
+        return corrupt("wrong length");
+    };
+    let format = Format::from_file_version(version, VERSION_IN_V3)
+        .map_err(|detail| Fault::new(FaultKind::Version, "open", CHECKPOINT_FILE, detail))?;
+    fields.record(format).map_or_else(|| corrupt("wrong length"), Ok)
 }
 
 /// The bytes of a record that are not decoded yet.
@@ -76,7 +73,7 @@ impl Fields<'_> {
         Some(*first)
     }
 
-    fn record(&mut self) -> Option<(NodeId, CheckpointMetadata)> {
+    fn record(&mut self, format: Format) -> Option<(NodeId, CheckpointMetadata)> {
         let node = NodeId(u128::from_le_bytes(self.next()?));
         let index = LogIndex(u64::from_le_bytes(self.next()?));
         let term = Term(u64::from_le_bytes(self.next()?));
@@ -91,7 +88,8 @@ impl Fields<'_> {
             _ => return None,
         };
         let applied = StatePosition { index, term, time };
-        let metadata = CheckpointMetadata { applied, chain, digest, rows, membership, log_hash };
+        let metadata =
+            CheckpointMetadata { applied, chain, digest, rows, membership, log_hash, format };
         self.rest.is_empty().then_some((node, metadata))
     }
 }
@@ -182,7 +180,7 @@ mod tests {
         let node = NodeId(7 << 100);
         let log_hash = LogHash(0x5566_7788 << 64);
         let none =
-            CheckpointMetadata { applied, chain, digest, rows: 9, membership: None, log_hash };
+            CheckpointMetadata { applied, chain, digest, rows: 9, log_hash, ..Default::default() };
         let some = CheckpointMetadata { membership: Some(vec![0xaa, 0xbb]), ..none.clone() };
         let records = [encode_record(node, &none), encode_record(node, &some)];
         let key = keyspace::key(TenantId(1), 300, 0, &("name",));

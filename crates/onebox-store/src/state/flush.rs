@@ -15,7 +15,7 @@ use super::encoding::CHECKPOINT_FILE;
 use super::memtable::Memtable;
 use super::runs::RunStack;
 use super::{CheckpointMetadata, compaction};
-use crate::Disk;
+use crate::{Disk, format_file};
 
 /// Disk space reserved for inner pages of the B-tree and for the record.
 const FLUSH_RESERVE_BYTES: u64 = 8 << 20;
@@ -58,6 +58,9 @@ impl FlushJob {
                 self.rows.bytes()
             );
             return Err(Fault::new(FaultKind::DiskFull, "write", CHECKPOINT_FILE, detail));
+        }
+        if self.metadata.format > self.checkpoint.metadata().format {
+            format_file::raise(&*self.disk, self.metadata.format)?;
         }
         let mut checkpoint =
             self.checkpoint.write(&plan, self.checkpoint.node(), &self.metadata)?;

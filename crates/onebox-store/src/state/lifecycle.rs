@@ -11,6 +11,8 @@
 
 use std::sync::Arc;
 
+use onebox_service::{Format, format};
+
 use super::flush::{FlushJob, Flushed, Retired};
 use super::memtable::Memtable;
 use super::runs::{MergeJob, Merged, RunStack};
@@ -223,6 +225,8 @@ impl State {
                 rows: committed.totals.rows,
                 membership: self.membership.clone(),
                 log_hash: self.log_hash,
+                format: activated_format(&previous.rows)
+                    .unwrap_or(self.checkpoint.metadata().format),
             };
             previous.phase = Phase::Frozen { metadata, flushing: false };
         }
@@ -271,4 +275,9 @@ impl State {
             }
         }
     }
+}
+
+/// Returns the format that an entry of the memtable has activated.
+fn activated_format(rows: &Memtable) -> Option<Format> {
+    Format::decode(rows.get(&format::key())?.as_ref()?)
 }

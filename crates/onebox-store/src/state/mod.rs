@@ -27,7 +27,7 @@
 //! checkpoint), `memtable`, `runs`, `view`, `flush`, `regions`, `layer`, `compaction`,
 //! `checkpoint`, `twin_header`.
 
-mod checkpoint;
+pub(crate) mod checkpoint;
 mod checkpoint_scan;
 mod compaction;
 mod digest;
@@ -53,7 +53,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
-use onebox_service::{Fault, Time};
+use onebox_service::{Fault, Format, Time};
 
 pub use self::digest::{Chain, StateDigest};
 pub use self::encoding::CHECKPOINT_FILE;
@@ -118,6 +118,8 @@ pub struct CheckpointMetadata {
     pub rows: u64,
     /// The log hash as of the last entry.
     pub log_hash: LogHash,
+    /// The format that is active in its rows.
+    pub format: Format,
 }
 
 /// The state of one replica, owned by its writer.

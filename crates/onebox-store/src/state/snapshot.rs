@@ -22,6 +22,7 @@ use super::encoding::{CHECKPOINT_FILE, corruption, describe};
 use super::row_buffer::{RowBuffer, decode_rows};
 use super::{CheckpointMetadata, NodeId, StatePosition, compaction};
 use crate::disk::{Disk, OpenMode};
+use crate::format_file;
 use crate::keys::{Keys, owner_of, placeholder};
 use crate::log::{self, HardState, LogOptions, Reset, SegmentNumber};
 use crate::names::{LogIndex, Term};
@@ -352,6 +353,7 @@ impl SnapshotImport {
     /// fault.
     pub fn finish(mut self, disk: &dyn Disk, node: NodeId) -> Result<(), Fault> {
         self.check.finish()?;
+        format_file::raise(disk, self.stored.format)?;
         self.write(node)?;
         drop(self.checkpoint);
         disk.rename(NEW_FILE, SNAPSHOT_FILE)?;

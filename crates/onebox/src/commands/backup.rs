@@ -1,5 +1,5 @@
-//! `backup`, `restore` and `resume`: writes the state of a running cluster to a file or an
-//! archive, and creates a new cluster from it.
+//! `backup`, `restore`, `pause` and `resume`: writes the state of a running cluster to a file or an
+//! archive, creates a new cluster from it, and controls the outgoing work that a restore pauses.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -76,7 +76,13 @@ pub(crate) fn restore_command() -> Command {
 
 pub(crate) fn resume_command() -> Command {
     Command::new("resume")
-        .about("Resumes the outgoing work of a restored or recovered cluster")
+        .about("Resumes outgoing work after `pause`, a restore or a recovery")
+        .arg(at())
+}
+
+pub(crate) fn pause_command() -> Command {
+    Command::new("pause")
+        .about("Pauses timers, messages and webhooks until `resume`; requests are still served")
         .arg(at())
 }
 
@@ -170,6 +176,17 @@ fn print_next_steps(
         "restored {data} from {source}Start the node with its usual command line and --data \
          {data}\nOutgoing work is paused until: {name} resume --at {data}\n"
     ))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(crate) fn pause(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let at = address(settings, arguments)?;
+    admin::command(service.schema(), settings, &at, admin::Command::Pause)?;
+    print("done: outgoing work is paused until `resume`\n")?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -13,10 +13,11 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_node::admin::{self, ClusterStatus, NewCluster, SameHost};
 use onebox_node::backup::RecoveryReason;
-use onebox_service::{Schema, Service};
+use onebox_service::{Format, Schema, Service};
 
 use crate::commands::local_node::LocalNode;
 
+mod format;
 mod recover;
 
 /// The maximum number of nodes of a local cluster.
@@ -99,6 +100,7 @@ pub(crate) fn command() -> Command {
                 )
                 .arg(at()),
         )
+        .subcommand(format::command(&at()))
 }
 
 fn init_command() -> Command {
@@ -165,6 +167,9 @@ pub(crate) fn run(
     let (subcommand, arguments) = arguments.subcommand().expect("clap requires a subcommand");
     if subcommand == "local" {
         return local(service.schema(), settings, arguments);
+    }
+    if subcommand == "format" {
+        return format::run(service.schema(), settings, arguments);
     }
     if subcommand == "recover" {
         return recover::run(service, settings, arguments, RecoveryReason::MajorityLost);
@@ -318,6 +323,10 @@ fn partition_text(
         format!("cluster {}, seen from node {:x}: {}\n", first.cluster, first.node, first.health);
     if first.is_changing {
         text.push_str("a membership change is in progress\n");
+    }
+    if first.format < Format::NEWEST {
+        let format = first.format;
+        text.push_str(&format!("format {format} is not the newest; see `cluster format status`\n"));
     }
     if first.is_paused {
         text.push_str(

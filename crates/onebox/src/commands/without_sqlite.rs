@@ -11,8 +11,12 @@ pub(crate) const NAMES: &[&str] = match cfg!(feature = "postgres") {
 };
 
 pub(crate) fn commands() -> impl Iterator<Item = Command> {
+    NAMES.iter().copied().map(command)
+}
+
+pub(crate) fn command(name: &'static str) -> Command {
     let rest = Arg::new("arguments").num_args(0..).allow_hyphen_values(true).trailing_var_arg(true);
-    NAMES.iter().map(move |name| Command::new(*name).hide(true).arg(rest.clone()))
+    Command::new(name).hide(true).arg(rest)
 }
 
 pub(crate) fn run(name: &str) -> Result<ExitCode, String> {
