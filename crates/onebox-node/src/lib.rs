@@ -36,6 +36,7 @@ mod gateway_node;
 mod handle;
 mod identity;
 mod keyring;
+pub mod legacy;
 mod metrics;
 pub mod migration;
 pub mod mirror;

@@ -38,6 +38,7 @@ pub mod input;
 pub mod inspection;
 mod leader;
 mod leadership_transfer;
+pub mod legacy;
 pub mod limits;
 mod lost_checkpoint;
 pub mod membership;

@@ -29,6 +29,7 @@ pub mod format;
 pub mod function;
 pub mod identifiers;
 pub mod keyspace;
+mod legacy;
 pub mod message;
 pub mod migration;
 pub mod mutant;

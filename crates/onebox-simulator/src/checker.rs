@@ -208,5 +208,6 @@ fn compare_with_model(
     let body = private.request.to_vec();
     let call = Call { method, body, read_only: false, always_writes: false };
     workload.set_time(time);
-    workload.committed(&call, private.response)
+    workload.committed(&call, private.response)?;
+    crate::legacy::report_committed(&mut **workload, record, private)
 }

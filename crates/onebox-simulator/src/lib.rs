@@ -23,6 +23,8 @@ mod gateway;
 mod inject;
 mod invariants;
 mod keyring;
+#[doc(hidden)]
+pub mod legacy;
 pub mod linearizability;
 mod machine;
 mod memory_quorum;

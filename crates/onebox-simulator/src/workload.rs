@@ -17,6 +17,7 @@ pub const TENANTS: [&str; 2] = ["default", "other"];
 
 /// The workload of a service. Only [`service`](Workload::service) and
 /// [`next_call`](Workload::next_call) are required.
+#[expect(deprecated, reason = "the defaults call the methods of older workloads")]
 pub trait Workload {
     /// Returns the service.
     fn service(&self) -> Arc<dyn Service>;
@@ -25,7 +26,7 @@ pub trait Workload {
     /// upgrade and downgrade nodes while the cluster serves, and finally activate the newest
     /// version of apply.
     fn previous_build(&self) -> Option<Arc<dyn Service>> {
-        None
+        self.before()
     }
 
     /// Returns WebAssembly modules. The operator pushes them, and activates and rolls back random
@@ -40,7 +41,9 @@ pub trait Workload {
 
     /// Returns the next request of a client. All choices must be drawn from `random`, otherwise the
     /// run cannot be repeated.
-    fn next_call(&mut self, client: usize, random: &mut Random) -> Call;
+    fn next_call(&mut self, client: usize, random: &mut Random) -> Call {
+        self.next(client, random).into()
+    }
 
     /// Returns a call that is not read-only and never changes anything, for example because the
     /// service always refuses it. Its response must depend on the state. `None` if the workload has
@@ -72,11 +75,13 @@ pub trait Workload {
     /// workload. In this case, a refusal by a feature also counts as proof that the cluster has
     /// recovered.
     fn may_refuse_everything(&self) -> bool {
-        false
+        self.runs_out()
     }
 
     /// Called when a client receives the response to a call, or a refusal.
-    fn completed(&mut self, _call: &Call, _result: Result<&[u8], &Refusal>) {}
+    fn completed(&mut self, call: &Call, result: Result<&[u8], &Refusal>) {
+        self.told(&call.clone().into(), result);
+    }
 
     /// Called before [`committed`](Workload::committed), with the log time of that request.
     fn set_time(&mut self, _now: Time) {}
@@ -94,8 +99,8 @@ pub trait Workload {
     ///
     /// # Errors
     /// A description of the violated condition.
-    fn check_state(&self, _state: &Reader<'_>) -> Result<(), String> {
-        Ok(())
+    fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
+        self.holds(state)
     }
 
     /// Checks that the linearizable operations of a whole run can be put in one order that explains
@@ -103,9 +108,11 @@ pub trait Workload {
     ///
     /// # Errors
     /// A description of the operations that no order explains.
-    fn check_history(&self, _operations: &[Operation]) -> Result<u64, String> {
-        Ok(0)
+    fn check_history(&self, operations: &[Operation]) -> Result<u64, String> {
+        self.explains(operations)
     }
+
+    crate::legacy::workload_methods!();
 }
 
 /// A message to another service, for [`Workload::respond`].

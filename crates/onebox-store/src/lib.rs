@@ -7,6 +7,7 @@ pub mod disk;
 pub mod format_file;
 pub mod history;
 pub mod keys;
+pub mod legacy;
 pub mod log;
 pub mod memory;
 pub mod names;

@@ -16,7 +16,7 @@ use crate::commands::simulate::NewWorkload;
 use crate::commands::spec_service::SpecService;
 use crate::functions::{self, Compilation};
 use crate::web::WebFile;
-use crate::{Load, commands, logging};
+use crate::{Load, commands, legacy, logging};
 
 /// The width of the list of settings, for a terminal of 80 columns.
 const SETTINGS_COLUMNS: usize = 76;
@@ -72,15 +72,25 @@ impl Binary {
     /// Exit codes: 0 for success, 1 for a failure that standard error explains, 2 for a wrong
     /// command line.
     pub fn run(self) -> ExitCode {
+        self.run_with(None)
+    }
+
+    /// Like [`Binary::run`]. `workload` replaces the workload of the binary.
+    pub(crate) fn run_with(self, workload: Option<&NewWorkload<'_>>) -> ExitCode {
         let matches = command(self.service.schema().name).get_matches();
-        run(self, &matches, &|settings| Ok(settings))
+        run(self, workload, &matches, &|settings| Ok(settings))
     }
 }
 
 /// Runs a subcommand of a service. `adapt` changes the settings before their use.
-pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> ExitCode {
-    let Binary { service, workload, load, web } = binary;
-    let workload = workload.as_deref();
+pub(crate) fn run(
+    binary: Binary,
+    workload: Option<&NewWorkload<'_>>,
+    matches: &ArgMatches,
+    adapt: &Adapt<'_>,
+) -> ExitCode {
+    let Binary { service, workload: own_workload, load, web } = binary;
+    let workload = workload.or(own_workload.as_deref());
     let name = service.schema().name;
     let with_settings =
         |run: &dyn Fn(&Settings) -> Result<ExitCode, String>| run(&adapt(read_settings(None)?)?);
@@ -89,7 +99,10 @@ pub(crate) fn run(binary: Binary, matches: &ArgMatches, adapt: &Adapt<'_>) -> Ex
         Some(("gateway", arguments)) => exit_code(name, gateway(&service, web, arguments, adapt)),
         Some(("cluster", arguments)) => exit_code(
             name,
-            with_settings(&|settings| commands::cluster::run(&service, settings, arguments)),
+            with_settings(&|settings| {
+                legacy::verbs::run_cluster(&service, settings, arguments)
+                    .unwrap_or_else(|| commands::cluster::run(&service, settings, arguments))
+            }),
         ),
         Some(("backup", arguments)) => exit_code(
             name,
@@ -312,7 +325,7 @@ pub(crate) fn command(name: &'static str) -> Command {
     let writing_databases = [commands::explore::command(), commands::export::command()];
     #[cfg(not(feature = "sqlite"))]
     let writing_databases = commands::without_sqlite::commands();
-    command.subcommands(writing_databases)
+    legacy::verbs::extend(command.subcommands(writing_databases))
 }
 
 /// Returns the exit code of a subcommand, after printing its error.
@@ -368,6 +381,9 @@ fn serve(
     if let Some(source) = commands::second_site::source(arguments) {
         functions::configure(&settings, Compilation::FirstQuery);
         return end(onebox_node::second_site::follow(&service, &settings, source, pages, stop));
+    }
+    if let Err(error) = legacy::verbs::convert_at_start(&service, &settings) {
+        return failed(format!("cannot start: {error}"));
     }
     functions::configure(&settings, Compilation::Background);
     end(onebox_node::serve(service, &settings, specs, pages, formats, None, stop))
@@ -443,8 +459,8 @@ pub(crate) fn read_settings(arguments: Option<&ArgMatches>) -> Result<Settings, 
         .or(from_variable.as_ref());
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let mut settings =
-        Settings::read(file.map(PathBuf::as_path), variables).map_err(|error| error.to_string())?;
+    let mut settings = legacy::verbs::read_settings(file.map(PathBuf::as_path), variables)
+        .map_err(|error| error.to_string())?;
     let Some(arguments) = arguments else { return Ok(settings) };
     // `gateway` and `promote` have only some of the flags.
     if let Ok(Some(data)) = arguments.try_get_one::<PathBuf>("data") {

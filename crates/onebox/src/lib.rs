@@ -4,6 +4,8 @@
 //! A service needs no other crate of onebox, except `onebox-schema` in its `build.rs`.
 
 pub use binary::{Binary, main};
+#[doc(hidden)]
+pub use legacy::api::*;
 pub use load::{Load, ServiceClient};
 #[cfg(feature = "scripts")]
 pub use onebox_script::{ScriptError, Scripts};
@@ -27,6 +29,7 @@ mod binary;
 mod commands;
 mod functions;
 mod json;
+mod legacy;
 mod load;
 mod logging;
 #[doc(hidden)]

@@ -69,7 +69,9 @@ impl Services {
                 let position = self.services.iter().position(is_meant);
                 let position = position.expect("clap accepts only the names of services");
                 let binary = self.services.swap_remove(position);
-                binary::run(binary, arguments, &|settings| of_service(settings, name, position))
+                binary::run(binary, None, arguments, &|settings| {
+                    of_service(settings, name, position)
+                })
             }
         }
     }
