@@ -187,6 +187,7 @@ impl Bench {
             fs::remove_dir_all(&data)?;
         }
         fs::create_dir(&data)?;
+        #[cfg(target_os = "linux")]
         rustix::fs::syncfs(fs::File::open(&data)?)?;
         Ok(data)
     }

@@ -6,8 +6,6 @@ use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use rustix::fs::{Advice, fadvise};
-
 use super::chart::Panel;
 use super::figures::Figures;
 use super::nodes::Nodes;
@@ -70,6 +68,7 @@ pub(super) fn cache(bench: &Bench, report: &mut Report) -> Result {
         let data = bench.empty_data()?;
         output(Command::new("cp").arg("-a").arg(template.join(".")).arg(&data))?;
         let checkpoint = File::open(data.join(CHECKPOINT))?;
+        #[cfg(target_os = "linux")]
         rustix::fs::syncfs(&checkpoint)?;
         let settings = [("ONEBOX_CACHE_BYTES", &*cache_bytes.to_string())];
         let nodes = Nodes::single(&bench.binary, &data, &settings)?;
@@ -87,7 +86,11 @@ fn evict(file: File, interval: Duration) -> mpsc::Sender<()> {
     let (guard, stop) = mpsc::channel();
     std::thread::spawn(move || {
         while stop.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
-            fadvise(&file, 0, None, Advice::DontNeed).expect("the checkpoint is a regular file");
+            #[cfg(target_os = "linux")]
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)
+                .expect("the checkpoint is a regular file");
+            #[cfg(not(target_os = "linux"))]
+            panic!("only Linux can evict {file:?} from the page cache");
         }
     });
     guard

@@ -87,8 +87,9 @@ impl Disk for Folder {
             OpenMode::Create => options.read(true).write(true).create(true).truncate(true),
         };
         let file = options.open(self.path(path)).map_err(|error| fault("open", path, &error))?;
+        // Without the advice, or if the system ignores it, reads may come from its cache.
+        #[cfg(target_os = "linux")]
         if mode == OpenMode::ReadUncached {
-            // If the system ignores the advice, reads may come from its cache.
             let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
         }
         Ok(Arc::new(RealFile { name: path.to_owned(), file }))

@@ -34,7 +34,15 @@ use crate::turn_scheduler::TurnScheduler;
 use crate::watchdog::{PartitionWatchdog, Suspect};
 
 /// The niceness of the background thread, from 0 to 19.
+#[cfg(target_os = "linux")]
 const BACKGROUND_NICENESS: i32 = 10;
+
+/// Lowers the priority of a thread whose jobs take long and are never urgent. If that fails, they
+/// still run. On other systems than Linux, `nice` would slow down the whole process.
+fn lower_priority() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::nice(BACKGROUND_NICENESS);
+}
 /// Ticks between two checks of the free disk space.
 const DISK_FREE_TICKS: u64 = 4;
 /// Entries that a follower may lack and still be ready.
@@ -119,16 +127,14 @@ pub(crate) fn start(parts: PartitionParts) {
     spawn("merger", &events, {
         let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
         move || {
-            let _ = rustix::process::nice(BACKGROUND_NICENESS);
+            lower_priority();
             do_work(&*disk, &received_merges, &scheduler)
         }
     });
     spawn("worker", &events, {
         let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
         move || {
-            // Background jobs take long and are never urgent. If their priority cannot be lowered,
-            // they still run.
-            let _ = rustix::process::nice(BACKGROUND_NICENESS);
+            lower_priority();
             do_work(&*disk, &received_work, &scheduler)
         }
     });

@@ -12,12 +12,16 @@ pub(crate) struct ThreadTimes(Mutex<Vec<i32>>);
 impl ThreadTimes {
     /// Adds the thread that calls this function.
     pub(crate) fn add_current(&self) {
+        #[cfg(target_os = "linux")]
         lock(&self.0).push(rustix::thread::gettid().as_raw_nonzero().get());
     }
 
     /// Returns the processor time that all threads have used, in microseconds. `None` if the system
     /// does not report it.
     pub(crate) fn used(&self) -> Option<u64> {
+        if !cfg!(target_os = "linux") {
+            return None;
+        }
         lock(&self.0).iter().map(|thread| used_by(*thread)).sum()
     }
 }
