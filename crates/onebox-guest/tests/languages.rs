@@ -110,12 +110,7 @@ fn check(language: Language, placeholder: &str, echo: &str, arguments: &[&str]) 
 }
 
 fn descriptors() -> Vec<u8> {
-    let directories = [
-        "tests",
-        "../onebox-schema/proto",
-        "../onebox-schema/tests/everything",
-        "../../services/inventory",
-    ];
+    let directories = ["tests", "tests/imports"];
     let mut compiler = protox::Compiler::new(directories.map(|d| format!("{CRATE}/{d}"))).unwrap();
     compiler.include_imports(true).open_file("echo.proto").unwrap().encode_file_descriptor_set()
 }

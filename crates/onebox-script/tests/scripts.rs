@@ -13,9 +13,7 @@ static SCHEMA: Schema = Schema {
     refusals: &[],
     tables: &[],
     draft: 1,
-    descriptors: include_bytes!(
-        "../../onebox-schema/tests/everything/onebox.everything.v1.descriptors"
-    ),
+    descriptors: include_bytes!("everything.descriptors"),
 };
 
 #[derive(Clone, PartialEq, prost::Message)]
