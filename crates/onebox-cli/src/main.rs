@@ -6,9 +6,15 @@ use std::process::ExitCode;
 
 use clap::{Arg, ArgMatches, Command, value_parser};
 
+mod completions;
 mod dev;
 mod new;
+mod origin;
 mod schema;
+
+/// A test compares the formats with those of the services that this command creates.
+const VERSION: &str =
+    concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 4)");
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
 fn main() -> ExitCode {
@@ -20,6 +26,10 @@ fn main() -> ExitCode {
             Some("accept") => schema::accept(Path::new(".")),
             Some("release") => schema::release(Path::new(".")),
             other => unreachable!("clap accepts no subcommand {other:?}"),
+        },
+        Some(("completions", arguments)) => match completions::run(command(), arguments) {
+            Ok(code) => return code,
+            Err(message) => Err(message),
         },
         Some((subcommand, _)) => unreachable!("clap accepts no subcommand {subcommand}"),
         None => unreachable!("clap requires a subcommand"),
@@ -39,7 +49,7 @@ fn main() -> ExitCode {
 fn command() -> Command {
     Command::new("onebox")
         .about("Creates services that run on onebox")
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(VERSION)
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(
@@ -54,8 +64,13 @@ fn command() -> Command {
                         .value_name("DIR")
                         .value_parser(value_parser!(PathBuf))
                         .help("Folder of the project [default: ./NAME]"),
-                ),
+                )
+                .arg(Arg::new("git").long("git").value_name("URL").help(
+                    "Repository from which the project gets onebox, at the commit of this command \
+                     [default: the source from which this command was installed]",
+                )),
         )
+        .subcommand(completions::command())
         .subcommand(
             Command::new("dev")
                 .about(
@@ -99,7 +114,7 @@ fn command() -> Command {
 fn create(arguments: &ArgMatches) -> Result<String, String> {
     let name: &String = arguments.get_one("name").expect("clap requires a name");
     let folder = arguments.get_one::<PathBuf>("dir").cloned().unwrap_or_else(|| name.into());
-    new::create(name, &folder)?;
+    new::create(name, &folder, arguments.get_one::<String>("git").map(String::as_str))?;
     Ok(format!(
         "Created the service {name}. The first build takes a few minutes:\n\n  cd {}\n  onebox dev\n\n\
          README.md explains the next steps.",

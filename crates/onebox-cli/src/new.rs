@@ -2,7 +2,9 @@
 //! `starter`, which this repository compiles and tests, with another name.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use crate::origin::{self, Origin};
 
 /// The name in the template that the name of the new service replaces.
 const TEMPLATE_NAME: &str = "starter";
@@ -23,9 +25,11 @@ const FILES: &[(&str, &str)] = &[
     (".gitignore", "/target\n/data\n/cluster-data\n"),
 ];
 
-/// Creates the service `name` in `folder`, which must not exist or be empty.
-pub(crate) fn create(name: &str, folder: &Path) -> Result<(), String> {
+/// Creates the service `name` in `folder`, which must not exist or be empty. `git` is the
+/// repository of onebox, if the user has named one.
+pub(crate) fn create(name: &str, folder: &Path, git: Option<&str>) -> Result<(), String> {
     check_name(name)?;
+    let origin = Origin::find(git)?;
     let has_files =
         |folder: &Path| fs::read_dir(folder).is_ok_and(|mut files| files.next().is_some());
     if has_files(folder) || folder.is_file() {
@@ -34,12 +38,8 @@ pub(crate) fn create(name: &str, folder: &Path) -> Result<(), String> {
     for (path, text) in FILES {
         write(&folder.join(rename(path, name)), &rename(text, name))?;
     }
-    let checkout = checkout();
-    write(
-        &folder.join("Cargo.toml"),
-        &manifest(name, checkout.as_deref(), is_in_workspace(folder)),
-    )?;
-    if let Some(checkout) = checkout {
+    write(&folder.join("Cargo.toml"), &manifest(name, &origin, is_in_workspace(folder)))?;
+    if let Some(checkout) = origin::checkout() {
         // The tested versions of all dependencies. Cargo removes those that the project does not
         // use.
         let (from, to) = (checkout.join("Cargo.lock"), folder.join("Cargo.lock"));
@@ -107,6 +107,7 @@ const RESERVED_NAMES: &[&str] = &[
     "loop",
     "macro",
     "match",
+    "mimalloc",
     "mod",
     "move",
     "mut",
@@ -148,16 +149,8 @@ fn camel_case(name: &str) -> String {
     name.split('_').map(word).collect()
 }
 
-/// Returns the Cargo.toml of a service. It refers to the crates of onebox in `checkout`, or else to
-/// their published version.
-fn manifest(name: &str, checkout: Option<&Path>, is_in_workspace: bool) -> String {
-    let dependency = |crate_name: &str| match checkout {
-        Some(checkout) => {
-            let path = checkout.join("crates").join(crate_name);
-            format!("{crate_name} = {{ path = {:?} }}", path.display().to_string())
-        }
-        None => format!("{crate_name} = {:?}", env!("CARGO_PKG_VERSION")),
-    };
+/// Returns the Cargo.toml of a service.
+fn manifest(name: &str, origin: &Origin, is_in_workspace: bool) -> String {
     let workspace = if is_in_workspace {
         "\n# This project does not belong to the workspace in the folders above it.\n[workspace]\n"
     } else {
@@ -170,10 +163,12 @@ version = "0.1.0"
 edition = "2024"
 
 [dependencies]
-{}
+mimalloc = {{ version = "0.1", default-features = false, features = ["v2"] }}
+# Add the feature "sqlite" for the commands `explore`, `export` and `mirror`.
+onebox = {{ {}, default-features = false }}
 
 [build-dependencies]
-{}
+onebox-schema = {{ {} }}
 {workspace}
 # A sum that is too large fails the request, as in the tests, and does not become a wrong number.
 [profile.release]
@@ -187,15 +182,9 @@ debug = "line-tables-only"
 [profile.dev.package."*"]
 debug = false
 "#,
-        dependency("onebox"),
-        dependency("onebox-schema"),
+        origin.dependency("onebox"),
+        origin.dependency("onebox-schema"),
     )
-}
-
-/// Returns the repository from which this command was built, if it still exists.
-fn checkout() -> Option<PathBuf> {
-    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2)?;
-    checkout.join("crates/onebox/Cargo.toml").exists().then(|| checkout.to_owned())
 }
 
 fn is_in_workspace(folder: &Path) -> bool {
@@ -236,9 +225,9 @@ mod tests {
 
     #[test]
     fn a_published_command_refers_to_published_crates() {
-        let manifest = manifest("lockers", None, true);
+        let manifest = manifest("lockers", &Origin::Registry, true);
         assert!(
-            manifest.contains(&format!("onebox = {:?}", env!("CARGO_PKG_VERSION"))),
+            manifest.contains(&format!("onebox = {{ version = {:?}", env!("CARGO_PKG_VERSION"))),
             "{manifest}"
         );
         assert!(manifest.contains("[workspace]"), "{manifest}");

@@ -65,3 +65,24 @@ fn a_released_schema_is_protected() {
     let (succeeded, error) = schema("accept");
     assert!(!succeeded && error.contains("released with version 3"), "{error}");
 }
+
+#[test]
+fn a_project_can_get_onebox_from_a_repository() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let output = new(&["lockers", "--git", "ssh://git@example.com/onebox"], folder.path());
+    let commit = env!("ONEBOX_COMMIT").trim_end_matches("-modified");
+    if commit == "unknown" {
+        return assert!(String::from_utf8_lossy(&output.stderr).contains("built without git"));
+    }
+    let manifest = std::fs::read_to_string(folder.path().join("lockers/Cargo.toml")).unwrap();
+    let source = format!("git = \"ssh://git@example.com/onebox\", rev = \"{commit}\"");
+    assert_eq!(manifest.matches(&source).count(), 2, "{manifest}");
+}
+
+#[test]
+fn the_version_states_the_formats_of_services() {
+    let output = Command::new(env!("CARGO_BIN_EXE_onebox")).arg("--version").output().unwrap();
+    let (oldest, newest) = (onebox_service::Format::OLDEST, onebox_service::Format::NEWEST);
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.ends_with(&format!(", formats {oldest} to {newest})\n")), "{text}");
+}

@@ -4,11 +4,12 @@ use std::fmt::Write as _;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::{Exit, SETTINGS, Settings, SpecRunner, StartError};
-use onebox_service::Service;
+use onebox_service::format::RELEASE;
+use onebox_service::{Format, Service};
 use onebox_simulator::Workload;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -213,6 +214,9 @@ pub(crate) fn run(
         Some(("client", arguments)) => {
             exit_code(name, commands::client::run(service.schema(), arguments))
         }
+        Some(("completions", arguments)) => {
+            exit_code(name, commands::completions::run(command(name), arguments))
+        }
         Some(("schema", _)) => exit_code(name, commands::schema::run(&service)),
         #[cfg(not(feature = "sqlite"))]
         Some((subcommand, _)) if commands::without_sqlite::NAMES.contains(&subcommand) => {
@@ -282,7 +286,7 @@ fn gateway_command() -> Command {
 pub(crate) fn command(name: &'static str) -> Command {
     let command = Command::new(name)
         .about(format!("Runs, tests and operates the service {name}"))
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(version())
         .subcommand_required(true)
         .arg_required_else_help(true)
         .after_help(format!(
@@ -315,6 +319,7 @@ pub(crate) fn command(name: &'static str) -> Command {
         .subcommand(commands::spec::command())
         .subcommand(commands::simulate::command())
         .subcommand(commands::stress::command())
+        .subcommand(commands::completions::command())
         .subcommand(
             Command::new("schema")
                 .about("Prints the methods, events, refusals and tables of the service"),
@@ -326,6 +331,15 @@ pub(crate) fn command(name: &'static str) -> Command {
     #[cfg(not(feature = "sqlite"))]
     let writing_databases = commands::without_sqlite::commands();
     legacy::verbs::extend(command.subcommands(writing_databases))
+}
+
+/// Returns the text that `--version` prints after the name of the binary.
+pub(crate) fn version() -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| {
+        let (commit, oldest, newest) = (env!("ONEBOX_COMMIT"), Format::OLDEST, Format::NEWEST);
+        format!("{RELEASE} (onebox commit {commit}, formats {oldest} to {newest})")
+    });
+    &TEXT
 }
 
 /// Returns the exit code of a subcommand, after printing its error.

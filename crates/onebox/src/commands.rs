@@ -12,6 +12,7 @@ pub(crate) mod cluster;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
 mod compaction;
+pub(crate) mod completions;
 pub(crate) mod demo;
 pub(crate) mod events;
 #[cfg(feature = "sqlite")]

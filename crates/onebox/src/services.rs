@@ -9,7 +9,7 @@ use onebox_service::Schema;
 use tokio::sync::{mpsc, watch};
 
 use crate::binary::{self, Binary, exit_code};
-use crate::commands::demo;
+use crate::commands::{completions, demo};
 use crate::functions::{self, Compilation};
 use crate::{Scenario, logging, web};
 
@@ -52,14 +52,19 @@ impl Services {
         let names = self.services.iter().map(|binary| binary.service.schema().name);
         let command = Command::new(self.name)
             .about("Runs, tests and operates several services")
+            .version(binary::version())
             .subcommand_required(true)
             .arg_required_else_help(true)
             .subcommand(binary::serve_command().about("Runs a node of all services"))
             .subcommands(self.scenario.is_some().then(demo::services::command))
+            .subcommand(completions::command())
             .subcommands(names.map(binary::command));
-        let matches = command.get_matches();
+        let matches = command.clone().get_matches();
         match matches.subcommand().expect("clap requires a subcommand") {
             ("serve", arguments) => exit_code(self.name, self.serve(arguments)),
+            ("completions", arguments) => {
+                exit_code(self.name, completions::run(command, arguments))
+            }
             ("demo", arguments) if let Some(scenario) = self.scenario.clone() => {
                 let schemas = self.services.iter().map(|binary| binary.service.schema()).collect();
                 exit_code(self.name, demo::services::run(self.name, schemas, scenario, arguments))

@@ -1,0 +1,1 @@
+../onebox/build.rs

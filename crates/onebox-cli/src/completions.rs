@@ -1,0 +1,1 @@
+../../onebox/src/commands/completions.rs

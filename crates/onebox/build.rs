@@ -1,0 +1,47 @@
+//! Finds the commit that `--version` prints, and passes it as `ONEBOX_COMMIT`. The packages
+//! `onebox` and `onebox-cli` share this file.
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+fn main() {
+    println!("cargo::rerun-if-changed=src");
+    let commit = packaged_commit().or_else(checked_out_commit);
+    println!("cargo::rustc-env=ONEBOX_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
+}
+
+/// Reads the file in which `cargo package` records the origin of a package.
+fn packaged_commit() -> Option<String> {
+    let text = fs::read_to_string(".cargo_vcs_info.json").ok()?;
+    let commit = text.split('"').skip_while(|word| *word != "sha1").nth(2)?;
+    Some(describe(commit, text.contains("\"dirty\": true")))
+}
+
+/// Asks git. Returns `None` for a copy of this crate in the repository of another project.
+fn checked_out_commit() -> Option<String> {
+    git(&["rev-parse", "--show-prefix"]).filter(|folder| folder.starts_with("crates/onebox"))?;
+    watch_sources();
+    let changes = git(&["status", "--porcelain", "--untracked-files=no", ".."])?;
+    Some(describe(&git(&["rev-parse", "HEAD"])?, !changes.is_empty()))
+}
+
+/// A debug build names the commit at the time when its sources last changed, because each commit
+/// would otherwise compile all services again.
+fn watch_sources() {
+    let crates = fs::read_dir("..").into_iter().flatten().flatten().map(|it| it.path().join("src"));
+    let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
+    let history = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|_| is_release);
+    for path in crates.chain(history.map(Into::into)).filter(|path| Path::exists(path)) {
+        println!("cargo::rerun-if-changed={}", path.display());
+    }
+}
+
+fn describe(commit: &str, is_modified: bool) -> String {
+    if is_modified { format!("{commit}-modified") } else { commit.to_owned() }
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").arg("--no-optional-locks").args(arguments).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
