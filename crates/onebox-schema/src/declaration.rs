@@ -1,8 +1,8 @@
 //! Source positions of proto declarations, so that every error names a file and a line.
 
 use prost_reflect::{
-    EnumDescriptor, FieldDescriptor, FileDescriptor, MessageDescriptor, MethodDescriptor,
-    ServiceDescriptor,
+    EnumDescriptor, EnumValueDescriptor, FieldDescriptor, FileDescriptor, MessageDescriptor,
+    MethodDescriptor, ServiceDescriptor,
 };
 
 use crate::SchemaError;
@@ -61,6 +61,7 @@ declarations!(
     MessageDescriptor,
     FieldDescriptor,
     EnumDescriptor,
+    EnumValueDescriptor,
     ServiceDescriptor,
     MethodDescriptor
 );

@@ -3,11 +3,14 @@
 //!
 //! Generated code is thin and calls `onebox::private` for shared logic. It depends only on the
 //! `onebox` crate. Equal schemas generate identical bytes.
+//!
+//! Identifiers come from the names in the schema, and string literals from the public names.
 
 use prost_build::Module;
 use prost_reflect::ServiceDescriptor;
 use prost_types::FileDescriptorProto;
 
+use self::literals::Literals;
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::model::{DURATION, Model, TIMESTAMP, names};
@@ -15,6 +18,7 @@ use crate::source::Sources;
 
 mod debug;
 mod functions;
+mod literals;
 mod messages;
 mod rules;
 mod sendable;
@@ -24,8 +28,14 @@ mod tables;
 /// Path of prost in the generated module, which depends only on the `onebox` crate.
 const PROST_PATH: &str = "::onebox::private::prost";
 
-/// Returns the source code of the generated module. `draft` is the number of the schema's draft.
-pub(crate) fn module(model: &Model, sources: &Sources, draft: u32) -> Result<String, SchemaError> {
+/// Returns the source code of the generated module. `public` is `model` with the public names, and
+/// `draft` is the number of the schema's draft.
+pub(crate) fn module(
+    model: &Model,
+    public: &Model,
+    sources: &Sources,
+    draft: u32,
+) -> Result<String, SchemaError> {
     let failed =
         |error: std::io::Error| sources.main.error(format!("cannot generate code: {error}"));
     let mut text = head(&model.package);
@@ -39,7 +49,7 @@ pub(crate) fn module(model: &Model, sources: &Sources, draft: u32) -> Result<Str
     text.push_str(&sendable::replies_text(model));
     text.push_str(&tables::text(model));
     text.push_str(&functions::text(model));
-    text.push_str(&service::text(model, draft));
+    text.push_str(&service::text(model, public, draft));
     text.push_str("}\n#[allow(unused_imports)]\npub use schema::*;\n");
     Ok(text)
 }
@@ -78,9 +88,10 @@ fn import_text(import: &Model, sources: &Sources) -> std::io::Result<String> {
 
 /// Returns the types of one package, with their JSON form.
 fn types_text(model: &Model, sources: &Sources) -> std::io::Result<String> {
-    let files = own_files(model, sources);
-    let types = prost_text(model, &files, sources)?;
-    Ok(types + &pbjson_text(model, &files, sources)? + &debug::text(model))
+    let mut files = own_files(model, sources);
+    let literals = Literals::mark(&mut files, &sources.pool);
+    let types = prost_text(model, &files, sources)? + &pbjson_text(model, &files, sources)?;
+    Ok(literals.replace(&types) + &debug::text(model))
 }
 
 fn own_files(model: &Model, sources: &Sources) -> Vec<FileDescriptorProto> {

@@ -5,8 +5,9 @@
 //! invalid schema fails the build with `inventory.proto:LINE: message`, and nothing is generated.
 //!
 //! Reading order: [`compile`], `source` (files to descriptors), `model` (descriptors to a validated
-//! schema), `generate` (the Rust code), `lock` and `compatibility` (whether stored data stays
-//! readable under the new schema). Only [`build`] depends on cargo and its environment.
+//! schema), `public_names` (the schema as the outside sees it), `generate` (the Rust code), `lock`
+//! and `compatibility` (whether stored data and clients survive the new schema). Only [`build`]
+//! depends on cargo and its environment.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ mod generate;
 mod lock;
 mod model;
 mod options;
+mod public_names;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -31,7 +33,8 @@ pub struct Compiled {
     pub package: String,
     /// The source code of the generated Rust module.
     pub rust: String,
-    /// The encoded `FileDescriptorSet`, including imports, comments and custom options.
+    /// The encoded `FileDescriptorSet`, including imports, comments and custom options. It has the
+    /// public names of the declarations.
     pub descriptors: Vec<u8>,
     /// The contents of `schema.lock` for this schema.
     pub lock: String,
@@ -129,24 +132,25 @@ fn compile_sources(
 ) -> Result<Compiled, SchemaErrors> {
     let sources = source::read(resolver, name)?;
     let model = model::read(&sources).map_err(SchemaErrors::new)?;
-    let mut fresh = lock::Lock::from_model(&model);
+    let (public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
+    let mut fresh = lock::Lock::from_model(&public);
     if let Some(text) = lock {
         let committed = lock::Lock::parse(text)?;
         (fresh.draft, fresh.released) = (committed.draft, committed.released);
         let removed = committed.tables.keys().filter(|id| !fresh.tables.contains_key(id));
         fresh.removed_tables = removed.chain(&committed.removed_tables).copied().collect();
-        let errors = compatibility::check(&committed, &fresh, &model);
+        let errors = compatibility::check(&committed, &fresh, &public);
         if !errors.is_empty() {
             let is_draft_change = committed.released.is_none();
             return Err(SchemaErrors { is_draft_change, ..SchemaErrors::new(errors) });
         }
     }
-    let rust = generate::module(&model, &sources, fresh.draft)?;
+    let rust = generate::module(&model, &public, &sources, fresh.draft)?;
     Ok(Compiled {
         package: model.package.clone(),
         rust,
         lock: fresh.text(),
-        descriptors: sources.descriptors,
+        descriptors,
         files: sources.files,
     })
 }

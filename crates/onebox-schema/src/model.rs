@@ -60,7 +60,7 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// Returns the short name of the service, for example `inventory`.
+    /// Returns the short name of the service in Rust, for example `inventory`.
     pub(crate) fn name(&self) -> String {
         names::service(&self.service)
     }
@@ -82,7 +82,7 @@ pub(crate) struct Method {
     /// The roles that may call the method.
     pub(crate) allow: Vec<String>,
     pub(crate) routes: Vec<Route>,
-    /// The short name of the imported service, if the request is an event of that service.
+    /// The public short name of the imported service, if the request is an event of that service.
     pub(crate) follows: Option<String>,
     pub(crate) function: Option<FunctionOptions>,
     pub(crate) limits: LimitOptions,
@@ -142,6 +142,7 @@ pub(crate) enum Piece {
 pub(crate) struct Table {
     pub(crate) id: u32,
     pub(crate) name: String,
+    pub(crate) public_name: String,
     pub(crate) row: MessageDescriptor,
     pub(crate) key: Vec<KeyField>,
     pub(crate) indexes: Vec<Index>,
@@ -317,7 +318,7 @@ fn read_method(package: &str, method: MethodDescriptor) -> Result<Method, Schema
             )));
         }
     }
-    let MethodOptions { read_only, allow, function, limits } = crate::options::method(&method);
+    let MethodOptions { read_only, allow, function, limits, .. } = crate::options::method(&method);
     let routes = routes::read(&method, read_only)?;
     let allow = match &follows {
         Some(service) => vec![format!("service:{service}")],

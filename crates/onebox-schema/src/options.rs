@@ -5,8 +5,8 @@
 
 use prost::Message;
 use prost_reflect::{
-    DynamicMessage, FieldDescriptor, MessageDescriptor, MethodDescriptor, ReflectMessage,
-    ServiceDescriptor,
+    DynamicMessage, EnumDescriptor, EnumValueDescriptor, FieldDescriptor, MessageDescriptor,
+    MethodDescriptor, ReflectMessage, ServiceDescriptor,
 };
 
 /// Paths of the options, relative to the descriptor of the message, service or method.
@@ -17,6 +17,13 @@ pub(crate) const HOOK: &[i32] = &[7, 52706];
 pub(crate) const SERVICE: &[i32] = &[3, 52705];
 pub(crate) const METHOD: &[i32] = &[4, 52700];
 pub(crate) const HTTP: &[i32] = &[4, 72_295_728];
+
+/// `(onebox.message)`, `(onebox.enum)` and `(onebox.enum_value)`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct NameOptions {
+    #[prost(string, tag = "1")]
+    pub(crate) public_name: String,
+}
 
 /// `(onebox.event)`.
 #[derive(Clone, PartialEq, Message)]
@@ -66,6 +73,8 @@ pub(crate) struct TableOptions {
     pub(crate) converted_from: String,
     #[prost(bool, tag = "9")]
     pub(crate) canvas: bool,
+    #[prost(string, tag = "10")]
+    pub(crate) public_name: String,
 }
 
 /// An index in `(onebox.table)`.
@@ -104,6 +113,8 @@ pub(crate) struct FieldOptions {
     pub(crate) since_version: u32,
     #[prost(bool, tag = "10")]
     pub(crate) prepared: bool,
+    #[prost(string, tag = "11")]
+    pub(crate) public_name: String,
 }
 
 impl FieldOptions {
@@ -114,6 +125,7 @@ impl FieldOptions {
             secret: false,
             prepared: false,
             since_version: 0,
+            public_name: String::new(),
             ..self.clone()
         };
         rules != FieldOptions::default()
@@ -129,6 +141,8 @@ pub(crate) struct ServiceOptions {
     pub(crate) oldest_version: u32,
     #[prost(bool, tag = "3")]
     pub(crate) json_numbers: bool,
+    #[prost(string, tag = "4")]
+    pub(crate) public_name: String,
 }
 
 /// `(google.api.http)`.
@@ -165,6 +179,8 @@ pub(crate) struct MethodOptions {
     pub(crate) function: Option<FunctionOptions>,
     #[prost(message, optional, tag = "4")]
     pub(crate) limits: Option<LimitOptions>,
+    #[prost(string, tag = "5")]
+    pub(crate) public_name: String,
 }
 
 /// `function` in `(onebox.method)`.
@@ -225,6 +241,18 @@ pub(crate) fn hook(message: &MessageDescriptor) -> Option<HookOptions> {
 
 pub(crate) fn table(message: &MessageDescriptor) -> Option<TableOptions> {
     option(&message.options(), "onebox.table")
+}
+
+pub(crate) fn message(message: &MessageDescriptor) -> NameOptions {
+    option(&message.options(), "onebox.message").unwrap_or_default()
+}
+
+pub(crate) fn enumeration(enumeration: &EnumDescriptor) -> NameOptions {
+    option(&enumeration.options(), "onebox.enum").unwrap_or_default()
+}
+
+pub(crate) fn enum_value(value: &EnumValueDescriptor) -> NameOptions {
+    option(&value.options(), "onebox.enum_value").unwrap_or_default()
 }
 
 pub(crate) fn field(field: &FieldDescriptor) -> FieldOptions {

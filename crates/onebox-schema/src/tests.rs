@@ -16,6 +16,7 @@ mod errors;
 mod functions;
 mod imports;
 mod migrations;
+mod public_names;
 
 /// Files in memory.
 struct Files(BTreeMap<String, String>);

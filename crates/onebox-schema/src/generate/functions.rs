@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use crate::model::{Method, Model};
+use crate::public_names::PublicName;
 
 /// Returns the code that the methods with a function share, and their missing implementations.
 pub(crate) fn text(model: &Model) -> String {
@@ -11,7 +12,7 @@ pub(crate) fn text(model: &Model) -> String {
     }
     let mut arms = String::new();
     for refusal in &model.refusals {
-        let (kind, name) = (refusal.message.full_name(), refusal.message.name());
+        let (kind, name) = (refusal.message.public_full_name(), refusal.message.name());
         let _ = writeln!(arms, "{kind:?} => Some(onebox_private::decode_refusal::<{name}>),");
     }
     let mut text = format!(
@@ -28,9 +29,10 @@ pub(crate) fn text(model: &Model) -> String {
             text,
             "impl onebox_private::{role} for {name} {{\n\
              fn run(_: {access}<'_>, _: Self::Request) -> onebox_private::Outcome<Self::Response> \
-             {{ onebox_private::unimplemented({name:?}) }}\n\
+             {{ onebox_private::unimplemented({public_name:?}) }}\n\
              fn specs() -> Vec<onebox_private::Spec> {{ Vec::new() }}\n}}",
             name = method.descriptor.name(),
+            public_name = method.descriptor.public_name(),
         );
     }
     text

@@ -11,6 +11,7 @@ use crate::model::{
     is_scalar, is_singular, is_time, names,
 };
 use crate::options;
+use crate::public_names::{self, PublicName};
 
 /// Returns the generated code of all messages.
 pub(crate) fn text(model: &Model) -> String {
@@ -44,7 +45,7 @@ pub(crate) fn imported_text(import: &Model) -> String {
             "impl {} {{\n/// The value of the field `refusal` in a reply.\n\
              pub const KIND: &'static str = {:?};\n}}",
             message.name(),
-            message.full_name()
+            message.public_full_name()
         );
     }
     text
@@ -75,7 +76,7 @@ fn event_text(event: &Event) -> String {
     format!(
         "impl onebox_private::Event for {name} {{\n\
          const ID: onebox_private::EventId = onebox_private::EventId({id});\n\
-         const NAME: &'static str = {name:?};\n{since}\
+         const NAME: &'static str = {public_name:?};\n{since}\
          fn new_ids(&self, each: &mut dyn ::core::ops::FnMut(u64)) {{\n{new_ids}}}\n{needed}}}\n",
         needed = if contains_newer_field(&event.message) {
             "fn needed_version(&self) -> u32 {\n\
@@ -84,6 +85,7 @@ fn event_text(event: &Event) -> String {
             ""
         },
         id = event.id,
+        public_name = event.message.public_name(),
         since = match event.since_version {
             1 => String::new(),
             version => format!("const SINCE_VERSION: u32 = {version};\n"),
@@ -111,7 +113,7 @@ fn refusal_text(refusal: &Refusal) -> String {
          impl ::core::convert::From<{name}> for onebox_private::Refusal {{\n\
          fn from(refusal: {name}) -> Self {{ onebox_private::Refusal::of(&refusal) }}\n}}\n",
         code = super::service::code_path(refusal.code),
-        kind = refusal.message.full_name(),
+        kind = refusal.message.public_full_name(),
     )
 }
 
@@ -126,8 +128,8 @@ fn hook_text(model: &Model, hook: &Hook) -> String {
          fn schema() -> &'static onebox_private::Schema {{ &SCHEMA }}\n}}\n",
         input = path(&hook.input),
         name = hook.name,
-        input_name = hook.input.full_name(),
-        output_name = hook.output.full_name(),
+        input_name = hook.input.public_full_name(),
+        output_name = hook.output.public_full_name(),
         output = path(&hook.output),
     )
 }
@@ -148,12 +150,10 @@ fn variables_text(model: &Model, request: &MessageDescriptor) -> String {
     )
 }
 
-/// Matches the proto name and the JSON name of a field.
+/// Matches the public name and the JSON name of a field.
 fn name_pattern(field: &FieldDescriptor) -> String {
-    match field.name() == field.json_name() {
-        true => format!("{:?}", field.name()),
-        false => format!("{:?} | {:?}", field.name(), field.json_name()),
-    }
+    let (name, json_name) = (field.public_name(), public_names::json_name(field));
+    if name == json_name { format!("{name:?}") } else { format!("{name:?} | {json_name:?}") }
 }
 
 fn setter(model: &Model, field: &FieldDescriptor) -> String {

@@ -6,6 +6,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::model::{Model, ReplyFields, contains_rules, is_optional, map_value_field, names};
 use crate::options::{self, FieldOptions};
+use crate::public_names;
 
 /// Implements the trait `Rules` for all requests, and for the messages in them that have rules.
 pub(crate) fn text(model: &Model) -> String {
@@ -80,7 +81,8 @@ fn field_text(field: &FieldDescriptor, rules: &FieldOptions) -> String {
         "static RULES: onebox_private::FieldRules = onebox_private::FieldRules {{ {members}\
          ..onebox_private::FieldRules::NONE }};"
     );
-    let (name, member) = (field.json_name(), format!("self.{}", names::field(field.name())));
+    let (name, member) =
+        (public_names::json_name(field), format!("self.{}", names::field(field.name())));
     let is_message = matches!(field.kind(), Kind::Message(_));
     let check = if field.is_list() || field.is_map() {
         let item = if is_message { "_" } else { "item" };
@@ -126,7 +128,8 @@ fn nested_text(field: &FieldDescriptor) -> String {
     if !has_rules {
         return String::new();
     }
-    let (name, member) = (field.json_name(), format!("self.{}", names::field(field.name())));
+    let (name, member) =
+        (public_names::json_name(field), format!("self.{}", names::field(field.name())));
     if field.is_map() {
         format!(
             "for (key, inner) in &{member} {{ \

@@ -1,6 +1,7 @@
 //! Generates the traits of requests that can be messages, or replies to messages.
 
 use crate::model::{Method, Model, ReplyFields, contains_secret};
+use crate::public_names::{self, PublicName};
 
 /// Implements `Sendable` for the requests of an own or imported schema.
 pub(crate) fn text(model: &Model) -> String {
@@ -11,8 +12,8 @@ pub(crate) fn text(model: &Model) -> String {
              const FULL_NAME: &'static str = {full_name:?};\n\
              type Response = {response};\n}}\n",
             request = model.rust_path(descriptor.input().full_name()),
-            service = model.name(),
-            full_name = descriptor.input().full_name(),
+            service = public_names::short_name(&model.service),
+            full_name = descriptor.input().public_full_name(),
             response = model.rust_path(descriptor.output().full_name()),
         )
     };

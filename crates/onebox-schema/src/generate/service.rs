@@ -6,16 +6,17 @@ use std::fmt::Write;
 use prost_reflect::MessageDescriptor;
 
 use crate::model::{Event, Index, KeyField, Method, Model, Table, Verb, contains_secret, names};
+use crate::public_names::PublicName;
 
-/// Returns the generated code of the service.
-pub(crate) fn text(model: &Model, draft: u32) -> String {
+/// Returns the generated code of the service. `public` is `model` with the public names.
+pub(crate) fn text(model: &Model, public: &Model, draft: u32) -> String {
     let mut text = String::new();
     for (position, method) in model.methods.iter().enumerate() {
         text.push_str(&method_text(model, position, method));
         text.extend(prepared_method_text(model, method));
     }
     text.push_str(&service_text(model));
-    text.push_str(&schema_text(model, draft));
+    text.push_str(&schema_text(model, public, draft));
     text
 }
 
@@ -27,11 +28,12 @@ fn method_text(model: &Model, position: usize, method: &Method) -> String {
          type Request = {request};\n\
          type Response = {response};\n\
          const ID: onebox_private::MethodId = onebox_private::MethodId({position});\n\
-         const NAME: &'static str = {name:?};\n}}\n\
+         const NAME: &'static str = {public_name:?};\n}}\n\
          impl onebox_private::Request for {request} {{\n\
          type Method = {name};\n\
          const NAME: &'static str = {full_name:?};\n{secrets}}}\n",
-        full_name = method.descriptor.input().full_name(),
+        public_name = method.descriptor.public_name(),
+        full_name = method.descriptor.input().public_full_name(),
         secrets = if contains_secret(&method.descriptor.input()) {
             "const HAS_SECRETS: bool = true;\n"
         } else {
@@ -93,7 +95,7 @@ fn service_text(model: &Model) -> String {
         let _ = writeln!(
             refusals,
             "{:?} => onebox_private::refusal_to_json::<{}>(detail),",
-            refusal.message.full_name(),
+            refusal.message.public_full_name(),
             refusal.message.name()
         );
     }
@@ -202,7 +204,7 @@ fn compaction_rules_text(model: &Model) -> String {
 
 fn followed_events_text(model: &Model) -> String {
     let followed = |method: &Method| {
-        Some((method.follows.clone()?, method.descriptor.input().full_name().to_owned()))
+        Some((method.follows.clone()?, method.descriptor.input().public_full_name()))
     };
     let events: Vec<(String, String)> = model.methods.iter().filter_map(followed).collect();
     if events.is_empty() {
@@ -222,9 +224,13 @@ fn versions_text(versions: (u32, u32)) -> String {
     }
 }
 
-fn schema_text(model: &Model, draft: u32) -> String {
-    let methods: String = model.methods.iter().map(|method| method_info(model, method)).collect();
-    let events: String = model
+/// Generates the description of the schema, which has only public names.
+fn schema_text(model: &Model, public: &Model, draft: u32) -> String {
+    let methods = public.methods.iter().zip(&model.methods);
+    let methods: String = methods
+        .map(|(public, method)| method_info(public, &super::functions::info(model, method)))
+        .collect();
+    let events: String = public
         .events
         .iter()
         .map(|event| {
@@ -235,7 +241,7 @@ fn schema_text(model: &Model, draft: u32) -> String {
             )
         })
         .collect();
-    let refusals: String = model
+    let refusals: String = public
         .refusals
         .iter()
         .map(|refusal| {
@@ -246,7 +252,9 @@ fn schema_text(model: &Model, draft: u32) -> String {
             )
         })
         .collect();
-    let tables: String = model.tables.iter().map(table_info).collect();
+    let tables = public.tables.iter().zip(&model.tables);
+    let tables: String =
+        tables.map(|(public, table)| table_info(public, table.row.name())).collect();
     format!(
         "/// The description of this schema.\n\
          pub static SCHEMA: onebox_private::Schema = onebox_private::Schema {{\n\
@@ -254,13 +262,13 @@ fn schema_text(model: &Model, draft: u32) -> String {
          methods: &[\n{methods}],\nevents: &[\n{events}],\nrefusals: &[\n{refusals}],\ntables: \
          &[\n{tables}],\n\
          draft: {draft},\ndescriptors: ::core::include_bytes!({descriptors:?}),\n}};\n",
-        name = model.name(),
-        service = model.service.full_name(),
+        name = public.name(),
+        service = public.service.full_name(),
         descriptors = super::descriptors_file(&model.package),
     )
 }
 
-fn method_info(model: &Model, method: &Method) -> String {
+fn method_info(method: &Method, function: &str) -> String {
     let routes: String = method
         .routes
         .iter()
@@ -275,18 +283,17 @@ fn method_info(model: &Model, method: &Method) -> String {
         .collect();
     format!(
         "onebox_private::MethodInfo {{ name: {:?}, read_only: {}, allow: &{:?}, routes: &[{routes}], \
-         request: {:?}, response: {:?}, limits: {}, function: {} }},\n",
+         request: {:?}, response: {:?}, limits: {}, function: {function} }},\n",
         method.descriptor.name(),
         method.read_only,
         method.allow,
         method.descriptor.input().full_name(),
         method.descriptor.output().full_name(),
         super::functions::limits(method),
-        super::functions::info(model, method),
     )
 }
 
-fn table_info(table: &Table) -> String {
+fn table_info(table: &Table, row_type: &str) -> String {
     let index = |index: &Index| {
         format!(
             "onebox_private::IndexInfo {{ name: {:?}, fields: &[{}], unique: {} }},",
@@ -295,7 +302,7 @@ fn table_info(table: &Table) -> String {
             index.unique
         )
     };
-    let row = format!("<{} as onebox_private::Row>", table.row.name());
+    let row = format!("<{row_type} as onebox_private::Row>");
     let (added_indexes, lifetime) = match table.is_canvas {
         true => ("&[]".to_owned(), "onebox_private::Lifetime::UNLIMITED".to_owned()),
         false => (format!("{row}::ADDED_INDEXES"), format!("{row}::LIFETIME")),

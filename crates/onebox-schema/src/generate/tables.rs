@@ -38,11 +38,11 @@ pub(crate) fn text(model: &Model) -> String {
     text
 }
 
-fn canvas_text(Table { id, name, row, .. }: &Table) -> String {
+fn canvas_text(Table { id, public_name, row, .. }: &Table) -> String {
     format!(
         "impl onebox_private::Canvas for {} {{\n\
          const TABLE: u32 = {id};\n\
-         const NAME: &'static str = {name:?};\n}}\n",
+         const NAME: &'static str = {public_name:?};\n}}\n",
         row.name()
     )
 }
@@ -70,7 +70,7 @@ fn row_text(model: &Model, table: &Table) -> String {
          {{\n{indexes}}}\n}}\n",
         row = table.row.name(),
         id = table.id,
-        name = table.name,
+        name = table.public_name,
         indexed = !table.indexes.is_empty(),
         added = added_indexes_text(table),
         lifetime = lifetime_text(model, table),

@@ -9,12 +9,12 @@ use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor, Me
 
 use super::{Model, is_time, map_value_field, names};
 use crate::declaration::Declaration;
-use crate::{SchemaError, options};
+use crate::{SchemaError, options, public_names};
 
-/// Returns the short name of the service that a package declares.
+/// Returns the public short name of the service that a package declares.
 pub(super) fn service_of(pool: &DescriptorPool, package: &str) -> Option<String> {
     let service = pool.services().find(|service| service.package_name() == package)?;
-    Some(names::service(&service))
+    Some(public_names::short_name(&service))
 }
 
 /// Returns the short name of the service whose event is the request of this method.

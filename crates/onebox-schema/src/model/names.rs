@@ -74,6 +74,12 @@ pub(crate) fn upper_camel(name: &str) -> String {
     camel
 }
 
+/// Converts `two_words` to `twoWords`.
+pub(crate) fn lower_camel(name: &str) -> String {
+    let (first, rest) = name.split_once('_').unwrap_or((name, ""));
+    format!("{first}{}", upper_camel(rest))
+}
+
 /// Converts `TwoWords` to `two_words`.
 pub(crate) fn snake(name: &str) -> String {
     let mut snake = String::new();

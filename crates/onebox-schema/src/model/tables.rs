@@ -7,7 +7,7 @@ use super::messages::TIMESTAMP;
 use super::{Index, KeyField, KeyKind, Origin, Table, is_optional, is_singular, names};
 use crate::declaration::Declaration;
 use crate::options::{self, TableOptions};
-use crate::{SchemaError, keep};
+use crate::{SchemaError, keep, public_names};
 
 /// The tuple encoding of keys supports at most this many fields.
 const KEY_FIELDS_MAX: usize = 12;
@@ -160,12 +160,24 @@ fn read_one(
     };
     let replaced_in = Some(options.replaced_in_version).filter(|version| *version > 0);
     let (id, name, is_canvas) = (options.id, options.name, options.canvas);
-    Ok(Table { id, name, row: row.clone(), key, indexes, origin, replaced_in, is_canvas })
+    let public_name = public_names::or_name(options.public_name, &name);
+    Ok(Table {
+        id,
+        name,
+        public_name,
+        row: row.clone(),
+        key,
+        indexes,
+        origin,
+        replaced_in,
+        is_canvas,
+    })
 }
 
 fn check_canvas(row: &MessageDescriptor, options: &TableOptions) -> Result<(), String> {
-    let (id, name) = (options.id, options.name.clone());
-    if *options != (TableOptions { id, name, canvas: true, ..TableOptions::default() }) {
+    let (id, name, public_name) = (options.id, options.name.clone(), options.public_name.clone());
+    if *options != (TableOptions { id, name, public_name, canvas: true, ..TableOptions::default() })
+    {
         return Err("a canvas has only an id and a name; remove its other options".to_owned());
     }
     let is_plain = row.fields().all(|field| is_singular(&field) && !is_optional(&field));

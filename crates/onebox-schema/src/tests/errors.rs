@@ -104,7 +104,7 @@ fn syntax_and_unknown_types() {
             shop.proto:2: invalid value of type 'onebox.TableOptions' for option
             '(onebox.table)'; allowed fields: `id` (uint32), `name` (string), `key` (string),
             `index` (IndexOptions), `replaced_in_version` (uint32), `rebuilt_in_version`
-            (uint32), `converted_from` (string), `canvas` (bool)
+            (uint32), `converted_from` (string), `canvas` (bool), `public_name` (string)
         "#]],
     );
     check(
