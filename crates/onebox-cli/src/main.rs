@@ -90,7 +90,7 @@ fn command() -> Command {
                      the data of earlier drafts cannot be read",
                 ))
                 .subcommand(Command::new("release").about(
-                    "Marks the schema as released: existing data must stay readable from now on",
+                    "Marks the schema as released: its data and its clients must keep working",
                 )),
         )
 }

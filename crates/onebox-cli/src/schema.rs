@@ -2,15 +2,29 @@
 //!
 //! Until its first release a schema is a draft. Each draft has a number. The data of an earlier
 //! draft cannot be read.
+//!
+//! The commands edit lines of the lock. `onebox-schema` defines its format.
 
 use std::fs;
 use std::path::Path;
 
+/// The first format of the lock, which every build reads.
 const VERSION: &str = "version 1";
+/// Makes the next build rewrite a lock of the first format, which lacks most public names.
+const UPGRADE: &str = "# The next build completes this file.";
+
+const NEXT_STEPS: &str = "Run `cargo test`, then commit schema.lock and apply.lock.";
 
 /// Accepts any change of a draft. Returns what happened.
 pub(crate) fn accept(folder: &Path) -> Result<String, String> {
     let text = read(folder)?;
+    if predates_drafts(&text) {
+        return Err(
+            "schema.lock is older than drafts, so the schema counts as released and its data \
+                    must stay readable; undo the change, or follow the advice of the build"
+                .to_owned(),
+        );
+    }
     if let Some(version) = value_of(&text, "released") {
         return Err(format!(
             "the schema was released with version {version} of apply, so its data must stay readable; \
@@ -27,11 +41,19 @@ pub(crate) fn accept(folder: &Path) -> Result<String, String> {
     ))
 }
 
-/// Protects the data from now on. Returns what happened.
+/// Protects the data and the public names from now on. Returns what happened.
 pub(crate) fn release(folder: &Path) -> Result<String, String> {
-    let text = read(folder)?;
+    let mut text = read(folder)?;
+    if text.lines().any(|line| line == VERSION) && !text.contains(UPGRADE) {
+        text = format!("{}\n{UPGRADE}\n", text.trim_end());
+    }
+    if predates_drafts(&text) {
+        write(folder, &text)?;
+        return Ok(format!("The schema counts as released already. {NEXT_STEPS}"));
+    }
     let version = value_of(&text, "newest_version")
         .ok_or("schema.lock is incomplete; build the service once, then run the command again")?;
+    // The lines about the previous release all begin with this word.
     let kept = text.lines().filter(|line| !line.starts_with("released "));
     let lines = kept.map(|line| match line.starts_with("newest_version ") {
         true => format!("released {version}\n{line}\n"),
@@ -40,9 +62,12 @@ pub(crate) fn release(folder: &Path) -> Result<String, String> {
     write(folder, &lines.collect::<String>())?;
     Ok(format!(
         "The schema is released with version {version} of apply. From now on, the build and the tests \
-         reject changes that existing data would not survive. Run `cargo test`, then commit schema.lock \
-         and apply.lock."
+         reject changes that existing data or clients would not survive. {NEXT_STEPS}"
     ))
+}
+
+fn predates_drafts(text: &str) -> bool {
+    value_of(text, "draft").is_none() && text.lines().any(|line| line.starts_with("method "))
 }
 
 fn value_of<'t>(text: &'t str, name: &str) -> Option<&'t str> {
@@ -62,4 +87,41 @@ fn read(folder: &Path) -> Result<String, String> {
 fn write(folder: &Path, text: &str) -> Result<(), String> {
     let path = folder.join("schema.lock");
     fs::write(&path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs a command in a folder with this lock. Returns its result, and the lock after it.
+    fn run(command: fn(&Path) -> Result<String, String>, lock: &str) -> (bool, String) {
+        let folder = tempfile::tempdir().unwrap();
+        write(folder.path(), lock).unwrap();
+        (command(folder.path()).is_ok(), read(folder.path()).unwrap())
+    }
+
+    #[test]
+    fn a_release_replaces_the_previous_one() {
+        let lock = "version 2\ndraft 1\nreleased 1\nnewest_version 2\nevent 1 Done since 2\n\
+                    released without event 1 Done since 2\nreleased with newest_version 1\n";
+        let expected = "version 2\ndraft 1\nreleased 2\nnewest_version 2\nevent 1 Done since 2\n";
+        assert_eq!(run(release, lock), (true, expected.to_owned()));
+    }
+
+    #[test]
+    fn a_release_lets_the_build_complete_a_lock_of_the_first_format() {
+        let expected = format!("version 1\ndraft 1\nreleased 1\nnewest_version 1\n{UPGRADE}\n");
+        assert_eq!(
+            run(release, "version 1\ndraft 1\nnewest_version 1\n"),
+            (true, expected.clone())
+        );
+        assert_eq!(run(release, &expected), (true, expected));
+    }
+
+    #[test]
+    fn a_lock_without_a_draft_counts_as_released() {
+        let lock = "version 1\nevent 1 Done\nmethod Look\n";
+        assert_eq!(run(accept, lock), (false, lock.to_owned()));
+        assert_eq!(run(release, lock), (true, format!("{lock}{UPGRADE}\n")));
+    }
 }

@@ -58,10 +58,10 @@ fn a_released_schema_is_protected() {
     assert_eq!(lock(), "version 1\ndraft 2\n");
     let (succeeded, error) = schema("release");
     assert!(!succeeded && error.contains("build the service once"), "{error}");
-    std::fs::write(project.join("schema.lock"), "version 1\ndraft 2\nnewest_version 3\n")
+    std::fs::write(project.join("schema.lock"), "version 2\ndraft 2\nnewest_version 3\n")
         .expect("the lock can be written");
     assert!(schema("release").0 && schema("release").0);
-    assert_eq!(lock(), "version 1\ndraft 2\nreleased 3\nnewest_version 3\n");
+    assert_eq!(lock(), "version 2\ndraft 2\nreleased 3\nnewest_version 3\n");
     let (succeeded, error) = schema("accept");
     assert!(!succeeded && error.contains("released with version 3"), "{error}");
 }

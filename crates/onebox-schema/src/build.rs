@@ -1,10 +1,12 @@
 //! The entry point for build scripts: reads the schema and `schema.lock`, writes the generated
 //! files and prints instructions for cargo.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs, io, process};
 
 use crate::{Compiled, SchemaError, SchemaErrors, compile, generate};
+
+pub(crate) mod full_lock;
 
 /// File name of the lock, in the folder of the proto file.
 const LOCK_NAME: &str = "schema.lock";
@@ -17,10 +19,10 @@ const LOCK_NAME: &str = "schema.lock";
 /// onebox_schema::build("inventory.proto");
 /// ```
 ///
-/// The function also maintains `schema.lock` in the same folder. This file describes the shape of
-/// all stored data; commit it. The build creates it when it is missing and updates it when the
-/// schema has grown. If the environment variable `CI` is set, a missing or outdated lock is an
-/// error.
+/// The function also maintains `schema.lock` in the same folder. This file describes the stored
+/// data and the public names; commit it. The build creates it when it is missing and updates it
+/// when the schema has changed. If the environment variable `CI` is set, a missing or outdated lock
+/// is an error.
 ///
 /// If the schema is invalid, the function prints all errors and exits the process with code 1.
 pub fn build(proto: impl AsRef<Path>) {
@@ -56,7 +58,13 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     println!("cargo::rerun-if-changed={}", lock_path.display());
     println!("cargo::rerun-if-env-changed=CI");
     let lock = read_lock(&lock_path)?;
-    let compiled = compile(proto, folders, lock.as_deref())?;
+    let out = out_folder()?;
+    let compile = |lock: Option<&str>| compile(proto, folders, lock);
+    // The result on CI must depend only on committed files.
+    let compiled = match &lock {
+        Some(lock) if !in_ci() => full_lock::compile(compile, lock, &out)?,
+        lock => compile(lock.as_deref())?,
+    };
     for file in &compiled.files {
         println!("cargo::rerun-if-changed={}", file.display());
     }
@@ -65,7 +73,7 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
         write(&lock_path, compiled.lock.as_bytes())?;
         println!("cargo::warning={warning}");
     }
-    write_generated(&compiled)?;
+    write_generated(&compiled, &out)?;
     Ok(())
 }
 
@@ -106,14 +114,15 @@ fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
     }
 }
 
-fn write_generated(compiled: &Compiled) -> Result<(), SchemaError> {
-    let folder = env::var_os("OUT_DIR");
-    let folder = folder.ok_or_else(|| SchemaError {
+fn out_folder() -> Result<PathBuf, SchemaError> {
+    env::var_os("OUT_DIR").map(PathBuf::from).ok_or_else(|| SchemaError {
         file: "build.rs".to_owned(),
         line: 0,
         message: "OUT_DIR is not set; call `onebox_schema::build` from a build script".to_owned(),
-    })?;
-    let folder = Path::new(&folder);
+    })
+}
+
+fn write_generated(compiled: &Compiled, folder: &Path) -> Result<(), SchemaError> {
     write(&folder.join(format!("onebox.{}.rs", compiled.package)), compiled.rust.as_bytes())?;
     write(&folder.join(generate::descriptors_file(&compiled.package)), &compiled.descriptors)
 }

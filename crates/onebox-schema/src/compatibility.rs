@@ -1,26 +1,40 @@
-//! Checks that a new schema can still decode all stored data with its original meaning.
+//! Checks that a new schema can still decode all stored data with its original meaning. After a
+//! release, [`public`] also checks that clients and other readers keep working.
 //!
-//! The check compares the committed lock with the new schema. Stored data contains events, rows,
-//! and the requests and responses of methods that write. The check therefore compares each event
-//! and each table with the one that has the same id, and each method that writes with the method of
-//! the same name. It also compares all messages that these messages contain.
+//! The check compares the new schema with the last release, or a draft with the previous build.
+//! Stored data contains events, rows, and the requests and responses of methods that write. The
+//! check therefore compares each event and each table with the one that has the same id, and each
+//! method that writes with the method of the same name. It also compares all messages that these
+//! messages contain.
 //!
-//! Field, value and message names may change, since stored messages contain only numbers. An
-//! existing name that moved to the number of another name is rejected, even if the types are equal:
-//! the author probably swapped two numbers, and stored values would change their meaning.
+//! Stored messages contain only numbers, so this file accepts other names. An existing name that
+//! moved to the number of another name is rejected, even if the types are equal: the author
+//! probably swapped two numbers, and stored values would change their meaning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, MessageDescriptor};
 
 use crate::declaration::Declaration;
-use crate::lock::{Lock, LockedField, LockedMessage, LockedMethod, LockedTable};
-use crate::model::{Event, Model};
+use crate::lock::{Lock, LockedField, LockedMessage, LockedMethod, LockedTable, map_kinds};
+use crate::model::{Event, Model, Retirable};
 use crate::{SchemaError, keep, options};
 
-/// Returns the reasons why a schema cannot decode all data described by `old`.
+mod public;
+mod rules;
+
+/// Returns the reasons why the schema `new` cannot replace `old`. `model` has the public names.
 pub(crate) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
-    let mut comparison = Comparison { old, new, model, seen: BTreeSet::new() };
+    let errors = check_stored(old, new, model);
+    // Each of these errors would cause a second one about a name.
+    if !errors.is_empty() || old.released.is_none() {
+        return errors;
+    }
+    public::check(old, new, model)
+}
+
+fn check_stored(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
+    let mut comparison = Comparison::new(old, new, model, "stored messages");
     // Moved ids would cause misleading errors in the other checks.
     if let Err(error) = comparison.check_moved_ids() {
         return vec![error];
@@ -51,6 +65,7 @@ pub(crate) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
         keep(comparison.check_method(old_method), &mut errors);
     }
     if let Some(released) = old.released {
+        keep(comparison.check_versions(released), &mut errors);
         for event in &model.events {
             keep(comparison.check_new_event(event, released), &mut errors);
         }
@@ -70,11 +85,35 @@ struct Comparison<'c> {
     old: &'c Lock,
     new: &'c Lock,
     model: &'c Model,
+    /// The messages that the old schema has encoded, for the text of errors.
+    subject: &'static str,
     /// Pairs of old and new message names that were compared already.
     seen: BTreeSet<(String, String)>,
 }
 
-impl Comparison<'_> {
+impl<'c> Comparison<'c> {
+    fn new(old: &'c Lock, new: &'c Lock, model: &'c Model, subject: &'static str) -> Self {
+        Comparison { old, new, model, subject, seen: BTreeSet::new() }
+    }
+
+    /// A node does not open data whose active version is outside of the range of its build.
+    fn check_versions(&self, released: u32) -> Result<(), SchemaError> {
+        let (oldest, newest) = self.model.versions;
+        let problem = if newest < released {
+            format!("newest_version is {newest}; set it to {released} or more")
+        } else if oldest > self.old.newest_version {
+            format!(
+                "oldest_version is {oldest}; raise it only after version {oldest} is released and \
+                 active"
+            )
+        } else {
+            return Ok(());
+        };
+        let message =
+            format!("data of the released version {released} of apply would not open: {problem}");
+        Err(self.model.service.option_error(options::SERVICE, message))
+    }
+
     /// Rejects events and tables that moved to the id of another event or table.
     fn check_moved_ids(&self) -> Result<(), SchemaError> {
         if let Some(Moved { name, was, now }) =
@@ -154,12 +193,12 @@ impl Comparison<'_> {
                     field.name
                 )));
             };
-            let message_of = |kind: &str| match map_kinds(kind) {
-                Some((_, value)) => value.to_owned(),
-                None => kind.to_owned(),
-            };
-            let (old_kind, new_kind) = (message_of(&old_field.kind), message_of(&field.kind));
-            self.check_new_event_fields(&old_kind, &new_kind, released, seen)?;
+            self.check_new_event_fields(
+                old_field.value_kind(),
+                field.value_kind(),
+                released,
+                seen,
+            )?;
         }
         Ok(())
     }
@@ -204,37 +243,35 @@ impl Comparison<'_> {
     /// Compares the request and response of a method that writes. The log and the kept responses
     /// refer to methods by name.
     fn check_method(&mut self, old: &LockedMethod) -> Result<(), SchemaError> {
-        let Some(old_stored) = &old.stored else { return Ok(()) };
-        let now = self.new.methods.iter().find(|method| method.name == old.name);
-        match now.and_then(|method| method.stored.as_ref()) {
+        let Some(old_stored) = old.stored() else { return Ok(()) };
+        match self.new.method(&old.name).and_then(LockedMethod::stored) {
             Some(new_stored) => {
                 self.check_message(&old_stored.request, &new_stored.request)?;
                 self.check_message(&old_stored.response, &new_stored.response)
             }
-            None => Err(self.removed_method(old)),
+            None if self.new.retires(Retirable::Method, &old.name) => Ok(()),
+            None => Err(self.removed_method(&old.name)),
         }
     }
 
-    fn removed_method(&self, old: &LockedMethod) -> SchemaError {
-        let (name, line) = (&old.name, old.line());
-        let remedy = format!(
-            "clients could no longer retry requests that they sent before the upgrade; keep the \
-             method for one \
-             release (its feature can refuse every request), then remove it together with the line \
-             `{line}` in schema.lock"
-        );
+    fn removed_method(&self, name: &str) -> SchemaError {
+        let harm =
+            "so clients could not retry their requests, and its timers and messages would fail";
         match self.model.methods.iter().find(|method| method.descriptor.name() == name) {
-            Some(method) => {
-                method.descriptor.error(format!("method {name} was changed to read_only: {remedy}"))
-            }
-            None => {
-                self.model.service.error(format!("method {name} was removed or renamed: {remedy}"))
-            }
+            Some(method) => method.descriptor.error(format!(
+                "method {name} was changed to read_only, {harm}; remove `read_only`, and declare a \
+                 new method"
+            )),
+            None => self.model.service.error(format!(
+                "method {name} was removed or renamed, {harm}; {}",
+                public::remedy(Retirable::Method, name)
+            )),
         }
     }
 
     /// Checks that the message `new_name` can decode stored messages of type `old_name`.
     fn check_message(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {
+        let subject = self.subject;
         if !self.seen.insert((old_name.to_owned(), new_name.to_owned())) {
             return Ok(());
         }
@@ -245,9 +282,9 @@ impl Comparison<'_> {
         };
         if let Some(Moved { name, was, now }) = moved(field_names(old), field_names(new)) {
             return Err(self.field(new_name, now).error(format!(
-                "field `{name}` of {old_name} changed its number from {was} to {now}, so stored \
-                 messages would be \
-                 misread; restore number {was}, or choose another name for a new field"
+                "field `{name}` of {old_name} changed its number from {was} to {now}, so \
+                 {subject} would be misread; restore number {was}, or choose another name for a \
+                 new field"
             )));
         }
         for (number, old_field) in &old.fields {
@@ -270,14 +307,15 @@ impl Comparison<'_> {
         name: &str,
         new: &LockedMessage,
     ) -> SchemaError {
+        let subject = self.subject;
         match new.fields.iter().find(|(_, field)| field.name == name) {
             Some((now, _)) => self.field(message, *now).error(format!(
-                "field `{name}` of {message} changed its number from {number} to {now}, but stored \
-                 messages contain \
-                 number {number}; restore number {number}, or add `reserved {number};`"
+                "field `{name}` of {message} changed its number from {number} to {now}, but \
+                 {subject} contain number {number}; restore number {number}, or add `reserved \
+                 {number};`"
             )),
             None => self.message(message).error(format!(
-                "field `{name}` (number {number}) of {message} was removed, but stored messages \
+                "field `{name}` (number {number}) of {message} was removed, but {subject} \
                  can contain it; restore it, or add `reserved {number};`"
             )),
         }
@@ -301,6 +339,7 @@ impl Comparison<'_> {
         old: &LockedMessage,
         new: &LockedMessage,
     ) -> Result<(), SchemaError> {
+        let subject = self.subject;
         for (number, field) in &new.fields {
             if old.reserves(*number) {
                 return Err(self.field(new_name, *number).error(format!(
@@ -313,7 +352,7 @@ impl Comparison<'_> {
         for range in &old.reserved {
             if let Some(number) = first_unreserved(*range, &new.reserved) {
                 return Err(self.message(new_name).error(format!(
-                    "{new_name} no longer reserves number {number}, but stored messages can \
+                    "{new_name} no longer reserves number {number}, but {subject} can \
                      contain a removed field with this number; restore `reserved {number};`"
                 )));
             }
@@ -328,12 +367,13 @@ impl Comparison<'_> {
         old: &LockedField,
         new: &LockedField,
     ) -> Result<(), SchemaError> {
+        let subject = self.subject;
         let remedy = format!(
             "restore it, or declare a new field with a new number and add `reserved {number};`"
         );
         if !self.is_readable_as(&old.kind, &new.kind)? {
             return Err(self.field(message, number).error(format!(
-                "field {number} of {message} changed from `{} {}` to `{} {}`, so stored messages \
+                "field {number} of {message} changed from `{} {}` to `{} {}`, so {subject} \
                  would be misread; {remedy}",
                 old.kind, old.name, new.kind, new.name
             )));
@@ -341,7 +381,7 @@ impl Comparison<'_> {
         let one = |label: &str| label == "single" || label == "optional";
         if old.label != new.label && !(one(&old.label) && one(&new.label)) {
             return Err(self.field(message, number).error(format!(
-                "field `{}` of {message} changed from {} to {}, so stored messages would be \
+                "field `{}` of {message} changed from {} to {}, so {subject} would be \
                  misread; {remedy}",
                 new.name,
                 label_text(&old.label),
@@ -386,6 +426,7 @@ impl Comparison<'_> {
     }
 
     fn check_enum(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {
+        let subject = self.subject;
         let (old, new) = (&self.old.enums[old_name], &self.new.enums[new_name]);
         let file = self.model.service.parent_file();
         let found = self.new_enum(new_name);
@@ -396,16 +437,16 @@ impl Comparison<'_> {
         };
         if let Some(Moved { name, was, now }) = moved(names(&old.values), names(&new.values)) {
             return Err(fail(format!(
-                "value {name} of enum {old_name} changed its number from {was} to {now}, so stored \
-                 messages would be \
-                 misread; restore number {was}, or choose another name for a new value"
+                "value {name} of enum {old_name} changed its number from {was} to {now}, so \
+                 {subject} would be misread; restore number {was}, or choose another name for a \
+                 new value"
             )));
         }
         for (number, name) in &old.values {
             if !new.values.contains_key(number) && !new.reserves(*number) {
                 return Err(fail(format!(
-                    "value {name} (number {number}) of enum {new_name} was removed, but stored \
-                     messages can contain it; restore it, or add `reserved {number};`"
+                    "value {name} (number {number}) of enum {new_name} was removed, but {subject} \
+                     can contain it; restore it, or add `reserved {number};`"
                 )));
             }
         }
@@ -420,7 +461,7 @@ impl Comparison<'_> {
         for range in &old.reserved {
             if let Some(number) = first_unreserved(*range, &new.reserved) {
                 return Err(fail(format!(
-                    "enum {new_name} no longer reserves number {number}, but stored messages can \
+                    "enum {new_name} no longer reserves number {number}, but {subject} can \
                      contain a removed value with this number; restore `reserved {number};`"
                 )));
             }
@@ -471,7 +512,7 @@ impl Comparison<'_> {
     }
 
     /// Checks the `since_version` of each index. Only the activation of a version begins a fill,
-    /// and each version in the old lock may be active already, even before its release.
+    /// and each version in the old lock may be active already.
     fn check_index_versions(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
         let (old, next) = (self.old.tables.get(&id), self.old.newest_version + 1);
         for (position, index) in new.indexes.iter().enumerate() {
@@ -533,12 +574,15 @@ impl Comparison<'_> {
         own.or_else(|| pool.get_enum_by_name(name))
     }
 
-    /// Returns a message of the new lock. Imported messages have their full name in the lock.
-    fn message(&self, name: &str) -> MessageDescriptor {
+    /// Returns a message of the new schema. Imported messages have their full name in the lock.
+    fn new_message(&self, name: &str) -> Option<MessageDescriptor> {
         let pool = self.model.service.parent_pool();
         let own = pool.get_message_by_name(&format!("{}.{name}", self.model.package));
         own.or_else(|| pool.get_message_by_name(name))
-            .expect("the new lock was made from this model")
+    }
+
+    fn message(&self, name: &str) -> MessageDescriptor {
+        self.new_message(name).expect("the new lock was made from this model")
     }
 
     fn field(&self, message: &str, number: u32) -> prost_reflect::FieldDescriptor {
@@ -604,10 +648,6 @@ fn first_unreserved<N: Into<i64> + Copy>(range: (N, N), now: &BTreeSet<(N, N)>) 
         }
     }
     (number <= last).then_some(number)
-}
-
-fn map_kinds(kind: &str) -> Option<(&str, &str)> {
-    kind.strip_prefix("map<")?.strip_suffix('>')?.split_once(',')
 }
 
 fn numbers(row: &LockedMessage, names: &[String]) -> Vec<Option<u32>> {

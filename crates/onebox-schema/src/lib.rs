@@ -12,6 +12,9 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use crate::lock::{Lock, LockFile, first_format};
+use crate::model::Model;
+
 mod build;
 mod compatibility;
 mod declaration;
@@ -112,7 +115,8 @@ fn keep<T>(result: Result<T, SchemaError>, errors: &mut Vec<SchemaError>) -> Opt
 /// Compiles the schema file `proto`. Searches imports in its folder, and then in `folders`.
 ///
 /// `lock` is the contents of the committed `schema.lock`, if the file exists. A schema that could
-/// not decode stored events, rows, requests or responses is rejected.
+/// not decode stored events, rows, requests or responses is rejected. After a release, so is a
+/// schema that would break clients, readers of events, mirrors or scripts.
 ///
 /// # Errors
 /// All errors in the schema, or the syntax error that prevents their search.
@@ -133,24 +137,35 @@ fn compile_sources(
     let sources = source::read(resolver, name)?;
     let model = model::read(&sources).map_err(SchemaErrors::new)?;
     let (public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
-    let mut fresh = lock::Lock::from_model(&public);
-    if let Some(text) = lock {
-        let committed = lock::Lock::parse(text)?;
-        (fresh.draft, fresh.released) = (committed.draft, committed.released);
-        let removed = committed.tables.keys().filter(|id| !fresh.tables.contains_key(id));
-        fresh.removed_tables = removed.chain(&committed.removed_tables).copied().collect();
-        let errors = compatibility::check(&committed, &fresh, &public);
-        if !errors.is_empty() {
-            let is_draft_change = committed.released.is_none();
-            return Err(SchemaErrors { is_draft_change, ..SchemaErrors::new(errors) });
-        }
-    }
-    let rust = generate::module(&model, &public, &sources, fresh.draft)?;
+    let (next, text) = next_lock(&public, lock)?;
+    let rust = generate::module(&model, &public, &sources, next.built.draft)?;
     Ok(Compiled {
         package: model.package.clone(),
         rust,
-        lock: fresh.text(),
+        lock: text,
         descriptors,
         files: sources.files,
     })
+}
+
+/// Checks a schema against the committed lock. Returns the lock of the schema, and its text.
+fn next_lock(public: &Model, committed: Option<&str>) -> Result<(LockFile, String), SchemaErrors> {
+    let current = Lock::from_model(public);
+    let Some(committed) = committed else {
+        let first = LockFile { built: current, release: None };
+        let text = first.text();
+        return Ok((first, text));
+    };
+    let old = LockFile::parse(committed, public)?;
+    let next = old.after_build(current);
+    let errors = compatibility::check(old.protected(), &next.built, public);
+    if !errors.is_empty() {
+        return Err(SchemaErrors {
+            is_draft_change: old.release.is_none(),
+            ..SchemaErrors::new(errors)
+        });
+    }
+    let is_kept = first_format::is_up_to_date(committed, &next.built);
+    let text = if is_kept { committed.to_owned() } else { next.text() };
+    Ok((next, text))
 }

@@ -1,16 +1,15 @@
-//! `schema.lock`: a text file that describes the shape of all stored data. The author commits it
-//! together with the proto file.
+//! `schema.lock`: a text file that describes the stored data and the public names of a schema. The
+//! author commits it together with the proto file.
 //!
-//! It lists events, tables and methods, and every message and enum that they store. A method that
-//! writes is listed with its request, which the log stores, and its response, which replicas keep
-//! to answer retries. A read-only method stores nothing and is listed by name.
-//!
-//! The order of lines is fixed, so that a schema change produces a small diff. Example:
+//! It lists events, tables, methods, routes, refusals and hooks, and every message and enum that
+//! they contain. The order of lines is fixed, so that a schema change produces a small diff:
 //!
 //! ```text
-//! version 1
+//! version 2
 //! draft 1
+//! released 1
 //! newest_version 2
+//! service inventory.v1.Inventory
 //! event 7 Reserved
 //! event 8 Expired since 2
 //! table 3 balances Balance
@@ -24,25 +23,35 @@
 //! removed_table 1
 //! message Reserved
 //!   1 reservation uint64 single new_id
-//!   3 items ReservedItem repeated
+//!   3 items ReservedItem repeated json=lines
 //!   reserved 2 2
 //! enum Kind
 //!   0 KIND_UNKNOWN
 //! method Reserve ReserveRequest ReserveResponse
-//! method GetStock
+//! method GetStock GetStockRequest GetStockResponse read_only
+//! route POST /v1/reservations Reserve body
+//! refusal CodeTaken ALREADY_EXISTS
+//! hook reserve ReserveHook ReserveChoice
+//! retired method Cancel
 //! ```
+//!
+//! The last lines describe the last release, if it differs from the schema: see [`file`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{KeyField, Method, Model, is_optional, type_text};
+use crate::model::{CODE_NAMES, KeyField, Method, Model, Retirable, is_optional, names, type_text};
 use crate::options;
 
+mod file;
+pub(crate) mod first_format;
 mod text;
 
-/// The shape of all stored data.
-#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) use file::LockFile;
+
+/// The stored data and the public names of a schema.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Lock {
     /// The number of the schema's draft. `onebox schema accept` begins the next one, which cannot
     /// read the data of earlier drafts.
@@ -51,6 +60,9 @@ pub(crate) struct Lock {
     pub(crate) released: Option<u32>,
     /// The newest version of `apply`. `onebox schema release` reads it.
     pub(crate) newest_version: u32,
+    /// The full name of the service. Empty in a lock of the first format.
+    pub(crate) service: String,
+    pub(crate) json_numbers: bool,
     pub(crate) events: BTreeMap<u32, String>,
     /// The events with a `since_version` above 1.
     pub(crate) since_versions: BTreeMap<u32, u32>,
@@ -61,10 +73,17 @@ pub(crate) struct Lock {
     pub(crate) enums: BTreeMap<String, LockedEnum>,
     /// In declaration order.
     pub(crate) methods: Vec<LockedMethod>,
+    /// By verb and path, for example `GET /v1/items`.
+    pub(crate) routes: BTreeMap<String, LockedRoute>,
+    /// The name of the code, by the name of the message.
+    pub(crate) refusals: BTreeMap<String, String>,
+    /// By the name of the hook.
+    pub(crate) hooks: BTreeMap<String, Call>,
+    pub(crate) retired: BTreeSet<(Retirable, String)>,
 }
 
 /// A table. Keys and indexes contain the names of fields of the row message.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LockedTable {
     pub(crate) name: String,
     pub(crate) row: String,
@@ -77,7 +96,7 @@ pub(crate) struct LockedTable {
     pub(crate) is_canvas: bool,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LockedIndex {
     pub(crate) unique: bool,
     pub(crate) since_version: u32,
@@ -85,28 +104,36 @@ pub(crate) struct LockedIndex {
 }
 
 /// A method. Stored data refers to it by name.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LockedMethod {
     pub(crate) name: String,
-    /// The stored request and response messages; `None` for a read-only method.
-    pub(crate) stored: Option<StoredCall>,
+    /// The log stores the requests of other methods, and replicas keep their responses for retries.
+    pub(crate) read_only: bool,
+    /// `None` for a read-only method in a lock of the first format.
+    pub(crate) call: Option<Call>,
 }
 
-/// The message names of a method that writes.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct StoredCall {
+/// The message names of a method or a hook.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Call {
     pub(crate) request: String,
     pub(crate) response: String,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LockedRoute {
+    pub(crate) method: String,
+    pub(crate) body: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LockedMessage {
     pub(crate) fields: BTreeMap<u32, LockedField>,
     /// The first and last number of each reserved range.
     pub(crate) reserved: BTreeSet<(u32, u32)>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LockedField {
     pub(crate) name: String,
     /// A scalar type, the name of a message or enum without the package, or `map<key,value>`.
@@ -114,11 +141,30 @@ pub(crate) struct LockedField {
     /// `single`, `optional`, `repeated`, `map`, or `oneof:name`.
     pub(crate) label: String,
     pub(crate) new_id: bool,
+    pub(crate) api: FieldApi,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+/// The options of a field that concern clients, and not the stored data.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct FieldApi {
+    /// `None` if the name in JSON is the name in lowerCamelCase.
+    pub(crate) json_name: Option<String>,
+    pub(crate) secret: bool,
+    pub(crate) prepared: bool,
+    pub(crate) required: bool,
+    pub(crate) min: Option<f64>,
+    pub(crate) max: Option<f64>,
+    pub(crate) max_length: Option<u32>,
+    pub(crate) max_items: Option<u32>,
+    pub(crate) pattern: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LockedEnum {
+    /// The last name of each number.
     pub(crate) values: BTreeMap<i32, String>,
+    /// The earlier names of a number, in an enum with `allow_alias`.
+    pub(crate) aliases: BTreeMap<i32, Vec<String>>,
     pub(crate) reserved: BTreeSet<(i32, i32)>,
 }
 
@@ -135,22 +181,45 @@ impl LockedEnum {
 }
 
 impl LockedMethod {
-    /// Returns the line that describes this method in the file.
-    pub(crate) fn line(&self) -> String {
-        match &self.stored {
-            Some(StoredCall { request, response }) => {
-                format!("method {} {request} {response}", self.name)
-            }
-            None => format!("method {}", self.name),
-        }
+    /// Returns the messages of a method that writes.
+    pub(crate) fn stored(&self) -> Option<&Call> {
+        self.call.as_ref().filter(|_| !self.read_only)
     }
 }
 
+impl Call {
+    pub(crate) fn messages(&self) -> [&String; 2] {
+        [&self.request, &self.response]
+    }
+}
+
+impl LockedField {
+    /// Returns the type of the field, of its elements or of its map values.
+    pub(crate) fn value_kind(&self) -> &str {
+        map_kinds(&self.kind).map_or(&self.kind, |(_, value)| value)
+    }
+
+    pub(crate) fn json_name(&self) -> String {
+        self.api.json_name.clone().unwrap_or_else(|| names::lower_camel(&self.name))
+    }
+}
+
+/// Returns the types of the keys and of the values, if `kind` is a map.
+pub(crate) fn map_kinds(kind: &str) -> Option<(&str, &str)> {
+    kind.strip_prefix("map<")?.strip_suffix('>')?.split_once(',')
+}
+
 impl Lock {
-    /// Describes the data that a schema stores.
+    /// Describes a schema. `model` has the public names.
     pub(crate) fn from_model(model: &Model) -> Lock {
-        let (_, newest_version) = model.versions;
-        let mut lock = Lock { draft: 1, newest_version, ..Lock::default() };
+        let mut lock = Lock {
+            draft: 1,
+            newest_version: model.versions.1,
+            service: model.service.full_name().to_owned(),
+            json_numbers: model.json_numbers,
+            retired: model.retired().collect(),
+            ..Lock::default()
+        };
         for event in &model.events {
             lock.events.insert(event.id, event.message.name().to_owned());
             if event.since_version > 1 {
@@ -180,22 +249,69 @@ impl Lock {
             lock.add_message(&model.package, &table.row);
         }
         for method in &model.methods {
-            let locked = lock.locked_method(&model.package, method);
-            lock.methods.push(locked);
+            lock.add_method(&model.package, method);
+        }
+        for refusal in &model.refusals {
+            let code = CODE_NAMES.iter().find(|(number, _)| *number == refusal.code);
+            let (_, code) = code.expect("the model contains only known codes");
+            let name = refusal.message.name().to_owned();
+            lock.refusals.insert(name, names::snake(code).to_ascii_uppercase());
+            lock.add_message(&model.package, &refusal.message);
+        }
+        for hook in &model.hooks {
+            let call = lock.add_call(&model.package, [&hook.input, &hook.output]);
+            lock.hooks.insert(hook.name.clone(), call);
         }
         lock
     }
 
-    fn locked_method(&mut self, package: &str, method: &Method) -> LockedMethod {
-        let mut add_and_name = |message: MessageDescriptor| {
-            self.add_message(package, &message);
+    pub(crate) fn method(&self, name: &str) -> Option<&LockedMethod> {
+        self.methods.iter().find(|method| method.name == name)
+    }
+
+    pub(crate) fn retires(&self, kind: Retirable, name: &str) -> bool {
+        self.retired.contains(&(kind, name.to_owned()))
+    }
+
+    /// Returns the messages that are stored as a whole: events, rows, and the requests and
+    /// responses of methods that write.
+    pub(crate) fn stored_messages(&self) -> impl Iterator<Item = &String> {
+        let calls = self.methods.iter().filter_map(LockedMethod::stored).flat_map(Call::messages);
+        self.events.values().chain(self.tables.values().map(|table| &table.row)).chain(calls)
+    }
+
+    /// Returns the names of `messages` and of the types of their fields, at any depth.
+    pub(crate) fn types_in<'l>(
+        &'l self,
+        messages: impl IntoIterator<Item = &'l String>,
+    ) -> BTreeSet<&'l str> {
+        let mut pending: Vec<&str> = messages.into_iter().map(String::as_str).collect();
+        let mut types = BTreeSet::new();
+        while let Some(name) = pending.pop() {
+            if let (true, Some(message)) = (types.insert(name), self.messages.get(name)) {
+                pending.extend(message.fields.values().map(LockedField::value_kind));
+            }
+        }
+        types
+    }
+
+    fn add_method(&mut self, package: &str, method: &Method) {
+        let Method { descriptor, read_only, routes, .. } = method;
+        let name = descriptor.name().to_owned();
+        for route in routes {
+            self.routes
+                .insert(route.name(), LockedRoute { method: name.clone(), body: route.body });
+        }
+        let call = Some(self.add_call(package, [&descriptor.input(), &descriptor.output()]));
+        self.methods.push(LockedMethod { name, read_only: *read_only, call });
+    }
+
+    fn add_call(&mut self, package: &str, messages: [&MessageDescriptor; 2]) -> Call {
+        let [request, response] = messages.map(|message| {
+            self.add_message(package, message);
             relative_name(package, message.full_name())
-        };
-        let stored = (!method.read_only).then(|| StoredCall {
-            request: add_and_name(method.descriptor.input()),
-            response: add_and_name(method.descriptor.output()),
         });
-        LockedMethod { name: method.descriptor.name().to_owned(), stored }
+        Call { request, response }
     }
 
     fn add_message(&mut self, package: &str, message: &MessageDescriptor) {
@@ -234,6 +350,7 @@ impl Lock {
             kind,
             label,
             new_id: options::field(field).new_id,
+            api: field_api(field),
         }
     }
 
@@ -246,14 +363,33 @@ impl Lock {
     }
 
     fn add_enum(&mut self, package: &str, enumeration: &EnumDescriptor) {
-        let values =
-            enumeration.values().map(|value| (value.number(), value.name().to_owned())).collect();
+        let (mut values, mut aliases) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for value in enumeration.values() {
+            if let Some(earlier) = values.insert(value.number(), value.name().to_owned()) {
+                aliases.entry(value.number()).or_default().push(earlier);
+            }
+        }
         let reserved =
             enumeration.reserved_ranges().map(|range| (*range.start(), *range.end())).collect();
         self.enums.insert(
             relative_name(package, enumeration.full_name()),
-            LockedEnum { values, reserved },
+            LockedEnum { values, aliases, reserved },
         );
+    }
+}
+
+fn field_api(field: &FieldDescriptor) -> FieldApi {
+    let (options, json_name) = (options::field(field), field.json_name());
+    FieldApi {
+        json_name: (json_name != names::lower_camel(field.name())).then(|| json_name.to_owned()),
+        secret: options.secret,
+        prepared: options.prepared,
+        required: options.required,
+        min: options.min,
+        max: options.max,
+        max_length: Some(options.max_length).filter(|length| *length > 0),
+        max_items: Some(options.max_items).filter(|items| *items > 0),
+        pattern: Some(options.pattern).filter(|pattern| !pattern.is_empty()),
     }
 }
 

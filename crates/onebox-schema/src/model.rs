@@ -21,6 +21,7 @@ pub(crate) mod names;
 mod prepared;
 mod refusals;
 mod replies;
+mod retired;
 mod routes;
 mod rules;
 mod secrets;
@@ -32,6 +33,7 @@ pub(crate) use messages::{
 pub(crate) use migrations::{Origin, equal_indexes};
 pub(crate) use refusals::CODE_NAMES;
 pub(crate) use replies::ReplyFields;
+pub(crate) use retired::Retirable;
 pub(crate) use rules::contains_rules;
 pub(crate) use secrets::{contains_newer_field, contains_secret};
 
@@ -94,6 +96,13 @@ pub(crate) struct Route {
     pub(crate) path: String,
     /// True if the request is sent as a JSON body, false if its fields are query parameters.
     pub(crate) body: bool,
+}
+
+impl Route {
+    /// Returns the verb and the path, for example `GET /v1/items/{id}`.
+    pub(crate) fn name(&self) -> String {
+        format!("{} {}", format!("{:?}", self.verb).to_ascii_uppercase(), self.path)
+    }
 }
 
 /// An HTTP method.
@@ -244,6 +253,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     secrets::check(&model, &mut errors);
     prepared::check(&model, &mut errors);
     functions::check(&model, &mut errors);
+    retired::check(&model, &mut errors);
     rules::check(&model, &mut errors);
     names::check(&model, &files, &mut errors);
     if errors.is_empty() { Ok(model) } else { Err(errors) }

@@ -17,6 +17,8 @@ pub(crate) const HOOK: &[i32] = &[7, 52706];
 pub(crate) const SERVICE: &[i32] = &[3, 52705];
 pub(crate) const METHOD: &[i32] = &[4, 52700];
 pub(crate) const HTTP: &[i32] = &[4, 72_295_728];
+/// The path of the line `package`, relative to the descriptor of the file.
+pub(crate) const PACKAGE: &[i32] = &[2];
 
 /// `(onebox.message)`, `(onebox.enum)` and `(onebox.enum_value)`.
 #[derive(Clone, PartialEq, Message)]
@@ -143,6 +145,14 @@ pub(crate) struct ServiceOptions {
     pub(crate) json_numbers: bool,
     #[prost(string, tag = "4")]
     pub(crate) public_name: String,
+    #[prost(string, repeated, tag = "5")]
+    pub(crate) retired_methods: Vec<String>,
+    #[prost(string, repeated, tag = "6")]
+    pub(crate) retired_routes: Vec<String>,
+    #[prost(string, repeated, tag = "7")]
+    pub(crate) retired_refusals: Vec<String>,
+    #[prost(string, repeated, tag = "8")]
+    pub(crate) retired_hooks: Vec<String>,
 }
 
 /// `(google.api.http)`.

@@ -13,10 +13,12 @@ use crate::{Compiled, SchemaErrors, compile, compile_sources};
 mod compatibility;
 mod compatibility_of_calls;
 mod errors;
+mod first_format;
 mod functions;
 mod imports;
 mod migrations;
 mod public_names;
+mod released;
 
 /// Files in memory.
 struct Files(BTreeMap<String, String>);
@@ -49,6 +51,15 @@ fn compile_files(files: &[(&str, &str)], lock: Option<&str>) -> Result<Compiled,
     let sources =
         files.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
     compile_sources(Files(sources), files[0].0, lock)
+}
+
+/// Changes a lock like `onebox schema release`.
+fn release(lock: &str) -> String {
+    let line = |line: &str| match line.strip_prefix("newest_version ") {
+        Some(version) => format!("released {version}\n{line}\n"),
+        None => format!("{line}\n"),
+    };
+    lock.lines().filter(|line| !line.starts_with("released ")).map(line).collect()
 }
 
 /// Formats errors with line breaks, so that expectations stay readable.

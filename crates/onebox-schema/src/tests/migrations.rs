@@ -2,7 +2,7 @@
 
 use expect_test::{Expect, expect};
 
-use super::{compile_text, wrapped};
+use super::{compile_text, release, wrapped};
 
 const OLD: &str = "id: 1 name: \"old\" key: \"id\" index: { fields: \"code\" }";
 const REPLACED: &str = "replaced_in_version: 2";
@@ -31,14 +31,7 @@ fn check(releases: &[String], expected: Expect) {
     let mut lock = None;
     for text in releases {
         match compile_text(text, lock.as_deref()) {
-            Ok(compiled) => {
-                let lines = compiled.lock.lines().filter(|line| !line.starts_with("released"));
-                let release = |line: &str| match line.strip_prefix("newest_version ") {
-                    Some(version) => format!("released {version}\n{line}\n"),
-                    None => format!("{line}\n"),
-                };
-                lock = Some(lines.map(release).collect::<String>());
-            }
+            Ok(compiled) => lock = Some(release(&compiled.lock)),
             Err(errors) => return expected.assert_eq(&wrapped(&errors)),
         }
     }
