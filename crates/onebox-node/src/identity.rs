@@ -8,6 +8,9 @@ use std::path::Path;
 use onebox_service::Schema;
 use onebox_store::names::NodeId;
 
+mod log_search;
+mod unreleased;
+
 /// The file that exists once the node has created its logs.
 const INITIALIZED: &str = "initialized";
 /// The file with the name of the service and the draft of its schema.
@@ -52,7 +55,7 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
 }
 
 /// Checks that the data belongs to this service and to this draft of its schema. The first start
-/// records both.
+/// records both. Also checks the parts of the schema that were not released when they were stored.
 ///
 /// # Errors
 /// The data cannot be read by this build, or the file cannot be read or written.
@@ -77,7 +80,8 @@ pub(crate) fn check_schema(data: &Path, schema: &Schema) -> Result<(), String> {
                 .map_err(|error| format!("cannot write {}: {error}", path.display()))
         }
         Err(error) => Err(format!("cannot read {}: {error}", path.display())),
-    }
+    }?;
+    unreleased::check(data, schema)
 }
 
 /// Returns true if the node has created its logs. If the logs are missing now, the node has lost

@@ -512,9 +512,12 @@ impl<'c> Comparison<'c> {
     }
 
     /// Checks the `since_version` of each index. Only the activation of a version begins a fill,
-    /// and each version in the old lock may be active already.
+    /// and each released version may be active already. For the newest version of a draft, a node
+    /// checks that at its start, unless the lock has the first format.
     fn check_index_versions(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
-        let (old, next) = (self.old.tables.get(&id), self.old.newest_version + 1);
+        let (old, newest) = (self.old.tables.get(&id), self.old.newest_version);
+        let is_open = self.old.released.is_none() && !self.old.service.is_empty() && newest > 1;
+        let next = if is_open { newest } else { newest + 1 };
         for (position, index) in new.indexes.iter().enumerate() {
             let since = index.since_version;
             let problem = match old.map(|old| old.indexes.get(position)) {

@@ -6,8 +6,8 @@
 //!
 //! Reading order: [`compile`], `source` (files to descriptors), `model` (descriptors to a validated
 //! schema), `public_names` (the schema as the outside sees it), `generate` (the Rust code), `lock`
-//! and `compatibility` (whether stored data and clients survive the new schema). Only [`build`]
-//! depends on cargo and its environment.
+//! and `compatibility` (whether stored data and clients survive the new schema), `stored_parts`
+//! (what a node checks for unreleased data). Only [`build`] depends on cargo and its environment.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -24,6 +24,7 @@ mod model;
 mod options;
 mod public_names;
 mod source;
+mod stored_parts;
 #[cfg(test)]
 mod tests;
 
@@ -136,8 +137,9 @@ fn compile_sources(
 ) -> Result<Compiled, SchemaErrors> {
     let sources = source::read(resolver, name)?;
     let model = model::read(&sources).map_err(SchemaErrors::new)?;
-    let (public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
+    let (public, mut descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
     let (next, text) = next_lock(&public, lock)?;
+    descriptors.extend(stored_parts::encoded(&next, public.versions.0));
     let rust = generate::module(&model, &public, &sources, next.built.draft)?;
     Ok(Compiled {
         package: model.package.clone(),

@@ -17,6 +17,7 @@ mod first_format;
 mod functions;
 mod imports;
 mod migrations;
+mod open_version;
 mod public_names;
 mod released;
 

@@ -217,7 +217,8 @@ pub struct Schema {
     pub tables: &'static [TableInfo],
     /// The number of the schema's draft. A service cannot read data of another draft.
     pub draft: u32,
-    /// The encoded protobuf `FileDescriptorSet` of the schema, with imports and custom options.
+    /// The encoded protobuf `FileDescriptorSet` of the schema, with imports and custom options. It
+    /// has the public names of the declarations.
     pub descriptors: &'static [u8],
 }
 

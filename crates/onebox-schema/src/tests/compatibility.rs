@@ -2,7 +2,7 @@
 
 use expect_test::{Expect, expect};
 
-use super::{compile_text, wrapped};
+use super::{compile_text, release, wrapped};
 
 const EVENT: &str = "message Done { option (onebox.event) = { id: 7 };\n uint64 id = 1 [(onebox.field).new_id = true];\n string name = 2;\n Inner inner = 3;\n map<string, Inner> more = 4; Colour colour = 5; }\n";
 const INNER: &str = "message Inner { sint64 count = 1; Inner next = 2; }\n";
@@ -89,14 +89,12 @@ fn an_added_index_needs_a_new_version() {
     let (without, with) = (schema(1, ""), schema(2, index));
     check(&without, &with, expect!["new lock"]);
     check(&with, &with, expect!["same lock"]);
-    check(
-        &schema(2, ""),
-        &with,
-        expect![[r#"
+    let released = release(&compile_text(&schema(2, ""), None).unwrap().lock);
+    expect![[r#"
         shop.proto:1: index [b] of table `rows` is new and would not contain the stored rows;
         set `since_version: 3` in the index, and newest_version of the service to 3
-    "#]],
-    );
+    "#]]
+    .assert_eq(&wrapped(&compile_text(&with, Some(&released)).unwrap_err()));
     check(
         &without,
         &schema(1, index),

@@ -199,10 +199,19 @@ impl Drill<'_> {
     fn refuse_build(&mut self, name: &str) {
         self.cluster.take(0).stop();
         let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PARTITIONS", "2")];
-        let mut serve = command_of(&[], &binary(name).to_string_lossy(), &settings);
-        serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(self.cluster.data(0));
-        let (code, log) = Server::run(serve).exit();
-        assert!(code != Some(0) && log.contains("this build replaces table"), "{log}");
+        let data = self.cluster.data(0);
+        let refuse = |reason: &str| {
+            let mut serve = command_of(&[], &binary(name).to_string_lossy(), &settings);
+            serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(&data);
+            let (code, log) = Server::run(serve).exit();
+            assert!(code != Some(0) && log.contains(reason), "{log}");
+        };
+        refuse("was written with an unreleased schema");
+        // A restored node lacks this file.
+        let (file, aside) = (data.join("unreleased"), data.with_extension("unreleased"));
+        std::fs::rename(&file, &aside).expect("the file exists");
+        refuse("this build replaces table");
+        std::fs::rename(&aside, &file).expect("the file can be restored");
         self.cluster.start_node(0);
         self.cluster.await_all_ready();
     }

@@ -1,0 +1,265 @@
+//! Refuses data that an earlier build has written with another form of an unreleased schema.
+//!
+//! The author can change each part of a schema until its release. The file `unreleased` lists these
+//! parts for all builds that have run on a data directory. A build that changes a listed part
+//! starts only if the log shows that no request has stored the part.
+//!
+//! Invariant: released parts are never listed, so data of a release opens in each later build.
+
+use std::path::Path;
+use std::{fs, io};
+
+use onebox_service::Schema;
+use prost::Message;
+
+use super::log_search::{self, Found};
+use super::write_durably;
+
+const FILE: &str = "unreleased";
+
+/// The fields with which `onebox-schema` extends the descriptors of a schema.
+#[derive(Clone, PartialEq, Message)]
+struct Extension {
+    #[prost(string, repeated, tag = "52710")]
+    parts: Vec<String>,
+    #[prost(uint32, tag = "52711")]
+    newest_version: u32,
+}
+
+/// An event, a table, a request, a field, or another part of a schema that data can contain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Part {
+    /// For example `event/7/2` for field 2 of event 7.
+    pub(super) place: String,
+    name: String,
+    shape: String,
+    /// The first version of `apply` that can write the part. `None` for a released part.
+    pub(super) version: Option<u32>,
+}
+
+/// A line of the file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Listed {
+    pub(super) part: Part,
+    /// The last log entry of each partition before the first build with the part.
+    pub(super) after: Vec<u64>,
+    /// A build without the part has run since then.
+    was_removed: bool,
+}
+
+/// Compares the parts of a build with the file in a data directory, and updates the file.
+///
+/// # Errors
+/// The data can contain a part that has changed, or the file cannot be read or written.
+pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
+    let path = data.join(FILE);
+    let text = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        text => text.map_err(|error| format!("cannot read {}: {error}", path.display()))?,
+    };
+    let listed: Vec<Listed> =
+        text.lines().map(Listed::parse).collect::<Option<_>>().ok_or_else(|| {
+            format!("{} has an invalid line; restore the file, or delete the line", path.display())
+        })?;
+    let search = |listed: &Listed| log_search::search(data, listed);
+    let next = Build::of(schema).next_list(&listed, search, || log_search::ends(data));
+    let next = next.map_err(|change| {
+        format!(
+            "the data in {} was written with an unreleased schema, in which {change}, so this \
+             build cannot read it; delete the directory if its data need not be kept, or undo the \
+             change (see docs/schema.md#data-of-an-unreleased-schema)",
+            data.display()
+        )
+    })?;
+    if next == listed {
+        return Ok(());
+    }
+    write_durably(data, FILE, &next.iter().map(Listed::line).collect::<String>())
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+struct Build {
+    parts: Vec<Part>,
+    newest_version: u32,
+}
+
+impl Build {
+    fn of(schema: &Schema) -> Build {
+        let Extension { parts, newest_version } =
+            Extension::decode(schema.descriptors).expect("the generated descriptors are valid");
+        let parse = |line: &String| Part::parse(&line.split(' ').collect::<Vec<_>>());
+        let parts = parts.iter().map(parse).collect::<Option<_>>();
+        Build { parts: parts.expect("the generated parts are valid"), newest_version }
+    }
+
+    /// Returns the list after the start of this build, or the change that prevents the start.
+    fn next_list(
+        &self,
+        listed: &[Listed],
+        search: impl Fn(&Listed) -> Found,
+        log_ends: impl Fn() -> Vec<u64>,
+    ) -> Result<Vec<Listed>, String> {
+        let mut next = Vec::new();
+        for old in listed {
+            if let Some(change) = self.change(old) {
+                if search(old) != Found::No {
+                    return Err(change);
+                }
+            } else if self.lacks_event(old) && search(old) == Found::Yes {
+                return Err(format!("the event {} exists", old.part.name));
+            }
+            next.extend(match self.part(&old.part.place) {
+                None => Some(Listed { was_removed: true, ..old.clone() }),
+                Some(part) => part.version.min(old.part.version).map(|version| Listed {
+                    part: Part { version: Some(version), ..part.clone() },
+                    after: old.after.clone(),
+                    was_removed: false,
+                }),
+            });
+        }
+        let is_new = |part: &&Part| {
+            part.version.is_some() && listed.iter().all(|old| old.part.place != part.place)
+        };
+        let mut ends = None;
+        for part in self.parts.iter().filter(is_new) {
+            let after = ends.get_or_insert_with(&log_ends).clone();
+            next.push(Listed { part: part.clone(), after, was_removed: false });
+        }
+        Ok(next)
+    }
+
+    fn part(&self, place: &str) -> Option<&Part> {
+        self.parts.iter().find(|part| part.place == place)
+    }
+
+    /// Describes the old form of a part, if this build would misread it. Another name alone is a
+    /// rename, and a build ignores the stored values of a part that it lacks.
+    fn change(&self, Listed { part: old, was_removed, .. }: &Listed) -> Option<String> {
+        let (Part { place, name, shape, .. }, now) = (old, self.part(&old.place));
+        let is_moved = |part: &Part| {
+            part.name == *name && part.parent() == old.parent() && part.place != *place
+        };
+        if let Some(now) = now.filter(|now| now.shape != *shape) {
+            Some(match old.parent() {
+                "version" => format!("version {name} of apply has other indexes or migrations"),
+                _ => format!("`{name}` ({place}) is `{shape}` instead of `{}`", now.shape),
+            })
+        } else if let Some(now) = now.filter(|now| *was_removed && now.name != *name) {
+            Some(format!("`{name}` ({place}) has the number of `{}`", now.name))
+        } else {
+            let now = self.parts.iter().find(|part| !was_removed && is_moved(part))?;
+            Some(format!("`{name}` is {place} instead of {}", now.place))
+        }
+    }
+
+    /// A build cannot replay an event that it lacks. If it also lacks the version of the event, the
+    /// replica reports that version.
+    fn lacks_event(&self, Listed { part, .. }: &Listed) -> bool {
+        part.parent() == "event"
+            && self.part(&part.place).is_none()
+            && part.version <= Some(self.newest_version)
+    }
+}
+
+impl Part {
+    fn parse(words: &[&str]) -> Option<Part> {
+        let [place, name, shape, state] = *words else { return None };
+        let version = if state == "released" { None } else { Some(state.parse().ok()?) };
+        Some(Part { place: place.into(), name: name.into(), shape: shape.into(), version })
+    }
+
+    fn parent(&self) -> &str {
+        self.place.rsplit_once('/').map_or("", |(parent, _)| parent)
+    }
+}
+
+impl Listed {
+    fn parse(line: &str) -> Option<Listed> {
+        let (line, was_removed) =
+            line.strip_suffix(" removed").map_or((line, false), |it| (it, true));
+        let words: Vec<&str> = line.split(' ').collect();
+        let (after, part) = words.split_last()?;
+        let after = after.split(',').map(|index| index.parse().ok()).collect::<Option<_>>()?;
+        Some(Listed {
+            part: Part::parse(part).filter(|it| it.version.is_some())?,
+            after,
+            was_removed,
+        })
+    }
+
+    fn line(&self) -> String {
+        let Part { place, name, shape, version } = &self.part;
+        let after: Vec<String> = self.after.iter().map(u64::to_string).collect();
+        let (version, removed) =
+            (version.unwrap_or(1), if self.was_removed { " removed" } else { "" });
+        format!("{place} {name} {shape} {version} {}{removed}\n", after.join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LISTED: &str = "event/2 Paid message 2 5\nevent/2/1 cents uint64 2 5\n";
+
+    /// Starts a build with version 2 and these parts, on a log that ends at entry 9.
+    fn start(listed: &str, parts: &str, found: Found) -> Result<String, String> {
+        let listed: Vec<Listed> = listed.lines().map(|it| Listed::parse(it).unwrap()).collect();
+        let part = |line: &str| Part::parse(&line.split(' ').collect::<Vec<_>>()).unwrap();
+        let build = Build { parts: parts.lines().map(part).collect(), newest_version: 2 };
+        let next = build.next_list(&listed, |_| found, || vec![9])?;
+        Ok(next.iter().map(Listed::line).collect())
+    }
+
+    fn paid(field: &str) -> String {
+        format!("event/2 Paid message 2\n{field}")
+    }
+
+    #[test]
+    fn only_unreleased_parts_are_listed() {
+        let parts = "event/1 Bought message released\nevent/2 Paid message 2";
+        assert_eq!(start("", parts, Found::Yes).unwrap(), "event/2 Paid message 2 9\n");
+        let released = "event/2 Paid message released\nevent/2/1 cents uint64 released";
+        assert_eq!(start(LISTED, released, Found::Yes).unwrap(), "");
+    }
+
+    #[test]
+    fn additions_and_renames_keep_the_data() {
+        assert_eq!(
+            start(LISTED, &paid("event/2/1 price uint64 2\nevent/2/2 note string 2"), Found::Yes),
+            Ok(LISTED.replace("cents", "price") + "event/2/2 note string 2 9\n")
+        );
+    }
+
+    #[test]
+    fn a_changed_part_is_refused_unless_no_request_has_stored_it() {
+        for (field, change) in [
+            ("event/2/1 cents sint64 2", "`cents` (event/2/1) is `uint64` instead of `sint64`"),
+            ("event/2/1 cents bool released", "`cents` (event/2/1) is `uint64` instead of `bool`"),
+            ("event/2/3 cents uint64 2", "`cents` is event/2/1 instead of event/2/3"),
+        ] {
+            assert_eq!(start(LISTED, &paid(field), Found::Yes), Err(change.to_owned()));
+            assert_eq!(start(LISTED, &paid(field), Found::Unknown), Err(change.to_owned()));
+            assert!(start(LISTED, &paid(field), Found::No).is_ok());
+        }
+    }
+
+    #[test]
+    fn the_number_of_a_removed_field_keeps_its_meaning() {
+        let removed = start(LISTED, &paid(""), Found::Yes).unwrap();
+        assert!(removed.ends_with("cents uint64 2 5 removed\n"), "{removed}");
+        assert_eq!(start(&removed, &paid("event/2/1 cents uint64 2"), Found::Yes).unwrap(), LISTED);
+        assert_eq!(
+            start(&removed, &paid("event/2/1 grams uint64 2"), Found::Yes).unwrap_err(),
+            "`cents` (event/2/1) has the number of `grams`"
+        );
+    }
+
+    #[test]
+    fn a_stored_event_cannot_be_removed() {
+        assert_eq!(start(LISTED, "", Found::Yes).unwrap_err(), "the event Paid exists");
+        // An older build returns, also if the log is encrypted.
+        assert!(start(LISTED, "", Found::Unknown).is_ok());
+        assert!(start("event/2 Paid message 3 5", "", Found::Yes).is_ok());
+    }
+}
