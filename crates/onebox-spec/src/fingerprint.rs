@@ -13,6 +13,8 @@ use onebox_service::{
 };
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::{Catalogue, older_event};
+
 /// An event in a state: the name of the event, the version of `apply`, and a hash of the event and
 /// of all rows of the tenant before it.
 pub type EventInState = (String, u32, u64);
@@ -23,10 +25,29 @@ pub type Fingerprint = (u64, String);
 /// Returns the fingerprints of all events in the specs, for each version of `apply`. Events that
 /// fail to apply have none.
 pub fn fingerprints(service: &dyn Service, budget: Budget) -> BTreeMap<EventInState, Fingerprint> {
+    collect(service, budget, u32::MAX, None)
+}
+
+/// Like [`fingerprints`], for the versions up to `released`. Each version gets the events as it can
+/// record them: without the events and the fields of later versions.
+pub fn released_fingerprints(
+    service: &dyn Service,
+    budget: Budget,
+    released: u32,
+) -> BTreeMap<EventInState, Fingerprint> {
+    collect(service, budget, released, Some(&Catalogue::new(service.schema())))
+}
+
+fn collect(
+    service: &dyn Service,
+    budget: Budget,
+    version_max: u32,
+    catalogue: Option<&Catalogue>,
+) -> BTreeMap<EventInState, Fingerprint> {
     let mut fingerprints = BTreeMap::new();
     for spec in service.specs() {
-        for version in service.versions() {
-            let mut run = Run { service, spec: &spec, version, rows: Rows::default() };
+        for version in service.versions().filter(|version| *version <= version_max) {
+            let mut run = Run { service, spec: &spec, version, catalogue, rows: Rows::default() };
             let _ = version::set_active(&mut run.rows, version);
             run.apply_all(budget, &mut fingerprints);
         }
@@ -38,6 +59,8 @@ struct Run<'s> {
     service: &'s dyn Service,
     spec: &'s Spec,
     version: u32,
+    /// With a catalogue, the run leaves out the events and fields of later versions.
+    catalogue: Option<&'s Catalogue>,
     rows: Rows,
 }
 
@@ -82,6 +105,11 @@ impl Run<'_> {
         event: &EncodedEvent,
         into: &mut BTreeMap<EventInState, Fingerprint>,
     ) -> Result<(), ()> {
+        let recorded = match self.catalogue {
+            Some(catalogue) => older_event::in_version(catalogue, event, self.version),
+            None => Some(event.clone()),
+        };
+        let Some(event) = recorded else { return Ok(()) };
         let mut before = self.rows.hash();
         before.update(&event.bytes);
         let facts = std::iter::once((event.event, &event.bytes[..]));

@@ -18,6 +18,7 @@ pub mod export;
 pub mod fingerprint;
 pub mod migrated;
 mod modes;
+mod older_event;
 pub mod older_version;
 pub mod page;
 mod rows;

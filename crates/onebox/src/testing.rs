@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::{env, fs, io};
 
 use onebox_service::{Service, Spec};
-use onebox_spec::fingerprint::{EventInState, Fingerprint, fingerprints};
+use onebox_spec::fingerprint::{EventInState, Fingerprint, fingerprints, released_fingerprints};
 use onebox_spec::older_version::failures_with_older_versions;
 use onebox_spec::{Catalogue, Modes, Sandbox, coverage, text};
 
@@ -22,9 +22,9 @@ const APPLY_LOCK_HEAD: &str = "# What `apply` writes for the events in the specs
 /// Runs every spec of a service: as written, and again with retries, restarts and other changes
 /// that must not affect the result. Also runs the files `specs/*.spec` in the folder of the crate.
 ///
-/// After the first release of the service (`onebox schema release`), it also checks that `apply`
-/// writes the same rows as before for the same events. The file `apply.lock` in the folder of the
-/// crate contains their hashes.
+/// After the first release of the service (`onebox schema release`), it also checks that each
+/// released version of `apply` writes the same rows as before for the same events. The file
+/// `apply.lock` in the folder of the crate contains their hashes.
 ///
 /// # Panics
 /// If a spec fails, or if the meaning of an old event has changed. The message lists all failures.
@@ -100,14 +100,20 @@ fn check_apply(service: &Arc<dyn Service>) -> Result<(), String> {
     // Cargo sets the variable for tests.
     let Some(folder) = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from) else { return Ok(()) };
     let schema = fs::read_to_string(folder.join("schema.lock")).unwrap_or_default();
-    if !schema.lines().any(|line| line.starts_with("released ")) {
-        return Ok(());
-    }
+    let released = schema.lines().find_map(|line| line.strip_prefix("released ")?.parse().ok());
+    let Some(released) = released else { return Ok(()) };
     let path = folder.join("apply.lock");
     let committed = fs::read_to_string(&path).unwrap_or_default();
     let sandbox = Sandbox::new(Arc::clone(service)).map_err(|fault| fault.to_string())?;
-    let current = fingerprints(&**service, sandbox.budgets().0);
-    let changed = changed_events(&committed, &current);
+    let current = released_fingerprints(&**service, sandbox.budgets().0, released);
+    // A file can also have the hashes of whole events in all versions. It stays as it is while they
+    // match, and they are binding while no version is open.
+    let whole = fingerprints(&**service, sandbox.budgets().0);
+    let mut binding = current.clone();
+    if released >= *service.versions().end() {
+        binding.extend(whole.clone());
+    }
+    let changed = changed_events(&committed, &binding);
     if !changed.is_empty() {
         return Err(format!(
             "the meaning of old events has changed. A node that replays its log would get other rows \
@@ -116,7 +122,7 @@ fn check_apply(service: &Arc<dyn Service>) -> Result<(), String> {
         ));
     }
     let text = apply_lock(&current);
-    if text == committed {
+    if committed == text || committed == apply_lock(&whole) {
         return Ok(());
     }
     if env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false")) {
