@@ -1,0 +1,47 @@
+//! `apply.lock` protects the released versions of `apply`, and leaves the next one open.
+
+use std::fs;
+use std::path::Path;
+
+use crate::node::command;
+
+/// Runs the tests of a build as a service with this released version. Returns `apply.lock`, or the
+/// failure.
+fn check(build: &str, released: u32, folder: &Path) -> Result<String, String> {
+    fs::write(folder.join("schema.lock"), format!("released {released}\n")).unwrap();
+    let mut check = command(build);
+    check.arg("check-specs").env("CARGO_MANIFEST_DIR", folder).env_remove("CI");
+    let output = check.output().unwrap();
+    match output.status.success() {
+        true => Ok(fs::read_to_string(folder.join("apply.lock")).unwrap()),
+        false => Err(String::from_utf8(output.stderr).unwrap()),
+    }
+}
+
+#[test]
+fn renames_and_an_open_version_leave_the_file_unchanged() {
+    let folder = tempfile::tempdir().unwrap();
+    let released = check("released", 1, folder.path()).unwrap();
+    assert!(released.contains("\nSold 1 "), "{released}");
+    for build in ["renamed", "open", "open_retyped"] {
+        assert_eq!(check(build, 1, folder.path()).as_ref(), Ok(&released), "{build}");
+    }
+}
+
+#[test]
+fn the_release_closes_the_version() {
+    let folder = tempfile::tempdir().unwrap();
+    assert!(check("open", 2, folder.path()).unwrap().contains("\nTaxed 2 "));
+    let failure = check("open_retyped", 2, folder.path()).unwrap_err();
+    assert!(failure.contains("Sold, version 2 of apply"), "{failure}");
+}
+
+#[test]
+fn the_released_version_stays_protected_beside_an_open_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let released = check("released", 1, folder.path()).unwrap();
+    let (line, _) = released.rsplit_once(' ').unwrap();
+    fs::write(folder.path().join("apply.lock"), format!("{line} 0\n")).unwrap();
+    let failure = check("open", 1, folder.path()).unwrap_err();
+    assert!(failure.contains("Sold, version 1 of apply"), "{failure}");
+}
