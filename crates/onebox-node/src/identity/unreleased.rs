@@ -101,14 +101,17 @@ impl Build {
     ) -> Result<Vec<Listed>, String> {
         let mut next = Vec::new();
         for old in listed {
-            if let Some(change) = self.change(old) {
-                if search(old) != Found::No {
-                    return Err(change);
+            let change = self.change(old);
+            let found = (change.is_some() || self.lacks_event(old)).then(|| search(old));
+            match (change, found) {
+                (Some(change), Some(Found::Yes | Found::Unknown)) => return Err(change),
+                (None, Some(Found::Yes)) => {
+                    return Err(format!("the event {} exists", old.part.name));
                 }
-            } else if self.lacks_event(old) && search(old) == Found::Yes {
-                return Err(format!("the event {} exists", old.part.name));
+                _ => {}
             }
             next.extend(match self.part(&old.part.place) {
+                None if found == Some(Found::No) => None,
                 None => Some(Listed { was_removed: true, ..old.clone() }),
                 Some(part) => part.version.min(old.part.version).map(|version| Listed {
                     part: Part { version: Some(version), ..part.clone() },
@@ -258,6 +261,7 @@ mod tests {
     #[test]
     fn a_stored_event_cannot_be_removed() {
         assert_eq!(start(LISTED, "", Found::Yes).unwrap_err(), "the event Paid exists");
+        assert!(!start(LISTED, "", Found::No).unwrap().contains("Paid"));
         // An older build returns, also if the log is encrypted.
         assert!(start(LISTED, "", Found::Unknown).is_ok());
         assert!(start("event/2 Paid message 3 5", "", Found::Yes).is_ok());

@@ -9,8 +9,8 @@ use prost_types::FileDescriptorSet;
 use super::{compile_files, compile_text, wrapped};
 use crate::Compiled;
 
-/// In these schemas, `<old|new>` is a name before and after the rename. `«..»` is the declaration of
-/// the rename.
+/// In these schemas, `<old|new>` is a name before and after the rename. `«..»` is the declaration
+/// of the rename.
 const STOCK: &str = "package stock.v1;
     service <Stock|Depot> {
       «option (onebox.service).public_name = 'Stock';»
@@ -49,7 +49,8 @@ const SHOP: &str = "package shop.v1; import 'stock.proto';
       uint64 <thing_id|item> = 1 [(onebox.field) = { min: 1 «public_name: 'thing_id'» }];
       optional uint64 <cents|price_cents> = 2 «[(onebox.field).public_name = 'cents']»;
       map<string, <Part|Piece>> <parts|pieces> = 3 «[(onebox.field).public_name = 'parts']»;
-      string <note|free_text> = 4 [json_name = 'freeText' «, (onebox.field).public_name = 'note'»];
+      string <note|free_text> = 4
+        [json_name = 'freeText' «, (onebox.field).public_name = 'note'»];
       <Colour|Color> colour = 5;
       oneof way { string <door|gate> = 6 «[(onebox.field).public_name = 'door']»; }
       // Two fields exchange their names.
@@ -91,7 +92,9 @@ const SHOP: &str = "package shop.v1; import 'stock.proto';
       uint64 <id|number> = 1 «[(onebox.field).public_name = 'id']»;
     }
     message Page {
-      option (onebox.table) = { id: 3 name: '<pages|memory>' «public_name: 'pages'» canvas: true };
+      option (onebox.table) = {
+        id: 3 name: '<pages|memory>' «public_name: 'pages'» canvas: true
+      };
       uint64 page = 1;
       bytes data = 2;
     }";
