@@ -5,11 +5,15 @@
 //! invalid schema fails the build with `inventory.proto:LINE: message`, and nothing is generated.
 //!
 //! Reading order: [`compile`], `source` (files to descriptors), `model` (descriptors to a validated
-//! schema), `generate` (the Rust code), `lock` and `compatibility` (whether stored data stays
-//! readable under the new schema). Only [`build`] depends on cargo and its environment.
+//! schema), `public_names` (the schema as the outside sees it), `generate` (the Rust code), `lock`
+//! and `compatibility` (whether stored data and clients survive the new schema), `stored_parts`
+//! (what a node checks for unreleased data). Only [`build`] depends on cargo and its environment.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+
+use crate::lock::{Lock, LockFile, first_format};
+use crate::model::Model;
 
 mod build;
 mod compatibility;
@@ -18,7 +22,9 @@ mod generate;
 mod lock;
 mod model;
 mod options;
+mod public_names;
 mod source;
+mod stored_parts;
 #[cfg(test)]
 mod tests;
 
@@ -31,7 +37,8 @@ pub struct Compiled {
     pub package: String,
     /// The source code of the generated Rust module.
     pub rust: String,
-    /// The encoded `FileDescriptorSet`, including imports, comments and custom options.
+    /// The encoded `FileDescriptorSet`, including imports, comments and custom options. It has the
+    /// public names of the declarations.
     pub descriptors: Vec<u8>,
     /// The contents of `schema.lock` for this schema.
     pub lock: String,
@@ -109,7 +116,8 @@ fn keep<T>(result: Result<T, SchemaError>, errors: &mut Vec<SchemaError>) -> Opt
 /// Compiles the schema file `proto`. Searches imports in its folder, and then in `folders`.
 ///
 /// `lock` is the contents of the committed `schema.lock`, if the file exists. A schema that could
-/// not decode stored events, rows, requests or responses is rejected.
+/// not decode stored events, rows, requests or responses is rejected. After a release, so is a
+/// schema that would break clients, readers of events, mirrors or scripts.
 ///
 /// # Errors
 /// All errors in the schema, or the syntax error that prevents their search.
@@ -129,24 +137,37 @@ fn compile_sources(
 ) -> Result<Compiled, SchemaErrors> {
     let sources = source::read(resolver, name)?;
     let model = model::read(&sources).map_err(SchemaErrors::new)?;
-    let mut fresh = lock::Lock::from_model(&model);
-    if let Some(text) = lock {
-        let committed = lock::Lock::parse(text)?;
-        (fresh.draft, fresh.released) = (committed.draft, committed.released);
-        let removed = committed.tables.keys().filter(|id| !fresh.tables.contains_key(id));
-        fresh.removed_tables = removed.chain(&committed.removed_tables).copied().collect();
-        let errors = compatibility::check(&committed, &fresh, &model);
-        if !errors.is_empty() {
-            let is_draft_change = committed.released.is_none();
-            return Err(SchemaErrors { is_draft_change, ..SchemaErrors::new(errors) });
-        }
-    }
-    let rust = generate::module(&model, &sources, fresh.draft)?;
+    let (public, mut descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
+    let (next, text) = next_lock(&public, lock)?;
+    descriptors.extend(stored_parts::encoded(&next, public.versions.0));
+    let rust = generate::module(&model, &public, &sources, next.built.draft)?;
     Ok(Compiled {
         package: model.package.clone(),
         rust,
-        lock: fresh.text(),
-        descriptors: sources.descriptors,
+        lock: text,
+        descriptors,
         files: sources.files,
     })
+}
+
+/// Checks a schema against the committed lock. Returns the lock of the schema, and its text.
+fn next_lock(public: &Model, committed: Option<&str>) -> Result<(LockFile, String), SchemaErrors> {
+    let current = Lock::from_model(public);
+    let Some(committed) = committed else {
+        let first = LockFile { built: current, release: None };
+        let text = first.text();
+        return Ok((first, text));
+    };
+    let old = LockFile::parse(committed, public)?;
+    let next = old.after_build(current);
+    let errors = compatibility::check(old.protected(), &next.built, public);
+    if !errors.is_empty() {
+        return Err(SchemaErrors {
+            is_draft_change: old.release.is_none(),
+            ..SchemaErrors::new(errors)
+        });
+    }
+    let is_kept = first_format::is_up_to_date(committed, &next.built);
+    let text = if is_kept { committed.to_owned() } else { next.text() };
+    Ok((next, text))
 }

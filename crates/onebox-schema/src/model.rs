@@ -21,6 +21,7 @@ pub(crate) mod names;
 mod prepared;
 mod refusals;
 mod replies;
+mod retired;
 mod routes;
 mod rules;
 mod secrets;
@@ -32,6 +33,7 @@ pub(crate) use messages::{
 pub(crate) use migrations::{Origin, equal_indexes};
 pub(crate) use refusals::CODE_NAMES;
 pub(crate) use replies::ReplyFields;
+pub(crate) use retired::Retirable;
 pub(crate) use rules::contains_rules;
 pub(crate) use secrets::{contains_newer_field, contains_secret};
 
@@ -60,7 +62,7 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// Returns the short name of the service, for example `inventory`.
+    /// Returns the short name of the service in Rust, for example `inventory`.
     pub(crate) fn name(&self) -> String {
         names::service(&self.service)
     }
@@ -82,7 +84,7 @@ pub(crate) struct Method {
     /// The roles that may call the method.
     pub(crate) allow: Vec<String>,
     pub(crate) routes: Vec<Route>,
-    /// The short name of the imported service, if the request is an event of that service.
+    /// The public short name of the imported service, if the request is an event of that service.
     pub(crate) follows: Option<String>,
     pub(crate) function: Option<FunctionOptions>,
     pub(crate) limits: LimitOptions,
@@ -94,6 +96,13 @@ pub(crate) struct Route {
     pub(crate) path: String,
     /// True if the request is sent as a JSON body, false if its fields are query parameters.
     pub(crate) body: bool,
+}
+
+impl Route {
+    /// Returns the verb and the path, for example `GET /v1/items/{id}`.
+    pub(crate) fn name(&self) -> String {
+        format!("{} {}", format!("{:?}", self.verb).to_ascii_uppercase(), self.path)
+    }
 }
 
 /// An HTTP method.
@@ -142,6 +151,7 @@ pub(crate) enum Piece {
 pub(crate) struct Table {
     pub(crate) id: u32,
     pub(crate) name: String,
+    pub(crate) public_name: String,
     pub(crate) row: MessageDescriptor,
     pub(crate) key: Vec<KeyField>,
     pub(crate) indexes: Vec<Index>,
@@ -243,6 +253,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     secrets::check(&model, &mut errors);
     prepared::check(&model, &mut errors);
     functions::check(&model, &mut errors);
+    retired::check(&model, &mut errors);
     rules::check(&model, &mut errors);
     names::check(&model, &files, &mut errors);
     if errors.is_empty() { Ok(model) } else { Err(errors) }
@@ -317,7 +328,7 @@ fn read_method(package: &str, method: MethodDescriptor) -> Result<Method, Schema
             )));
         }
     }
-    let MethodOptions { read_only, allow, function, limits } = crate::options::method(&method);
+    let MethodOptions { read_only, allow, function, limits, .. } = crate::options::method(&method);
     let routes = routes::read(&method, read_only)?;
     let allow = match &follows {
         Some(service) => vec![format!("service:{service}")],
