@@ -5,18 +5,19 @@
 //! earlier calls. The number of its steps and its memory are limited. Scripts run only within a
 //! feature. Replays apply the recorded events.
 
+#[cfg(feature = "luau")]
 mod convert;
+#[cfg(feature = "luau")]
 mod engine;
+#[cfg_attr(not(feature = "luau"), path = "without_interpreter.rs")]
+mod interpreter;
 
-use std::cell::RefCell;
 use std::fmt;
 
 use onebox_service::script::{self, Hook, ScriptInstalled};
 use onebox_service::{Code, Refusal, Tx};
-use prost::Message;
-use prost_reflect::{DescriptorPool, DynamicMessage};
 
-use crate::engine::Engine;
+pub use crate::interpreter::run;
 
 /// The largest size of a script in bytes.
 pub const SCRIPT_BYTES_MAX: usize = 64 * 1024;
@@ -90,10 +91,7 @@ impl Scripts for Tx<'_> {
     ) -> Result<Option<H::Output>, ScriptError> {
         let Some(source) = script::source(self, H::NAME) else { return Ok(None) };
         let output = run(&source, &input(self));
-        script::count_steps(
-            self,
-            ENGINE.with_borrow(|engine| engine.as_ref().map_or(0, Engine::steps_taken)),
-        );
+        script::count_steps(self, interpreter::steps_taken());
         output
     }
 
@@ -115,31 +113,5 @@ pub fn check(source: &str) -> Result<(), ScriptError> {
             source.len()
         )));
     }
-    engine::compile(source).map(drop)
-}
-
-thread_local! {
-    static ENGINE: RefCell<Option<Engine>> = const { RefCell::new(None) };
-}
-
-/// Runs a script with an input.
-///
-/// # Errors
-/// The script refused the request or has failed.
-pub fn run<H: Hook>(source: &str, input: &H) -> Result<Option<H::Output>, ScriptError> {
-    ENGINE.with_borrow_mut(|engine| {
-        let engine = match engine {
-            Some(engine) => engine,
-            None => engine.insert(Engine::new()?),
-        };
-        let messages = engine.hook_types(H::INPUT, H::OUTPUT, || {
-            DescriptorPool::decode(H::schema().descriptors)
-                .expect("the generated descriptors are valid")
-        });
-        let input = DynamicMessage::decode(messages.0, &input.encode_to_vec()[..])
-            .expect("a message has the type of its descriptor");
-        let Some(output) = engine.run(source, &input, &messages.1)? else { return Ok(None) };
-        let output = H::Output::decode(&output.encode_to_vec()[..]);
-        Ok(Some(output.expect("a message has the type of its descriptor")))
-    })
+    interpreter::check_syntax(source)
 }

@@ -7,7 +7,7 @@ pub use binary::{Binary, main};
 #[doc(hidden)]
 pub use legacy::api::*;
 pub use load::{Load, ServiceClient};
-#[cfg(feature = "scripts")]
+#[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
 pub use onebox_service::{
@@ -49,7 +49,7 @@ pub mod prelude {
     };
     pub use crate::{CanvasProtected, CanvasWiped, CanvasWritten, Protection};
     pub use crate::{Compact, Compactor};
-    #[cfg(feature = "scripts")]
+    #[cfg(feature = "hooks")]
     pub use crate::{ScriptError, Scripts};
 }
 

@@ -70,6 +70,9 @@ end
 ";
 
 fn scripts() -> Vec<Spec> {
+    if !cfg!(feature = "scripts") {
+        return Vec::new();
+    }
     let lots = || {
         [
             location(1, "2026-03 Hamburg", 0),

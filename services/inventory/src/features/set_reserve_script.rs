@@ -22,6 +22,9 @@ impl Feature for SetReserveScript {
     }
 
     fn specs() -> Vec<Spec> {
+        if !cfg!(feature = "scripts") {
+            return Vec::new();
+        }
         let set = |script: &str| SetReserveScriptRequest { script: script.to_owned() };
         vec![
             spec("a tenant installs a script")
