@@ -321,7 +321,6 @@ impl Replica {
             .check_divergence()
             .and_then(|()| self.check_lost_checkpoint())
             .and_then(|()| self.compare_states())
-            .and_then(|()| self.follow_format().map_err(StopReason::Fault))
             .and_then(|()| self.destroy_keys().map_err(StopReason::Fault))
         {
             return self.stop(stop);
@@ -474,7 +473,7 @@ impl Replica {
             events_missing,
             is_rejoining: self.consensus.is_rejoining(),
             is_joining: self.is_joining(),
-            format: self.formats.active,
+            format: self.formats.reported(),
         }
     }
 

@@ -17,6 +17,11 @@ impl Executor {
         format::active(&self.state)
     }
 
+    /// Returns the format after the last entry since the start, without reading a row.
+    pub(crate) fn format_of_last_entry(&self) -> Format {
+        self.open.format
+    }
+
     /// Activates a newer format, in the open entry.
     pub(crate) fn activate_format(&mut self, format: Format) -> Result<(), Fault> {
         self.assert_entry_has_begun();
@@ -65,6 +70,7 @@ impl Executor {
     ) -> Result<(), StopReason> {
         let format = Format::decode(request).filter(|format| *format <= header.format);
         let format = format.ok_or_else(|| cannot_apply(index, "an activated format is invalid"))?;
+        self.open.format = format;
         format::set_active(&mut self.state, format).map_err(StopReason::Fault)
     }
 }

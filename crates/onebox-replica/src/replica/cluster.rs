@@ -48,9 +48,9 @@ impl Replica {
         if let Some(PeerBody::Raft(_)) = message.body
             && Format::from_field(message.format_max) < self.formats.active
         {
-            let what = format!("its build lacks format {}; upgrade it", self.formats.active);
-            let from = PeerId(message.from);
-            return self.effects.notices.push(Notice::InvalidPeerMessage { from, what });
+            // The message may be a late one from before the sender's upgrade. Otherwise the node
+            // reports the build when it ends the connection.
+            return;
         }
         if self.lacks_writes(&message) && !mutant("old copy of the data accepted") {
             let detail = "the log lacks durable writes: the data directory is an old copy, or the \

@@ -18,10 +18,12 @@ use crate::reads::HeldResponse;
 
 /// The formats of a replica.
 pub(super) struct Formats {
-    /// The format of the published state, as of the last tick.
+    /// The format of the published state.
     pub(super) active: Format,
     /// The format of the folder at the start. A partition without entries begins with it.
     first: Format,
+    /// This replica has written the first entry, which activates `first`.
+    has_begun: bool,
 }
 
 impl Formats {
@@ -39,7 +41,7 @@ impl Formats {
             format_file::raise(&**disk, format_max)?;
             first = format_max;
         }
-        Ok(Formats { active: Format::V3, first })
+        Ok(Formats { active: Format::V3, first, has_begun: false })
     }
 
     /// Continues with the format of the checkpoint.
@@ -49,6 +51,12 @@ impl Formats {
             return Err(Fault::new(FaultKind::Version, "open", CHECKPOINT_FILE, detail));
         }
         Ok(Formats { active, ..self })
+    }
+
+    /// Returns the format for the status. A new partition is ready before its first entry is
+    /// committed, but has never had an older format.
+    pub(super) fn reported(&self) -> Format {
+        if self.has_begun { self.active.max(self.first) } else { self.active }
     }
 }
 
@@ -118,12 +126,13 @@ impl Replica {
         self.begin_entry_at(Time(0))
             .and_then(|()| self.executor.activate_format(first))
             .map_err(StopReason::Fault)?;
+        self.formats.has_begun = true;
         self.seal().map(drop)
     }
 
-    /// Notices a committed activation. The flush marks the disk, so that older builds refuse it.
+    /// Notices an activation in the published state. The flush marks the disk, so that older builds refuse it.
     pub(super) fn follow_format(&mut self) -> Result<(), Fault> {
-        if self.formats.active == self.executor.format_max || !self.has_readable_state() {
+        if self.executor.format_of_last_entry() <= self.formats.active {
             return Ok(());
         }
         let active = format::active(&self.view)?;

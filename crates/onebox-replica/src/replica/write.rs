@@ -647,6 +647,9 @@ impl Replica {
         if self.has_readable_state() {
             self.view = self.executor.state.publish();
             self.effects.publish = Some(self.view.clone());
+            if let Err(fault) = self.follow_format() {
+                self.stop(StopReason::Fault(fault));
+            }
         }
     }
 

@@ -6,6 +6,7 @@ mod budgets;
 mod deliveries;
 mod failures;
 mod fairness;
+mod formats;
 mod harness;
 mod limits;
 mod migration_failures;

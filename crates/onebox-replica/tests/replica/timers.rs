@@ -12,7 +12,13 @@ use crate::service::{PANICS, REFUSED, Request, SCHEDULE};
 use crate::time_reset;
 
 /// A request that sets the cell `key` after `delay`, and then again after each interval.
-fn schedule(harness: &mut Harness, key: &str, delay: u64, interval: u64, catches_up: bool) {
+pub(crate) fn schedule(
+    harness: &mut Harness,
+    key: &str,
+    delay: u64,
+    interval: u64,
+    catches_up: bool,
+) {
     let session = harness.session();
     let request = Request {
         key: key.to_owned(),
@@ -25,7 +31,7 @@ fn schedule(harness: &mut Harness, key: &str, delay: u64, interval: u64, catches
     assert_eq!(was_repeated(&reply), Ok(false));
 }
 
-fn pass(harness: &mut Harness, micros: u64) {
+pub(crate) fn pass(harness: &mut Harness, micros: u64) {
     harness.advance_clock(micros);
     harness.tick();
     harness.run_until_idle();

@@ -1,0 +1,79 @@
+//! Tests of the activation of a format, and of `pause`, which needs format 4.
+
+use onebox_replica::{AckPolicy, Bootstrap, Durability, Input, Limits, Token};
+use onebox_service::attempt::Reply;
+use onebox_service::{Code, FaultKind, Format};
+use onebox_store::{NodeId, format_file};
+
+use crate::harness::{Harness, Member, SECOND, assert_refused, was_repeated};
+use crate::timers::{pass, schedule};
+
+/// Returns a partition that a build of format 3 has created, with a timer, under this build.
+fn upgraded() -> Harness {
+    let member = Member {
+        node: NodeId(7),
+        bootstrap: Bootstrap::Single,
+        ack_policy: AckPolicy::Committed,
+        durability: Durability::Disk,
+        format_max: Format::V3,
+    };
+    let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
+    harness.run_until_idle();
+    schedule(&mut harness, "cell", 10 * SECOND, 0, false);
+    with_build(harness, Format::V4)
+}
+
+fn with_build(mut harness: Harness, format_max: Format) -> Harness {
+    harness.member.format_max = format_max;
+    harness.restarted(Limits::default())
+}
+
+fn command(harness: &mut Harness, input: impl FnOnce(Token) -> Input) -> Reply {
+    let token = harness.token();
+    harness.inputs.push(input(token));
+    harness.run_until_idle();
+    harness.reply(token).expect("every command gets a reply").clone()
+}
+
+fn activate(harness: &mut Harness, format: Format) -> Reply {
+    command(harness, |token| Input::ActivateFormat(token, format))
+}
+
+#[test]
+fn before_the_activation_pause_is_refused_and_the_old_build_can_return() {
+    let mut harness = upgraded();
+    let refusal = command(&mut harness, Input::PauseOutgoing);
+    assert_refused(&refusal, Code::FailedPrecondition, "run `cluster format activate`");
+    assert_eq!(was_repeated(&activate(&mut harness, Format(5))), Err(Code::FailedPrecondition));
+    pass(&mut harness, 10 * SECOND);
+    let harness = with_build(harness, Format::V3);
+    assert_eq!((harness.replica.status().format, harness.timers().len()), (Format::V3, 0));
+}
+
+#[test]
+fn an_activation_marks_the_disk_and_can_be_repeated() {
+    let mut harness = upgraded();
+    assert_eq!(was_repeated(&activate(&mut harness, Format::V4)), Ok(false));
+    assert_eq!(harness.replica.status().format, Format::V4);
+    let refused = format_file::check(&harness.disk, Format::V3).map_err(|fault| fault.kind);
+    assert_eq!(refused, Err(FaultKind::Version));
+    assert_eq!(was_repeated(&activate(&mut harness, Format::V4)), Ok(true));
+}
+
+#[test]
+fn a_pause_holds_timers_across_a_restart() {
+    let mut harness = upgraded();
+    activate(&mut harness, Format::V4);
+    assert_eq!(was_repeated(&command(&mut harness, Input::PauseOutgoing)), Ok(false));
+    let mut harness = harness.restarted(Limits::default());
+    pass(&mut harness, 60 * SECOND);
+    assert_eq!(harness.timers().len(), 1);
+    command(&mut harness, Input::ResumeOutgoing);
+    pass(&mut harness, SECOND);
+    assert_eq!(harness.timers().len(), 0);
+}
+
+#[test]
+fn a_new_partition_has_the_newest_format() {
+    assert_eq!(Harness::new(Limits::default()).replica.status().format, Format::NEWEST);
+}
