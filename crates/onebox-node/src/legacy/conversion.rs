@@ -143,7 +143,7 @@ impl Conversion {
                     absent.join(", ")
                 )));
             }
-            partition.check_complete().map_err(|fault| failed(&fault))?;
+            partition.check_complete().map_err(|fault| failed(&fault.detail))?;
             all.extend(absent);
         }
         all.sort_unstable();

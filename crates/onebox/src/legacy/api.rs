@@ -47,23 +47,32 @@ pub fn not_shown_by_specs(service: impl Service) -> Vec<String> {
     crate::uncovered_by_specs(service)
 }
 
-/// Checks that a folder has the pages of `spec --markdown`. With `UPDATE_EXPECT=1`, writes them.
+/// Checks that a folder has the pages of `spec --markdown`, in the present or the former layout.
+/// With `UPDATE_EXPECT=1`, writes them.
 ///
 /// # Panics
 /// If a page is missing, is outdated, or belongs to no method.
 #[deprecated(since = "0.2.0", note = "generate the pages with `spec --markdown --out`")]
 pub fn check_pages(service: impl Service, folder: impl AsRef<Path>) {
     let (folder, service) = (folder.as_ref(), Arc::new(service));
-    let pages = page::pages(&Catalogue::new(service.schema()), &service.specs());
+    let (catalogue, specs) = (Catalogue::new(service.schema()), service.specs());
+    let pages = page::pages(&catalogue, &specs);
+    let mut former = page::pages_with(&catalogue, &specs, |_| "");
+    former[0].text = (former[0].text.replacen("The methods of", "What", 1)).replacen(
+        ", with examples.",
+        " does, method by method, example by example.",
+        1,
+    );
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::create_dir_all(folder).expect("the folder of the pages can be created");
         for page in &pages {
             fs::write(folder.join(&page.file), &page.text).expect("a page can be written");
         }
     }
-    for page in &pages {
+    for (page, former) in pages.iter().zip(&former) {
         let path = folder.join(&page.file);
-        let is_current = fs::read_to_string(&path).is_ok_and(|text| text == page.text);
+        let is_current =
+            fs::read_to_string(&path).is_ok_and(|text| text == page.text || text == former.text);
         assert!(is_current, "{} is outdated; run the test with UPDATE_EXPECT=1", path.display());
     }
     for file in fs::read_dir(folder).expect("the folder of the pages exists").flatten() {
