@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
-use crate::{cargo, tidy};
+use crate::{cargo, first_build, tidy};
 
 /// Cargo subcommands: name, arguments, and whether the step is skipped if the subcommand is not
 /// installed.
@@ -22,6 +22,12 @@ pub(crate) fn run(root: &Path, skipped: Option<&str>) -> ExitCode {
     println!("== tidy");
     if tidy::run(root) != ExitCode::SUCCESS {
         failed.push("tidy");
+    }
+    println!("== first build");
+    let problems = first_build::check().unwrap_or_else(|error| vec![error]);
+    if !problems.is_empty() {
+        println!("{}", problems.join("\n"));
+        failed.push("first build");
     }
     for (name, arguments, optional) in STEPS {
         if skipped == Some(name) {

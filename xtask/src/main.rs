@@ -5,6 +5,8 @@
 #![expect(clippy::print_stdout, reason = "the output of a command line tool")]
 
 mod ci;
+mod dist;
+mod first_build;
 mod simulate;
 mod tidy;
 
@@ -18,8 +20,14 @@ Usage: cargo xtask COMMAND [ARGUMENTS]
 
 Checks
   ci          Run tidy, cargo fmt, cargo clippy, and if installed cargo-deny and cargo-machete.
+              Check that the tests reuse the libraries of the README's first command.
               --no-clippy omits clippy. The complete check, tests included, is .ci/run.
   tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
+
+Releases
+  dist [--profile NAME]
+              Build target/dist/onebox-VERSION-TARGET.tar.gz: the binaries `onebox` and `inventory`
+              in this profile [dist], their shell completions, licences and checksums.
 
 Benchmarks
   bench [ledger | executor | replay | http | disk | scripts | subscribers] [ARGUMENTS]
@@ -42,6 +50,9 @@ Drills: real nodes on this machine, in a release build
               ONEBOX_DRILL_TRIALS sets the number of trials [30].
   drill join  Add a fourth node to a loaded cluster. ONEBOX_DRILL_ROWS sets the number of rows
               [5000000], ONEBOX_DRILL_RATE the requests per second [2000].
+  drill format-1
+              Write a large log and a cluster with the release 9932910, and convert them.
+              ONEBOX_DRILL_LOG_MB sets the size of the log [300].
   drill [NAME | mixed | all]
               Cause failures under load, then check that no request failed, that all histories are
               linearizable and that all replicas are equal. `mixed` combines a failure with a
@@ -51,9 +62,9 @@ Drills: real nodes on this machine, in a release build
               packet-loss, full-disk, rolling-restart, corrupt-log-stopped, corrupt-log-running,
               corrupt-checkpoint-stopped, corrupt-checkpoint-running, replace, membership.
               After deploy/install-balancers also: haproxy, nginx, balancers (both).
-              Not part of `all`: upgrade (each node changes to a newer build and back), slow-request
-              (a request never ends), and hang (the leader's disk hangs; needs root, mkfs.ext4 and
-              fsfreeze).
+              Not part of `all`: upgrade (each node changes to a newer build and back), release (the
+              same from the previous release of onebox), slow-request (a request never ends), and
+              hang (the leader's disk hangs; needs root, mkfs.ext4 and fsfreeze).
 
 Exit codes: 0 success, 1 failure, 2 unknown command.";
 
@@ -65,6 +76,10 @@ fn main() -> ExitCode {
         (Some("ci"), []) => ci::run(root(), None),
         (Some("ci"), [flag]) if flag == "--no-clippy" => ci::run(root(), Some("clippy")),
         (Some("tidy"), []) => tidy::run(root()),
+        (Some("dist"), []) => dist::run(root(), "dist"),
+        (Some("dist"), [flag, name]) if flag == "--profile" => {
+            dist::run(root(), &name.to_string_lossy())
+        }
         (Some("bench"), rest) => bench(rest),
         (Some("simulate"), rest) => simulate::run(rest),
         (Some("mutants"), rest) => simulate::mutants(rest),
@@ -103,6 +118,7 @@ fn drill(name: &str) -> ExitCode {
     let test = match name {
         "pauses" => "pauses::pauses_of_a_writing_client",
         "join" => "join::a_node_joins_a_loaded_cluster",
+        "format-1" => "format_1::a_large_log_and_a_cluster_are_converted",
         _ => "drills::drills_on_a_network",
     };
     command.args([

@@ -1,0 +1,74 @@
+//! `cargo xtask dist`: builds the archive of a release for this machine.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::{env, fs};
+
+use crate::cargo;
+
+const BINARIES: [&str; 2] = ["inventory", "onebox"];
+const TEXTS: [&str; 4] = ["CHANGELOG.md", "LICENSE-APACHE", "LICENSE-MIT", "README.md"];
+/// Each shell, and the name under which it looks for the completions of the binary `{}`.
+const SHELLS: [(&str, &str); 3] = [("bash", "{}.bash"), ("fish", "{}.fish"), ("zsh", "_{}")];
+
+pub(crate) fn run(root: &Path, profile: &str) -> ExitCode {
+    match build(root, profile) {
+        Ok(archive) => {
+            println!("{}", archive.display());
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            eprintln!("cannot build the archive: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn build(root: &Path, profile: &str) -> Result<PathBuf, Box<dyn Error>> {
+    let packages = ["--package", "inventory", "--package", "onebox-cli"];
+    output(cargo().args(["build", "--locked", "--profile", profile]).args(packages))?;
+    let target = root.join(env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+    let built = target.join(if profile == "dev" { "debug" } else { profile });
+    let host = output(Command::new("rustc").args(["--print", "host-tuple"]))?;
+    let name = format!("onebox-{}-{}", env!("CARGO_PKG_VERSION"), host.trim());
+
+    let out = target.join("dist");
+    let folder = out.join(&name);
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    fs::create_dir_all(folder.join("bin"))?;
+    fs::create_dir_all(folder.join("completions"))?;
+    for text in TEXTS {
+        fs::copy(root.join(text), folder.join(text))?;
+    }
+    for binary in BINARIES {
+        fs::copy(built.join(binary), folder.join("bin").join(binary))?;
+        for (shell, file) in SHELLS {
+            let script = output(Command::new(built.join(binary)).args(["completions", shell]))?;
+            fs::write(folder.join("completions").join(file.replace("{}", binary)), script)?;
+        }
+    }
+    write_checksums(&folder, &BINARIES.map(|binary| format!("bin/{binary}")))?;
+
+    let archive = format!("{name}.tar.gz");
+    output(Command::new("tar").args(["-czf", &archive, &name]).current_dir(&out))?;
+    fs::remove_dir_all(folder)?;
+    write_checksums(&out, std::slice::from_ref(&archive))?;
+    Ok(out.join(archive))
+}
+
+fn write_checksums(folder: &Path, files: &[String]) -> Result<(), Box<dyn Error>> {
+    let sums = output(Command::new("sha256sum").args(files).current_dir(folder))?;
+    Ok(fs::write(folder.join("SHA256SUMS"), sums)?)
+}
+
+/// Runs a command that must succeed, and returns its output.
+pub(crate) fn output(command: &mut Command) -> Result<String, String> {
+    match command.stderr(Stdio::inherit()).output() {
+        Ok(ran) if ran.status.success() => Ok(String::from_utf8_lossy(&ran.stdout).into_owned()),
+        Ok(ran) => Err(format!("{command:?} has failed: {}", ran.status)),
+        Err(error) => Err(format!("cannot start {}: {error}", command.get_program().display())),
+    }
+}
