@@ -22,10 +22,9 @@ use crate::endless_requests::{
 };
 use crate::history::{DEADLINE, Load, Summary};
 use crate::network::{Network, address};
-use crate::next_version;
-use crate::number_from;
 use crate::server::{Server, await_condition, await_condition_within, command, command_of};
 use crate::test_folder::{TestFolder, file_names};
+use crate::{next_version, number_from, released};
 
 /// The number of machines: three nodes, and one for a node that joins and is removed.
 const MACHINES: usize = 4;
@@ -47,6 +46,8 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 const INSIDE: &str = "ONEBOX_DRILL_INSIDE";
 /// An environment variable with the path of the service's next build.
 const NEXT: &str = "ONEBOX_DRILL_NEXT";
+/// An environment variable with the path of the inventory of the previous release of onebox.
+const RELEASED: &str = "ONEBOX_DRILL_RELEASED";
 const NAMESPACES: [&str; 4] = ["--user", "--map-root-user", "--net", "--mount"];
 
 type Failure = fn(&mut Machines);
@@ -600,6 +601,35 @@ fn upgrade(machines: &mut Machines) {
     machines.start_node(3);
 }
 
+/// Upgrades onebox itself. The nodes run the previous release at first.
+fn upgrade_onebox(machines: &mut Machines) {
+    let (previous, this) = (machines.binaries[1].clone(), env!("CARGO_BIN_EXE_inventory"));
+    let refuses_activation = |machines: &Machines| {
+        let refusal = machines.try_admin_at(1, &["format", "activate"]).unwrap_err();
+        assert!(refusal.contains("upgrade"), "{refusal}");
+    };
+    refuses_activation(machines);
+    roll(machines, this);
+    // Both releases load a snapshot of the other one.
+    machines.binaries[MACHINES] = previous.clone();
+    machines.add_and_remove_node(|machines| {
+        machines.node(MACHINES).await_voter();
+        refuses_activation(machines);
+    });
+    roll(machines, &previous);
+    machines.binaries[MACHINES] = this.to_owned();
+    machines.add_and_remove_node(|_| {});
+    roll(machines, this);
+    eprint!("{}", machines.admin(&["format", "activate"]));
+    machines.take(3).stop();
+    machines.binaries[3] = previous;
+    let (code, log) = Server::run(machines.node_command(3)).exit();
+    assert_eq!(code, Some(1), "{log}");
+    eprintln!("the previous release refuses the activated data: {}", log.lines().last().unwrap());
+    machines.binaries[3] = this.to_owned();
+    machines.start_node(3);
+}
+
 /// Restarts every node with another build, one after the other.
 fn roll(machines: &mut Machines, binary: &str) {
     machines.binaries.fill(binary.to_owned());
@@ -722,6 +752,9 @@ fn drills_on_a_network() {
         if wanted == "upgrade" {
             command.env(NEXT, next_version::build());
         }
+        if wanted == "release" {
+            command.env(RELEASED, released::binary("e124071"));
+        }
         // Only root outside of a user namespace can mount and freeze a disk.
         let namespaces = if wanted == "hang" { &NAMESPACES[2..] } else { &NAMESPACES[..] };
         command.args(namespaces).arg(this).args([
@@ -737,7 +770,7 @@ fn drills_on_a_network() {
     let known: Vec<&str> = DRILLS
         .iter()
         .map(|(name, ..)| *name)
-        .chain(["all", "mixed", "balancers", "upgrade", "hang", "slow-request"])
+        .chain(["all", "mixed", "balancers", "upgrade", "release", "hang", "slow-request"])
         .chain(BALANCERS)
         .collect();
     assert!(
@@ -747,7 +780,7 @@ fn drills_on_a_network() {
     );
     let binary =
         if wanted == "slow-request" { ENDLESS_SERVICE } else { env!("CARGO_BIN_EXE_inventory") };
-    let mut machines = Machines::start(binary);
+    let mut machines = Machines::start(&std::env::var(RELEASED).unwrap_or(binary.to_owned()));
     let per_second = number_from("ONEBOX_DRILL_RATE", 2_000);
     let load = Load::prepare(machines.node(1).address(), per_second);
     let mut stock = Vec::new();
@@ -767,6 +800,12 @@ fn drills_on_a_network() {
             "all nodes are upgraded, downgraded and upgraded again, and the new version is activated",
             &summary,
         );
+        errors += summary.errors.len();
+    }
+    if wanted == "release" {
+        let summary = run_drill(&mut machines, &load, &nodes(), &mut stock, upgrade_onebox);
+        let what = "onebox is upgraded, downgraded and upgraded again, and its format is activated";
+        print_result(&wanted, what, &summary);
         errors += summary.errors.len();
     }
     if wanted == "hang" {
