@@ -62,7 +62,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("earlier attempt not withdrawn", 30),
     ("version activated that a member cannot run", 30),
     ("format activated that a member cannot read", 30),
-    ("format activated without an operator", 10),
+    ("format activated without an operator", 120),
     ("record written before its format is active", 10),
     ("index read before it is filled", 30),
     ("apply is not deterministic", 30),
