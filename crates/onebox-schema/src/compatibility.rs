@@ -147,6 +147,14 @@ impl<'c> Comparison<'c> {
     fn check_new_event(&self, event: &Event, released: u32) -> Result<(), SchemaError> {
         let since = self.old.since_versions.get(&event.id).copied().unwrap_or(1);
         let is_released = self.old.events.contains_key(&event.id) && since <= released;
+        if is_released && event.since_version > since {
+            let (name, option) = (event.message.name(), options::EVENT);
+            let message = format!(
+                "event {name} was released for version {since} of apply, and features of that \
+                 version could no longer record it; restore its since_version"
+            );
+            return Err(event.message.option_error(option, message));
+        }
         if is_released || event.since_version > released {
             return Ok(());
         }

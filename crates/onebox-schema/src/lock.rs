@@ -33,6 +33,7 @@
 //! refusal CodeTaken ALREADY_EXISTS
 //! hook reserve ReserveHook ReserveChoice
 //! retired method Cancel
+//! removed_name Reserved price
 //! ```
 //!
 //! The last lines describe the last release, if it differs from the schema: see [`file`].
@@ -41,7 +42,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{CODE_NAMES, KeyField, Method, Model, Retirable, is_optional, names, type_text};
+use crate::model::{
+    CODE_NAMES, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text,
+};
 use crate::options;
 
 mod file;
@@ -80,6 +83,9 @@ pub(crate) struct Lock {
     /// By the name of the hook.
     pub(crate) hooks: BTreeMap<String, Call>,
     pub(crate) retired: BTreeSet<(Retirable, String)>,
+    /// The names that a release has had and the schema lacks. Each is a type with the name of a
+    /// field or a value, or a verb with the shape of a path.
+    pub(crate) removed_names: BTreeSet<(String, String)>,
 }
 
 /// A table. Keys and indexes contain the names of fields of the row message.
@@ -202,6 +208,17 @@ impl LockedField {
     pub(crate) fn json_name(&self) -> String {
         self.api.json_name.clone().unwrap_or_else(|| names::lower_camel(&self.name))
     }
+
+    /// Returns the names under which JSON can contain the field.
+    pub(crate) fn spellings(&self) -> [String; 2] {
+        [self.name.clone(), self.json_name()]
+    }
+}
+
+/// Returns the verb of a route, and its path without the names of variables.
+pub(crate) fn route_shape(route: &str) -> (String, String) {
+    let (verb, path) = route.split_once(' ').unwrap_or_default();
+    (verb.to_owned(), shape(path))
 }
 
 /// Returns the types of the keys and of the values, if `kind` is a map.
@@ -271,6 +288,20 @@ impl Lock {
 
     pub(crate) fn retires(&self, kind: Retirable, name: &str) -> bool {
         self.retired.contains(&(kind, name.to_owned()))
+    }
+
+    /// Returns the names that [`Lock::removed_names`] keeps after their removal.
+    pub(crate) fn names(&self) -> BTreeSet<(String, String)> {
+        let mut names: BTreeSet<_> = self.routes.keys().map(|it| route_shape(it)).collect();
+        for (name, message) in &self.messages {
+            let spellings = message.fields.values().flat_map(LockedField::spellings);
+            names.extend(spellings.map(|spelling| (name.clone(), spelling)));
+        }
+        for (name, LockedEnum { values, aliases, .. }) in &self.enums {
+            let all = values.values().chain(aliases.values().flatten());
+            names.extend(all.map(|value| (name.clone(), value.clone())));
+        }
+        names
     }
 
     /// Returns the messages that are stored as a whole: events, rows, and the requests and

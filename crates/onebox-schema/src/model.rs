@@ -34,6 +34,7 @@ pub(crate) use migrations::{Origin, equal_indexes};
 pub(crate) use refusals::CODE_NAMES;
 pub(crate) use replies::ReplyFields;
 pub(crate) use retired::Retirable;
+pub(crate) use routes::shape;
 pub(crate) use rules::contains_rules;
 pub(crate) use secrets::{contains_newer_field, contains_secret};
 

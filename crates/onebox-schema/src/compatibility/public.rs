@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{Comparison, rules};
 use crate::declaration::Declaration;
-use crate::lock::{Call, Lock, LockedField, LockedMessage};
+use crate::lock::{Call, Lock, LockedField, LockedMessage, route_shape};
 use crate::model::{Method, Model, Retirable};
 use crate::{SchemaError, keep, options};
 
@@ -22,6 +22,7 @@ pub(super) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
     check.routes();
     check.refusals();
     check.hooks();
+    check.removed_names();
     // A type with several uses is compared several times.
     let mut texts = BTreeSet::new();
     check.errors.retain(|error| texts.insert(error.to_string()));
@@ -200,6 +201,26 @@ impl<'c> Check<'c> {
         }
     }
 
+    /// Clients and mirrors of an earlier release would confuse a new declaration with the removed.
+    fn removed_names(&mut self) {
+        let Comparison { old, new, model, .. } = self.shapes;
+        let mut reused = &old.removed_names & &new.names();
+        // A retired route can return in the same release, with other names of its variables.
+        let retired = new.retired.iter().filter(|(kind, _)| *kind == Retirable::Route);
+        reused.extend(&retired.map(|(_, it)| route_shape(it)).collect() & &new.names());
+        for (of, name) in reused {
+            let message = format!(
+                "`{of} {name}` was removed after a release, and its clients would confuse it with \
+                 the new one; choose another name"
+            );
+            self.errors.push(match (self.shapes.new_message(&of), self.shapes.new_enum(&of)) {
+                (Some(declared), _) => declared.error(message),
+                (None, Some(declared)) => declared.error(message),
+                (None, None) => model.service.error(message),
+            });
+        }
+    }
+
     fn method(&self, name: &str) -> Option<&'c Method> {
         self.shapes.model.methods.iter().find(|method| method.descriptor.name() == name)
     }
@@ -264,7 +285,7 @@ impl<'c> Check<'c> {
             }
             None => {
                 let is_namesake = |old: &LockedField| {
-                    old.name == field.name || old.json_name() == field.json_name()
+                    old.spellings().iter().any(|name| field.spellings().contains(name))
                 };
                 old.fields.iter().find(|(_, old)| is_namesake(old)).map(|(number, _)| {
                     format!(
@@ -281,6 +302,16 @@ impl<'c> Check<'c> {
         let (old, new) = (&self.shapes.old.enums[old_name], &self.shapes.new.enums[new_name]);
         let declared =
             self.shapes.new_enum(new_name).expect("the new lock was made from this model");
+        let lock = self.shapes.old;
+        let removed = old.values.iter().find(|(number, _)| !new.values.contains_key(number));
+        if let Some((_, name)) = removed
+            && lock.types_in(lock.stored_messages()).contains(old_name)
+        {
+            self.errors.push(declared.error(format!(
+                "value {name} of enum {new_name} was removed, and stored data with it would have \
+                 no JSON form; restore it, and refuse it in features"
+            )));
+        }
         for (number, name) in &new.values {
             let problem = match old.values.get(number) {
                 Some(_) if old.aliases.get(number) != new.aliases.get(number) => {

@@ -40,7 +40,7 @@ fn message_text(model: &Model, message: &MessageDescriptor) -> String {
             checks.push_str(&field_text(&field, &rules));
         }
         // Rules do not apply to responses, so they must not reject a reply either.
-        if field.name() != "response" || ReplyFields::of(message).is_none() {
+        if ReplyFields::of(message).is_none_or(|reply| reply.numbers.0 != field.number()) {
             checks.push_str(&nested_text(&field));
         }
     }

@@ -68,6 +68,9 @@ impl LockFile {
         (current.draft, current.released) = (old.draft, old.released);
         let removed = old.tables.keys().filter(|id| !current.tables.contains_key(id));
         current.removed_tables = removed.chain(&old.removed_tables).copied().collect();
+        if self.release.is_some() {
+            current.removed_names = &(&old.names() - &current.names()) | &old.removed_names;
+        }
         LockFile { built: current, release: self.release.clone() }
     }
 

@@ -76,6 +76,7 @@ fn stored_part(full: &Lock) -> Lock {
         refusals: Default::default(),
         hooks: Default::default(),
         retired: BTreeSet::new(),
+        removed_names: BTreeSet::new(),
         ..full.clone()
     };
     lock.messages.retain(|name, _| stored.contains(name.as_str()));

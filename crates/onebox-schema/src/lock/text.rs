@@ -41,6 +41,8 @@ impl Lock {
             all.push(format!("hook {name} {request} {response}"));
         }
         all.extend(self.retired.iter().map(|(kind, name)| format!("retired {kind} {name}")));
+        let removed = self.removed_names.iter();
+        all.extend(removed.map(|(of, name)| format!("removed_name {of} {}", escaped(name))));
         all
     }
 
@@ -227,6 +229,9 @@ impl LockReader {
             }
             ["hook", name, input, output] => {
                 unless_duplicate(self.lock.hooks.insert(name.to_owned(), call(input, output)))
+            }
+            ["removed_name", of, name] => {
+                self.lock.removed_names.insert((of.to_owned(), unescaped(name)?)).then_some(())
             }
             ["retired", kind, ref name @ ..] => {
                 let kind = Retirable::ALL.into_iter().find(|known| known.to_string() == kind)?;

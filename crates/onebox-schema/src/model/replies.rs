@@ -3,6 +3,7 @@
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use super::{is_singular, is_time};
+use crate::public_names::PublicName;
 
 /// The fields of a request that receive the result of a message.
 pub(crate) struct ReplyFields {
@@ -15,7 +16,8 @@ pub(crate) struct ReplyFields {
 impl ReplyFields {
     /// Returns `None` unless the request has a message field `response` and a string `refusal`.
     pub(crate) fn of(request: &MessageDescriptor) -> Option<ReplyFields> {
-        let field = |name: &str| request.get_field_by_name(name).filter(is_singular);
+        let field =
+            |name: &str| request.fields().find(|it| it.public_name() == name).filter(is_singular);
         let string =
             |field: FieldDescriptor| (field.kind() == Kind::String).then(|| field.number());
         let response = field("response")?;

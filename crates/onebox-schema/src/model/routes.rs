@@ -200,7 +200,7 @@ pub(crate) fn check_distinct(methods: &[Method], errors: &mut Vec<SchemaError>) 
 
 /// Returns the path without the names of its variables: `/v1/{id}` becomes `/v1/{`. Paths with
 /// equal shapes match the same requests.
-fn shape(path: &str) -> String {
+pub(crate) fn shape(path: &str) -> String {
     let mut shape = String::new();
     let mut inside = false;
     for character in path.chars() {

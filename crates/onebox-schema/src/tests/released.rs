@@ -494,6 +494,58 @@ fn a_retired_name_can_be_removed_and_stays_retired() {
 }
 
 #[test]
+fn a_removed_name_does_not_return_in_a_later_release() {
+    let retired = service("retired_methods: 'Look'");
+    let removals = [("string token = 1;", "reserved 1;"), (LOOK, ""), ("/* service */", &retired)];
+    let lock = release(&after_release(SHOP, &removals).unwrap());
+    let route =
+        "rpc See(Part) returns (Part) {option (google.api.http).get = '/v1/things/{number}';
+        option (onebox.method).read_only = true; }";
+    let returns =
+        [("reserved 1;", "reserved 1; bool token = 3;"), ("rpc Buy", &format!("{route} rpc Buy"))];
+    let errors = compile_text(&edited(&edited(SHOP, &removals), &returns), Some(&lock));
+    expect![[r#"
+        shop.proto:1: `GET /v1/things/{}` was removed after a release, and its clients would
+        confuse it with the new one; choose another name
+        shop.proto:6: `Receipt token` was removed after a release, and its clients would
+        confuse it with the new one; choose another name
+    "#]]
+    .assert_eq(&wrapped(&errors.err().unwrap()));
+}
+
+#[test]
+fn a_stored_enum_keeps_its_values() {
+    let removal = [("SIZE_BIG = 1;", "reserved 1;")];
+    accepted(&removal);
+    let stored = edited(SHOP, &[("bool b = 2;", "Size size = 2;")]);
+    expect![[r#"
+        shop.proto:12: value SIZE_BIG of enum Size was removed, and stored data with it would
+        have no JSON form; restore it, and refuse it in features
+    "#]]
+    .assert_eq(&after_release(&stored, &removal).unwrap_err());
+}
+
+#[test]
+fn a_released_event_keeps_its_version() {
+    let version = service("newest_version: 2");
+    rejected(
+        &[("{ id: 1 }", "{ id: 1 since_version: 2 }"), ("/* service */", &version)],
+        expect![[r#"
+            shop.proto:13: event Bought was released for version 1 of apply, and features of that
+            version could no longer record it; restore its since_version
+        "#]],
+    );
+}
+
+#[test]
+fn the_fields_of_a_reply_are_found_by_their_public_names() {
+    let reply = "Part response = 5; string refusal = 6;
+        string why = 7 [(onebox.field) = { public_name: 'reason' }];";
+    let rust = compile_text(&edited(SHOP, &[("/* request */", reply)]), None).unwrap().rust;
+    assert!(rust.contains("(5, 6, 7)"), "{rust}");
+}
+
+#[test]
 fn the_build_supports_the_released_version() {
     rejected(
         &[("/* service */", &service("oldest_version: 2 newest_version: 2"))],
