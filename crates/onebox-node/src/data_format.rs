@@ -39,7 +39,7 @@ pub(crate) fn check(data: &Path) -> Result<(), String> {
 }
 
 /// Returns the directory and those of its folders that may belong to a partition.
-fn partition_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
+pub(crate) fn partition_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
     let is_partition = |entry: &fs::DirEntry| {
         entry.file_name().to_str().is_some_and(|name| name.starts_with("partition-"))
     };

@@ -4,6 +4,7 @@
 
 mod conversion;
 mod in_place;
+mod leftovers;
 
 use std::path::Path;
 
@@ -21,7 +22,8 @@ const RENAMED_SETTINGS: [(&str, &str); 3] = [
     ("gateway.answers_in_flight_bytes_max", "gateway.responses_in_flight_bytes_max"),
 ];
 
-/// Like [`Settings::read`], but also accepts the former names of settings.
+/// Reads a settings file, if there is one, and applies the `ONEBOX_*` variables. Accepts the present
+/// and the former names of settings.
 ///
 /// # Errors
 /// Names the invalid setting and the reason.

@@ -469,18 +469,6 @@ impl From<SettingsError> for crate::StartError {
 }
 
 impl Settings {
-    /// Reads a settings file, if there is one, and applies the `ONEBOX_*` variables.
-    ///
-    /// # Errors
-    /// Names the invalid setting and the reason.
-    pub fn read(
-        file: Option<&Path>,
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Settings, SettingsError> {
-        let file = file.map(|path| Settings::read_file(path).map(|table| (path, table)));
-        Settings::from_sources(file.transpose()?, variables)
-    }
-
     pub(crate) fn read_file(path: &Path) -> Result<toml::Table, SettingsError> {
         let text = std::fs::read_to_string(path)
             .map_err(|error| SettingsError(format!("cannot read {}: {error}", path.display())))?;
@@ -731,7 +719,7 @@ mod tests {
     fn check(variables: &[(&str, &str)], expected: Result<(), &str>) {
         let variables =
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        let read = Settings::read(None, variables).and_then(|settings| settings.check());
+        let read = Settings::from_sources(None, variables).and_then(|settings| settings.check());
         match (read, expected) {
             (Ok(()), Ok(())) => {}
             (Err(error), Err(words)) => assert!(error.0.contains(words), "{error}"),

@@ -53,6 +53,7 @@ pub(super) fn has_format_1(data: &Path) -> bool {
     let first = [data.to_owned(), folder_of(data, 0, 2)];
     // `cluster init` wrote no log.
     let is_initialized = || cluster_words(data).get(1).is_some_and(|word| word == "begun");
+    let is_initialized = || is_initialized() && !data.join("initialized").exists();
     !first.iter().any(|folder| folder.join(FORMAT_FILE).exists())
         && (first.iter().any(|folder| folder.join(BASE_FILE).exists())
             || data.join("begun").exists()

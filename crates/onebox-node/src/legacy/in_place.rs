@@ -17,6 +17,7 @@ use std::sync::Arc;
 use onebox_service::Service;
 
 use super::conversion::{Conversion, Progress, cluster_words, has_format_1};
+use super::leftovers;
 use crate::data_format::CONVERTED;
 use crate::directory_lock::DirectoryLock;
 use crate::settings::Settings;
@@ -62,28 +63,39 @@ pub fn convert_in_place(
 ) -> Result<bool, String> {
     let (data, shown) = (&settings.data, settings.data.display());
     let failed = |error: io::Error| format!("cannot move the converted files in {shown}: {error}");
-    if !data.join(CONVERTED).exists() {
-        if !has_format_1(data) {
-            return Ok(false);
+    if data.join(CONVERTED).exists() {
+        let _lock = DirectoryLock::acquire_in_any_format(data, "converting")?;
+        let has_moved = names_in(&data.join(ORIGINAL_NEW)).is_ok_and(|names| !names.is_empty());
+        if has_moved || data.join(ORIGINAL).exists() {
+            return swap(data).map_err(failed).map(|()| true);
         }
-        settings.check().map_err(|error| error.to_string())?;
-        if data.join(ORIGINAL).exists() {
-            return Err(format!("{shown}/{ORIGINAL} exists already; move it away"));
-        }
-        let conversion = open_single_node(data, progress)?;
-        let work = data.join(CONVERTING);
-        // After a crash before the rename, the old build may have run again.
-        if work.join("initialized").exists() && !work.join("restoring").exists() {
-            fs::rename(&work, data.join(DISCARDED)).map_err(failed)?;
-        }
-        if data.join(DISCARDED).exists() {
-            fs::remove_dir_all(data.join(DISCARDED)).map_err(failed)?;
-        }
-        conversion.run(service, settings, &work, progress)?;
-        rename(&work, &data.join(CONVERTED)).map_err(failed)?;
+    } else if !has_format_1(data) || leftovers::set_aside(data)? {
+        return Ok(false);
     }
-    let _lock = DirectoryLock::acquire_in_any_format(data, "converting")?;
-    swap(data).map_err(failed).map(|()| true)
+    settings.check().map_err(|error| error.to_string())?;
+    if data.join(ORIGINAL).exists() {
+        return Err(format!("{shown}/{ORIGINAL} exists already; move it away"));
+    }
+    // Holds the lock until the old files have moved.
+    let conversion = open_single_node(data, progress)?;
+    let work = data.join(CONVERTING);
+    discard_results(data).map_err(failed)?;
+    conversion.run(service, settings, &work, progress)?;
+    rename(&work, &data.join(CONVERTED)).and_then(|()| swap(data)).map_err(failed).map(|()| true)
+}
+
+/// Deletes a complete result of an earlier start, because the old build may have written since.
+fn discard_results(data: &Path) -> io::Result<()> {
+    let discarded = data.join(DISCARDED);
+    let remove = || if discarded.exists() { fs::remove_dir_all(&discarded) } else { Ok(()) };
+    remove()?;
+    for result in [CONVERTING, CONVERTED].map(|name| data.join(name)) {
+        if result.join("initialized").exists() && !result.join("restoring").exists() {
+            rename(&result, &discarded)?;
+            remove()?;
+        }
+    }
+    Ok(())
 }
 
 fn open_single_node(data: &Path, progress: &mut dyn FnMut(Progress)) -> Result<Conversion, String> {

@@ -72,11 +72,18 @@ struct OldEvent {
 impl OldEntry {
     pub(super) fn parse(index: LogIndex, data: &[u8]) -> Result<OldEntry, Fault> {
         let entry = OldEntry::decode(Bytes::copy_from_slice(data));
-        entry.ok().filter(|entry| entry.format == 1).ok_or_else(|| {
-            let what = "it does not have format 1; if a later release wrote this directory, delete \
-                        the files base.redb";
-            invalid(format!("entry {index}"), what)
-        })
+        let entry = entry.ok().filter(|entry| entry.format == 1);
+        entry.ok_or_else(|| invalid(format!("entry {index}"), "it does not have format 1"))
+    }
+
+    /// Returns true if a later release has written an entry.
+    pub(super) fn has_later_format(data: &[u8]) -> bool {
+        #[derive(Clone, PartialEq, Message)]
+        struct Header {
+            #[prost(uint32, tag = "2")]
+            format: u32,
+        }
+        Header::decode(data).is_ok_and(|header| header.format > 1)
     }
 
     /// Returns true if no earlier entry has requests.

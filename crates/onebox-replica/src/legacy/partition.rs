@@ -45,6 +45,22 @@ impl OldReplica {
         Ok(OldReplica { disk, id: PeerId::of(node), log })
     }
 
+    /// Returns true if the first entry with requests is from a later release.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn has_later_format(&self) -> Result<bool, Fault> {
+        let mut is_later = false;
+        let _ = self.log.read(LogIndex(1)..=self.log.last().0, &mut |entry| {
+            if entry.kind != KIND_DATA || entry.data.is_empty() {
+                return Ok(ControlFlow::Continue(()));
+            }
+            is_later = OldEntry::has_later_format(&entry.data);
+            Ok(ControlFlow::Break(()))
+        })?;
+        Ok(is_later)
+    }
+
     /// Returns true if the replica has no log.
     pub fn is_missing(&self) -> bool {
         self.log.is_missing()

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use self::comparison::check_everything;
 use self::writer::{Writer, run};
@@ -40,6 +40,32 @@ fn a_start_converts_a_data_directory_however_often_it_is_killed() {
     }
     check_everything(&Server::start(&data, &[RETENTION]), &data, &folder.join(""));
     assert!(files(&data.join("format-1")) == original, "the original files have changed");
+}
+
+/// The old build can run again while its files are in place, so an earlier result may be outdated.
+#[test]
+fn a_result_that_has_not_replaced_the_old_files_is_discarded() {
+    let _turn = turn();
+    let folder = unpack("single-node", "format-1-outdated");
+    let data = folder.join("data");
+    Server::start(&data.join("format-1.converted"), &[]).stop();
+    let node = Server::start(&data, &[]);
+    let hall = node.connect().succeed(&Request::get("/v1/locations/2"));
+    assert_eq!(hall["locations"][0]["name"], "Regal ü");
+}
+
+#[test]
+fn files_of_format_1_do_not_hide_later_data() {
+    let folder = TestFolder::new("format-1-leftovers");
+    let (data, add) = (folder.join("data"), Request::post("/v1/products", &json!({"skus": ["A"]})));
+    let node = Server::start(&data, &[]);
+    node.connect().succeed(&add);
+    node.kill();
+    fs::remove_file(data.join("format")).unwrap();
+    for name in ["base.redb", "begun"] {
+        fs::write(data.join(name), "").unwrap();
+    }
+    assert_eq!(Server::start(&data, &[]).connect().request(&add).code(), "ALREADY_EXISTS");
 }
 
 #[test]
@@ -100,7 +126,7 @@ fn the_former_verbs_flags_and_settings_run_a_cluster() {
         .arg(folder.join("2"));
     let second = Server::run_until_it_listens(second);
     second.await_voter();
-    first.connect().succeed(&Request::post("/v1/products", &serde_json::json!({"skus": ["GPU"]})));
+    first.connect().succeed(&Request::post("/v1/products", &json!({"skus": ["GPU"]})));
     let rows = folder.join("rows.sqlite");
     run(command(&[]).args(["cluster", "export", "--at", &at, "--out"]).arg(&rows));
     let rows = rusqlite::Connection::open(rows).unwrap();
