@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use onebox_service::Fault;
+use onebox_store::format_file::FORMAT_FILE;
 use onebox_store::keys::Keys;
 use onebox_store::{Disk, DiskFile, OpenMode};
 
@@ -22,13 +23,17 @@ impl Staging {
         Staging(Arc::clone(disk), prefix)
     }
 
+    /// The format belongs to the whole folder, so its file has no prefix.
     fn staged(&self, name: &str) -> String {
-        format!("{}{name}", self.1)
+        if name == FORMAT_FILE { name.to_owned() } else { format!("{}{name}", self.1) }
     }
 
     /// Removes all files.
     pub(super) fn clear(&self) -> Result<(), Fault> {
-        self.list("")?.iter().try_for_each(|name| self.remove(name))?;
+        self.list("")?
+            .iter()
+            .filter(|name| *name != FORMAT_FILE)
+            .try_for_each(|name| self.remove(name))?;
         self.sync_folder("")
     }
 
@@ -50,7 +55,9 @@ impl Disk for Staging {
 
     fn list(&self, folder: &str) -> Result<Vec<String>, Fault> {
         let names = self.0.list(folder)?;
-        Ok(names.iter().filter_map(|name| name.strip_prefix(self.1)).map(str::to_owned).collect())
+        let format = names.iter().map(String::as_str).filter(|name| *name == FORMAT_FILE);
+        let staged = names.iter().filter_map(|name| name.strip_prefix(self.1));
+        Ok(staged.chain(format).map(str::to_owned).collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {

@@ -64,6 +64,7 @@ fn a_restore_ends_between_two_writes() {
         run(&["restore", "--from", url, "--at", moment, "--data", &data]).unwrap();
         let server = Server::start(Path::new(&data), &[]);
         assert_eq!(stock(&mut server.connect(), location), expected, "{moment}");
+        assert!(Path::new(&data).join("format").exists(), "older builds must refuse it");
     }
     let (timeline, file) = (&position(&kept)[..8], shown(&folder.join("rows.db")));
     let past = "2001-01-01T00:00:00Z";
