@@ -100,8 +100,11 @@ fn check_apply(service: &Arc<dyn Service>) -> Result<(), String> {
     // Cargo sets the variable for tests.
     let Some(folder) = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from) else { return Ok(()) };
     let schema = fs::read_to_string(folder.join("schema.lock")).unwrap_or_default();
-    let released = schema.lines().find_map(|line| line.strip_prefix("released ")?.parse().ok());
-    let Some(released) = released else { return Ok(()) };
+    let number = |key| schema.lines().find_map(|line| line.strip_prefix(key)?.parse::<u32>().ok());
+    let Some(released) = number("released ") else { return Ok(()) };
+    // A lock of the first format can have a higher version, which may be active already.
+    let newest = number("released with newest_version ").or_else(|| number("newest_version "));
+    let released = released.max(newest.unwrap_or(0));
     let path = folder.join("apply.lock");
     let committed = fs::read_to_string(&path).unwrap_or_default();
     let sandbox = Sandbox::new(Arc::clone(service)).map_err(|fault| fault.to_string())?;

@@ -64,10 +64,13 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
     let search = |listed: &Listed| log_search::search(data, listed);
     let next = Build::of(schema).next_list(&listed, search, || log_search::ends(data));
     let next = next.map_err(|change| {
+        let advice = match data.join("cluster").exists() {
+            true => "undo the change, because a new node would fetch the same data from its peers",
+            false => "delete the directory if its data need not be kept, or undo the change",
+        };
         format!(
             "the data in {} was written with an unreleased schema, in which {change}, so this \
-             build cannot read it; delete the directory if its data need not be kept, or undo the \
-             change (see docs/schema.md#data-of-an-unreleased-schema)",
+             build cannot read it; {advice} (see docs/schema.md#data-of-an-unreleased-schema)",
             data.display()
         )
     })?;

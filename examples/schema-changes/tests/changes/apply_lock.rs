@@ -8,7 +8,11 @@ use crate::node::command;
 /// Runs the tests of a build as a service with this released version. Returns `apply.lock`, or the
 /// failure.
 fn check(build: &str, released: u32, folder: &Path) -> Result<String, String> {
-    fs::write(folder.join("schema.lock"), format!("released {released}\n")).unwrap();
+    check_with_lock(build, &format!("released {released}\n"), folder)
+}
+
+fn check_with_lock(build: &str, lock: &str, folder: &Path) -> Result<String, String> {
+    fs::write(folder.join("schema.lock"), lock).unwrap();
     let mut check = command(build);
     check.arg("check-specs").env("CARGO_MANIFEST_DIR", folder).env_remove("CI");
     let output = check.output().unwrap();
@@ -44,4 +48,13 @@ fn the_released_version_stays_protected_beside_an_open_one() {
     fs::write(folder.path().join("apply.lock"), format!("{line} 0\n")).unwrap();
     let failure = check("open", 1, folder.path()).unwrap_err();
     assert!(failure.contains("Sold, version 1 of apply"), "{failure}");
+}
+
+#[test]
+fn a_lock_of_the_first_format_protects_its_newest_version() {
+    let (folder, lock) =
+        (tempfile::tempdir().unwrap(), "version 1\nreleased 1\nnewest_version 2\n");
+    check_with_lock("open", lock, folder.path()).unwrap();
+    let failure = check_with_lock("open_retyped", lock, folder.path()).unwrap_err();
+    assert!(failure.contains("Sold, version 2 of apply"), "{failure}");
 }
