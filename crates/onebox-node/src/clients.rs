@@ -89,8 +89,10 @@ fn serve_port(
 /// that leave enough files for the data.
 fn connections_that_fit() -> usize {
     let mut limit = getrlimit(Resource::Nofile);
-    if setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).is_ok() {
-        limit.current = limit.maximum;
+    // macOS reports no maximum, and has this one.
+    let current = limit.maximum.or(Some(10_240)).max(limit.current);
+    if setrlimit(Resource::Nofile, Rlimit { current, ..limit }).is_ok() {
+        limit.current = current;
     }
     let files = limit.current.map_or(usize::MAX, |files| files as usize);
     files - FILES_OF_DATA.min(files / 2)
