@@ -1,7 +1,7 @@
 //! Finds the commit that `--version` prints, and passes it as `ONEBOX_COMMIT`. The packages
 //! `onebox` and `onebox-cli` share this file.
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 
@@ -20,19 +20,22 @@ fn packaged_commit() -> Option<String> {
 
 /// Asks git. Returns `None` for a copy of this crate in the repository of another project.
 fn checked_out_commit() -> Option<String> {
-    git(&["rev-parse", "--show-prefix"]).filter(|folder| folder.starts_with("crates/onebox"))?;
+    git(&["ls-files", "--error-unmatch", ":/tests/released/README.md"])?;
     watch_sources();
-    let changes = git(&["status", "--porcelain", "--untracked-files=no", ".."])?;
+    let changes = git(&["status", "--porcelain", "--untracked-files=no", "--", "..", ":/Cargo.*"])?;
     Some(describe(&git(&["rev-parse", "HEAD"])?, !changes.is_empty()))
 }
 
-/// A debug build names the commit at the time when its sources last changed, because each commit
-/// would otherwise compile all services again.
+/// A debug build of a service names the commit at the time when the sources last changed, because
+/// each commit would otherwise compile all services again.
 fn watch_sources() {
     let crates = fs::read_dir("..").into_iter().flatten().flatten().map(|it| it.path().join("src"));
-    let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    let history = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|_| is_release);
-    for path in crates.chain(history.map(Into::into)).filter(|path| Path::exists(path)) {
+    let mut paths: Vec<PathBuf> = crates.chain(["../../Cargo.toml".into()]).collect();
+    if env!("CARGO_PKG_NAME") == "onebox-cli" || env::var("PROFILE").as_deref() == Ok("release") {
+        let histories = ["logs/HEAD", "reftable"].map(|it| git(&["rev-parse", "--git-path", it]));
+        paths.extend(histories.into_iter().flatten().map(PathBuf::from));
+    }
+    for path in paths.iter().filter(|path| path.exists()) {
         println!("cargo::rerun-if-changed={}", path.display());
     }
 }
@@ -42,6 +45,9 @@ fn describe(commit: &str, is_modified: bool) -> String {
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").arg("--no-optional-locks").args(arguments).output().ok()?;
+    let mut git = Command::new("git");
+    // A git hook sets these for the repository of its own project.
+    git.env_remove("GIT_DIR").env_remove("GIT_INDEX_FILE");
+    let output = git.arg("--no-optional-locks").args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -1,9 +1,9 @@
 //! `cargo xtask dist`: builds the archive of a release for this machine.
 
 use std::error::Error;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
-use std::{env, fs};
 
 use crate::cargo;
 
@@ -27,13 +27,15 @@ pub(crate) fn run(root: &Path, profile: &str) -> ExitCode {
 
 fn build(root: &Path, profile: &str) -> Result<PathBuf, Box<dyn Error>> {
     let packages = ["--package", "inventory", "--package", "onebox-cli"];
-    output(cargo().args(["build", "--locked", "--profile", profile]).args(packages))?;
-    let target = root.join(env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
-    let built = target.join(if profile == "dev" { "debug" } else { profile });
+    let options = ["--locked", "--message-format=json-render-diagnostics", "--profile", profile];
+    let messages = output(cargo().arg("build").args(options).args(packages))?;
+    let executable =
+        messages.rsplit_once("\"executable\":\"").and_then(|it| it.1.split('"').next());
+    let built = executable.and_then(|it| Path::new(it).parent()).ok_or("cargo names no binary")?;
     let host = output(Command::new("rustc").args(["--print", "host-tuple"]))?;
     let name = format!("onebox-{}-{}", env!("CARGO_PKG_VERSION"), host.trim());
 
-    let out = target.join("dist");
+    let out = root.join("target/dist");
     let folder = out.join(&name);
     if folder.exists() {
         fs::remove_dir_all(&folder)?;

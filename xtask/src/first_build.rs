@@ -32,7 +32,11 @@ pub(crate) fn check() -> Result<Vec<String>, String> {
 
 /// Returns the packages from outside the workspace, each with its features.
 fn libraries(selection: &[&str]) -> Result<BTreeSet<(String, String)>, String> {
-    let tree = output(cargo().args(["tree", "--prefix=none", "--format={p}|{f}"]).args(selection))?;
+    let tree = output(
+        cargo()
+            .args(["tree", "--color=never", "--prefix=none", "--format={p}|{f}"])
+            .args(selection),
+    )?;
     let lines = tree.lines().filter_map(|line| line.trim_end_matches(" (*)").split_once('|'));
     let external = lines.filter(|(package, _)| !package.contains("(/"));
     Ok(external.map(|(package, features)| (package.to_owned(), features.to_owned())).collect())

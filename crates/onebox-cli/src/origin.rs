@@ -26,15 +26,23 @@ impl Origin {
                 commit => Ok(git(url, commit.trim_end_matches("-modified"))),
             };
         }
-        if let Some(origin) = installed_packages().as_deref().and_then(installed_from_git) {
+        // The list can describe another command that this one has replaced.
+        let is_own = |origin: &Origin| match origin {
+            Origin::Git { revision, .. } => [revision, "unknown"].contains(&env!("ONEBOX_COMMIT")),
+            Origin::Checkout(_) | Origin::Registry => false,
+        };
+        let installed = installed_packages().as_deref().and_then(installed_from_git);
+        if let Some(origin) = installed.filter(is_own) {
             return Ok(origin);
         }
-        if env!("CARGO_MANIFEST_DIR").contains("/git/checkouts/") {
-            return Err("cannot find the repository from which this command was installed, \
-                        because the command was moved; name it with --git URL"
-                .to_owned());
+        let folder = env!("CARGO_MANIFEST_DIR");
+        match checkout().filter(|_| !folder.contains("/git/checkouts/")) {
+            Some(checkout) => Ok(Origin::Checkout(checkout)),
+            None if !folder.ends_with("/crates/onebox-cli") => Ok(Origin::Registry),
+            None => Err("cannot find the repository from which this command was built; name it \
+                         with --git URL"
+                .to_owned()),
         }
-        Ok(checkout().map_or(Origin::Registry, Origin::Checkout))
     }
 
     /// Returns the keys of a dependency on a crate of onebox.
