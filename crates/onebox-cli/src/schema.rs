@@ -61,7 +61,7 @@ pub(crate) fn release(folder: &Path) -> Result<String, String> {
     });
     write(folder, &lines.collect::<String>())?;
     Ok(format!(
-        "The schema is released with version {version} of apply. From now on, the build and the tests \
+        "The schema of the last build is released with version {version} of apply. From now on, the build and the tests \
          reject changes that existing data or clients would not survive. {NEXT_STEPS}"
     ))
 }

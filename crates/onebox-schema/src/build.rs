@@ -58,6 +58,12 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     println!("cargo::rerun-if-changed={}", lock_path.display());
     println!("cargo::rerun-if-env-changed=CI");
     let lock = read_lock(&lock_path)?;
+    if lock.is_none() && proto.with_file_name("apply.lock").exists() {
+        let message = "the file is missing, but apply.lock shows that the schema is released; \
+                       restore the committed file";
+        let file = lock_path.display().to_string();
+        return Err(SchemaError { file, line: 0, message: message.to_owned() }.into());
+    }
     let out = out_folder()?;
     let compile = |lock: Option<&str>| compile(proto, folders, lock);
     // The result on CI must depend only on committed files.

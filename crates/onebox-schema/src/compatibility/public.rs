@@ -102,6 +102,18 @@ impl<'c> Check<'c> {
         for (id, name) in &old.events {
             self.kind(name, &new.events[id], READ);
         }
+        for name in old.types_in(old.events.values()) {
+            let (Some(was), Some(now)) = (old.messages.get(name), new.messages.get(name)) else {
+                continue;
+            };
+            for (_, field) in was.fields.iter().filter(|(it, _)| !now.fields.contains_key(it)) {
+                self.errors.push(self.shapes.message(name).error(format!(
+                    "field `{}` of {name} was removed, but `apply` and readers need it for stored \
+                     events; restore it, and only stop setting it",
+                    field.name
+                )));
+            }
+        }
         for (id, was) in &old.tables {
             let Some(table) = new.tables.get(id) else { continue };
             if was.name != table.name {

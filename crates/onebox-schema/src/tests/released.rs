@@ -526,6 +526,24 @@ fn a_stored_enum_keeps_its_values() {
 }
 
 #[test]
+fn a_released_event_keeps_its_fields() {
+    rejected(
+        &[("sint64 cents = 1;", "reserved 1;")],
+        expect![[r#"
+        shop.proto:13: field `cents` of Bought was removed, but `apply` and readers need it
+        for stored events; restore it, and only stop setting it
+    "#]],
+    );
+}
+
+#[test]
+fn a_lock_can_be_saved_by_an_editor() {
+    let lock = release(&compile_text(SHOP, None).unwrap().lock);
+    let saved = format!("\u{feff}{}", lock.replace('\n', " \r\n"));
+    assert_eq!(compile_text(SHOP, Some(&saved)).unwrap().lock, lock);
+}
+
+#[test]
 fn a_released_event_keeps_its_version() {
     let version = service("newest_version: 2");
     rejected(
