@@ -90,6 +90,12 @@ impl Collector for NodeMetrics {
                 metric.encode_family(labels)?.encode_gauge(&value(status))?;
             }
         }
+        let about = "1 if timers, messages and webhooks wait for `resume`, otherwise 0";
+        let mut metric = encoder.encode_descriptor("paused", about, None, MetricType::Gauge)?;
+        for handle in &handles {
+            let is_paused = handle.status().is_some_and(|status| status.is_paused);
+            metric.encode_family(&label(handle))?.encode_gauge(&u64::from(is_paused))?;
+        }
         let about = "Changes of the partition's leader that this node has seen";
         let mut metric =
             encoder.encode_descriptor("leader_changes", about, None, MetricType::Counter)?;
