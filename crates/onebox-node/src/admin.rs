@@ -700,10 +700,13 @@ impl AdminClient<'_> {
 fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
     let known = status.known.into_iter();
     let outdated = status.outdated.into_iter();
+    // Only the nodes of format 1 send the name of their cluster without its key.
+    let has_format_1 = !hello.cluster.is_empty() && hello.cluster_key.is_empty();
+    let format = |field| if has_format_1 { Format(1) } else { Format::from_field(field) };
     ClusterStatus {
         release: peers::release_of(&hello),
-        format_max: Format::from_field(hello.format_max),
-        format: Format::from_field(status.format),
+        format_max: format(hello.format_max),
+        format: format(status.format),
         outdated: outdated.map(|client| (client.description, Format(client.format_max))).collect(),
         cluster: hello.cluster,
         node: hello.node,

@@ -49,7 +49,7 @@ impl DirectoryLock {
         if data.join(RESTORING).exists() {
             return Err(format!(
                 "the data directory {} is incomplete, because a restore was interrupted; run the \
-                 restore again",
+                 restore again, or `cluster convert` if that command wrote it",
                 data.display()
             ));
         }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the old directories are only read, apart from their files `lock`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -69,8 +70,11 @@ pub(super) fn cluster_words(data: &Path) -> Vec<String> {
 impl OldNode {
     fn open(data: &Path) -> Result<OldNode, String> {
         let shown = data.display();
-        if !has_format_1(data) || !data.join("node").exists() {
-            return Err(format!("{shown} is not a data directory in format 1"));
+        if !data.join("node").exists() {
+            return Err(format!("{shown} is not the data directory of a node; check the path"));
+        }
+        if !has_format_1(data) {
+            return Err(format!("{shown} has a later format than 1; start `serve` on it as it is"));
         }
         let lock = DirectoryLock::acquire_in_any_format(data, "converting")?;
         let id = identity::node_id(data)?;
@@ -93,7 +97,7 @@ impl OldNode {
         let (shown, step) = (folder.display(), "verifying segments");
         let mut progress = |done, total| progress(Progress { step, partition, done, total });
         let replica = OldReplica::open(Arc::new(Folder::existing(&folder)), self.id, &mut progress)
-            .map_err(|fault| format!("{shown}: {fault}"))?;
+            .map_err(|fault| format!("{shown}: {fault}; in a cluster, omit this directory"))?;
         if replica.is_missing() && self.data.join("begun").exists() {
             return Err(format!("the log in {shown} is missing; put it back, or omit this node"));
         }
@@ -110,6 +114,12 @@ impl Conversion {
         from: &[PathBuf],
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Conversion, String> {
+        let mut paths = BTreeSet::new();
+        if let Some(twice) =
+            from.iter().find(|it| it.canonicalize().is_ok_and(|it| !paths.insert(it)))
+        {
+            return Err(format!("{} is given twice; name each node once", twice.display()));
+        }
         let nodes: Vec<OldNode> =
             from.iter().map(|it| OldNode::open(it)).collect::<Result<_, _>>()?;
         let first = nodes.first().ok_or("a conversion needs a data directory")?;
@@ -165,9 +175,21 @@ impl Conversion {
         to: &Path,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), String> {
+        if to.join("node").exists() && !to.join("restoring").exists() {
+            return Err(format!(
+                "{} belongs to a node; name an empty folder in --to",
+                to.display()
+            ));
+        }
         let ends: Vec<_> = self.partitions.iter().map(OldPartition::last).collect();
         let purpose = format!("conversion of {} up to {ends:?}", self.nodes[0].cluster);
         let count = self.partitions.len() as u32;
+        if ![0, count].contains(&settings.partitions) {
+            let setting = settings.partitions;
+            return Err(format!(
+                "the data has {count} partitions; remove the setting of {setting}"
+            ));
+        }
         let new = NewData::resume(service.schema(), to, settings, count, Some(&purpose))?;
         for (partition, old) in (0..).zip(&self.partitions) {
             let (disk, seed) = (new.disk(partition)?, u64::from_le_bytes(identity::entropy()?));

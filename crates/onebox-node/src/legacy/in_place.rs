@@ -69,10 +69,19 @@ pub fn convert_in_place(
         if has_moved || data.join(ORIGINAL).exists() {
             return swap(data).map_err(failed).map(|()| true);
         }
+    } else if data.join(ORIGINAL).join("lock").exists() {
+        return Err(format!(
+            "a node has run in {shown}/{ORIGINAL} since the conversion, and {shown} lacks its \
+             writes; to keep them, start with --data {shown}/{ORIGINAL}; to keep {shown}, move \
+             that folder away"
+        ));
     } else if !has_format_1(data) || leftovers::set_aside(data)? {
         return Ok(false);
     }
     settings.check().map_err(|error| error.to_string())?;
+    if !settings.archive.is_empty() {
+        crate::archive::open_store(&settings.archive)?;
+    }
     if data.join(ORIGINAL).exists() {
         return Err(format!("{shown}/{ORIGINAL} exists already; move it away"));
     }

@@ -117,6 +117,8 @@ impl Replica {
         let options = StateOptions { cache_bytes, hash_seed: seed, flush_bytes_target, node };
         let (mut state, checkpoint) = State::open(Arc::clone(disk), options)?;
         let formats = formats.with_checkpoint(checkpoint.format, format_max)?;
+        // The file may have been deleted.
+        onebox_store::format_file::raise(&**disk, checkpoint.format)?;
         versions::check_active(&*service, &state)?;
         let lost = find_lost_checkpoint(disk, log_options, checkpoint.applied.index)?;
         let (applied, term) = lost.unwrap_or((checkpoint.applied.index, checkpoint.applied.term));

@@ -104,7 +104,10 @@ fn convert(
     let progress = &mut throttled(|text| drop(print(&format!("{text}\n"))));
     let conversion = Conversion::open(&from, progress)?;
     for voter in conversion.check()? {
-        print(&format!("node {voter} has no directory here; the others have all its writes\n"))?;
+        print(&format!(
+            "node {voter} has no directory here; the others have all its writes, unless they were \
+             copied before the cluster stopped\n"
+        ))?;
     }
     conversion.run(service, settings, to, progress)?;
     let to = to.display();

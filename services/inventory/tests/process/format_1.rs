@@ -52,6 +52,11 @@ fn a_result_that_has_not_replaced_the_old_files_is_discarded() {
     let node = Server::start(&data, &[]);
     let hall = node.connect().succeed(&Request::get("/v1/locations/2"));
     assert_eq!(hall["locations"][0]["name"], "Regal ü");
+
+    node.stop();
+    fs::write(data.join("format-1/lock"), "").unwrap();
+    let (code, log) = Server::spawn(&data, "127.0.0.1:0", &[]).exit();
+    assert!(code == Some(1) && log.contains("a node has run in"), "{log}");
 }
 
 #[test]

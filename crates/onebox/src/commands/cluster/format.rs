@@ -38,6 +38,13 @@ pub(super) fn run(
     let (subcommand, arguments) = arguments.subcommand().expect("clap requires a subcommand");
     let at = &admin::address(arguments.get_one::<String>("at").expect("it has a default"))?;
     let report = FormatReport::collect(schema, settings, at)?;
+    if report.partitions[0] < Format::OLDEST {
+        return Err(format!(
+            "the cluster has format {}, whose nodes cannot work with this build; stop and convert \
+             it (see docs/releases.md#convert-format-1)",
+            report.partitions[0]
+        ));
+    }
     if subcommand == "status" {
         print(&status_text(&report))?;
     } else if report.is_current() {
