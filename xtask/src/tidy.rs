@@ -1,12 +1,20 @@
-//! Text rules that neither the compiler, clippy, cargo-deny nor cargo-machete can check.
+//! Text rules that neither the compiler, clippy, cargo-deny nor cargo-machete can check, and the
+//! checksums of the files that releases have left behind.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::{fs, io};
 
 /// Folders that hold no source files.
 const SKIPPED_FOLDERS: [&str; 3] = [".git", "target", "data"];
+
+/// Has a folder for each release. Its subfolder [`FROZEN`] never changes, so the text rules do not
+/// apply there. The file [`CHECKSUMS`] beside that subfolder lists its files.
+const RELEASES: &str = "tests/released";
+const FROZEN: &str = "frozen";
+/// The output of `find frozen ! -type d | LC_ALL=C sort | xargs sha256sum`.
+const CHECKSUMS: &str = "SHA256SUMS";
 
 /// Markers of unfinished work.
 const MARKERS: [&str; 2] = ["FIXME", "TODO"];
@@ -14,11 +22,14 @@ const MARKERS: [&str; 2] = ["FIXME", "TODO"];
 /// Folders that exist on a developer's machine only.
 const MACHINE_FOLDERS: [&str; 3] = ["/home/", "/root/", "/Users/"];
 
-/// Libraries that only one module may use, and that module. deny.toml already limits each of them
-/// to one crate.
-const CONFINED_LIBRARIES: [(&str, &str); 2] = [
-    ("raft::", "crates/onebox-replica/src/consensus"),
-    ("redb::", "crates/onebox-store/src/state/checkpoint"),
+/// Libraries that only some modules may use, and these modules. deny.toml already limits each of
+/// them to one crate.
+const CONFINED_LIBRARIES: [(&str, &[&str]); 2] = [
+    ("raft::", &["crates/onebox-replica/src/consensus"]),
+    (
+        "redb::",
+        &["crates/onebox-store/src/state/checkpoint", "crates/onebox-store/src/legacy/base"],
+    ),
 ];
 
 /// Prints each finding as `file:line: problem`.
@@ -39,6 +50,15 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = if folder.is_empty() { name } else { format!("{folder}/{name}") };
         if entry.file_type()?.is_dir() {
+            if Path::new(folder).parent() == Some(Path::new(RELEASES))
+                && entry.file_name() == FROZEN
+            {
+                continue;
+            }
+            if folder == RELEASES {
+                let found = check_release(&entry.path())?.into_iter();
+                findings.extend(found.map(|finding| format!("{path}/{finding}")));
+            }
             if !SKIPPED_FOLDERS.contains(&path.as_str()) {
                 check_folder(root, &path, findings)?;
             }
@@ -63,6 +83,56 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
     Ok(())
 }
 
+/// Compares the frozen files of a release with their checksums.
+fn check_release(release: &Path) -> io::Result<Vec<String>> {
+    let (Ok(listed), true) =
+        (fs::read_to_string(release.join(CHECKSUMS)), release.join(FROZEN).is_dir())
+    else {
+        return Ok(vec![format!("{CHECKSUMS}: a release needs this file and the folder {FROZEN}")]);
+    };
+    let mut files = Vec::new();
+    list_files(release, FROZEN, &mut files)?;
+    let hash = |program: &[&str]| {
+        Command::new(program[0]).args(&program[1..]).args(&files).current_dir(release).output()
+    };
+    // macOS has only the second program.
+    let output = hash(&["sha256sum"]).or_else(|_| hash(&["shasum", "-a", "256"]));
+    let output = output.map_err(|error| io::Error::other(format!("sha256sum: {error}")))?;
+    Ok(changed_files(&listed, &String::from_utf8_lossy(&output.stdout)))
+}
+
+fn list_files(root: &Path, folder: &str, files: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(root.join(folder))? {
+        let entry = entry?;
+        let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
+        if entry.file_type()?.is_dir() { list_files(root, &path, files)? } else { files.push(path) }
+    }
+    Ok(())
+}
+
+/// Describes each difference between two outputs of `sha256sum`.
+fn changed_files(listed: &str, found: &str) -> Vec<String> {
+    let [listed, found] = [listed, found].map(|text| -> BTreeMap<&str, &str> {
+        text.lines()
+            .filter_map(|line| line.split_once("  "))
+            .map(|(sum, file)| (file, sum))
+            .collect()
+    });
+    let files: BTreeSet<&str> = listed.keys().chain(found.keys()).copied().collect();
+    let describe = |file| {
+        let change = match (listed.get(file), found.get(file)) {
+            (None, _) => "added",
+            (_, None) => "removed",
+            (old, new) if old != new => "changed",
+            _ => return None,
+        };
+        Some(format!(
+            "{file}: the file was {change}, but the files of a release never change; undo it"
+        ))
+    };
+    files.into_iter().filter_map(describe).collect()
+}
+
 /// Returns line numbers and problems. `exists` resolves a link relative to the file's folder.
 fn check_file(path: &str, text: &str, exists: impl Fn(&str) -> bool) -> Vec<(usize, String)> {
     let mut findings = Vec::new();
@@ -80,9 +150,9 @@ fn check_file(path: &str, text: &str, exists: impl Fn(&str) -> bool) -> Vec<(usi
             findings
                 .push((number, "the path exists on one machine only; use a relative one".into()));
         }
-        for (library, module) in CONFINED_LIBRARIES {
-            if is_rust && uses(line, library) && !path.starts_with(module) {
-                findings.push((number, format!("only {module}.rs may use {library}")));
+        for (library, modules) in CONFINED_LIBRARIES {
+            if is_rust && uses(line, library) && !modules.iter().any(|it| path.starts_with(it)) {
+                findings.push((number, format!("only {}.rs may use {library}", modules[0])));
             }
         }
         if path.ends_with(".md") {
@@ -131,7 +201,7 @@ fn undocumented_dependencies(manifest: &str, page: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{check_file, undocumented_dependencies};
+    use super::{changed_files, check_file, undocumented_dependencies};
 
     #[track_caller]
     fn check(path: &str, text: &str, expected: &[(usize, &str)]) {
@@ -157,6 +227,15 @@ mod tests {
     fn links_to_missing_files_are_reported() {
         let page = "[a](here.md#b) [c](https://d.e) [f](#g)\n[h](gone.md)\n```\n[i](code)\n```\n";
         check("a.md", page, &[(2, "gone.md")]);
+    }
+
+    #[test]
+    fn a_changed_an_added_and_a_removed_frozen_file_are_reported() {
+        let findings = changed_files("1  a\n2  b\n3  c\n", "4  d\n1  a\n5  b\n");
+        let starts: Vec<&str> = findings.iter().filter_map(|it| it.split(',').next()).collect();
+        let expected =
+            ["b: the file was changed", "c: the file was removed", "d: the file was added"];
+        assert_eq!(starts, expected);
     }
 
     #[test]
