@@ -1,0 +1,244 @@
+// The client of library.v1.Library, generated from its schema. Do not edit: run the command again.
+//
+//   import { LibraryClient } from "./library.mjs";
+//   const client = new LibraryClient({ urls: ["http://127.0.0.1:8080"] });
+
+// For each method: HTTP method, path, whether the fields are sent in a body, whether it only reads,
+// and its name in the schema.
+const METHODS = {
+  addBook: ["POST", "/v1/books", true, false, "AddBook"],
+  rename: ["PATCH", "/v1/books/{book}", true, false, "Rename"],
+  listBooks: ["GET", "/v1/books", false, true, "ListBooks"],
+  donate: ["POST", "/v1/donations", true, false, "Donate"],
+  lend: ["POST", "/v1/books/{book}:lend", true, false, "Lend"],
+  giveBack: ["DELETE", "/v1/loans/{book}", false, false, "GiveBack"],
+  listLoans: ["GET", "/v1/loans", false, true, "ListLoans"],
+  setRule: ["PUT", "/v1/rule", true, false, "SetRule"],
+  fine: ["POST", "/v1/loans/{book}:fine", false, false, "Fine"],
+  audit: ["POST", "/v1/audits", true, false, "Audit"],
+  getSummary: ["GET", "/v1/summary", false, true, "GetSummary"],
+  enroll: ["POST", "/v1/members", true, false, "Enroll"],
+  visit: ["POST", "/v1/visits", true, false, "Visit"],
+  quote: ["GET", "/v1/isbns/{isbn}/fee", false, true, "Quote"],
+  engrave: ["PUT", "/v1/motto", true, false, "Engrave"],
+};
+
+const BACKOFF_MS = 25;
+const BACKOFF_MS_MAX = 1000;
+const ATTEMPT_MS_MAX = 10000;
+// Overlapping writes travel in batches. A larger call is a plain request.
+const BATCHES_MAX = 2;
+const BATCH_CALLS_MAX = 1000;
+const BATCH_LINE_CHARS_MAX = 4096;
+
+/** The service refused the request, or the request is invalid. It had no effect. */
+export class Refused extends Error {
+  constructor(problem) {
+    super(problem.detail);
+    this.name = "Refused";
+    this.code = problem.code;
+    this.refusal = problem.refusal;
+    this.field = problem.field;
+  }
+}
+
+/** No node answered in time. A change may have taken effect: repeat it with the same `key`. */
+export class Unavailable extends Error {
+  constructor(message, key) {
+    super(message);
+    this.name = "Unavailable";
+    this.key = key;
+  }
+}
+
+export class LibraryClient {
+  #urls;
+  #options;
+  #node = 0;
+  #position;
+  #writes = 0;
+  #batches = 0;
+  #waiting = new Set();
+  #hasStreams = true;
+
+  constructor(options = {}) {
+    const urls = [options.urls ?? globalThis.location?.origin ?? "http://127.0.0.1:8080"].flat();
+    this.#urls = urls.map((url) => String(url).replace(/\/$/, ""));
+    this.#options = { timeoutMs: 30000, reads: "latest", ...options };
+  }
+
+  addBook(request, options) { return this.#call("addBook", request, options); }
+  rename(request, options) { return this.#call("rename", request, options); }
+  listBooks(request, options) { return this.#call("listBooks", request, options); }
+  donate(request, options) { return this.#call("donate", request, options); }
+  lend(request, options) { return this.#call("lend", request, options); }
+  giveBack(request, options) { return this.#call("giveBack", request, options); }
+  listLoans(request, options) { return this.#call("listLoans", request, options); }
+  setRule(request, options) { return this.#call("setRule", request, options); }
+  fine(request, options) { return this.#call("fine", request, options); }
+  audit(request, options) { return this.#call("audit", request, options); }
+  getSummary(request, options) { return this.#call("getSummary", request, options); }
+  enroll(request, options) { return this.#call("enroll", request, options); }
+  visit(request, options) { return this.#call("visit", request, options); }
+  quote(request, options) { return this.#call("quote", request, options); }
+  engrave(request, options) { return this.#call("engrave", request, options); }
+
+  async #call(name, request = {}, { signal, key = randomKey(), timeoutMs = this.#options.timeoutMs } = {}) {
+    const [, , , isRead, method] = METHODS[name];
+    const options = { signal, key, timeoutMs, end: Date.now() + timeoutMs };
+    if (isRead) return this.#send(name, request, options);
+    signal?.throwIfAborted();
+    try {
+      if (this.#writes++ > 0 && this.#hasStreams) {
+        const line = toJson({ method, request, idempotencyKey: key });
+        const answer = await this.#enqueue(line, options);
+        if (answer?.response) {
+          this.#position = answer.position;
+          return answer.response;
+        }
+        if (answer?.error?.refusal) throw new Refused(answer.error);
+        // The caller may have changed its object meanwhile.
+        request = JSON.parse(line).request;
+      }
+      // The key makes it safe to repeat a call that a batch did not complete.
+      return await this.#send(name, request, options);
+    } finally {
+      this.#writes--;
+    }
+  }
+
+  // Resolves to the line of the response, or to undefined if there is none in time.
+  #enqueue(line, { signal, timeoutMs }) {
+    if (line.length > BATCH_LINE_CHARS_MAX) return undefined;
+    return new Promise((resolve) => {
+      const giveUp = () => call.finish();
+      const timer = setTimeout(giveUp, timeoutMs);
+      const finish = (answer) => {
+        this.#waiting.delete(call);
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", giveUp);
+        resolve(answer);
+      };
+      const call = { line, finish };
+      signal?.addEventListener("abort", giveUp);
+      this.#waiting.add(call);
+      queueMicrotask(() => this.#sendWaiting());
+    });
+  }
+
+  async #sendWaiting() {
+    while (this.#waiting.size && this.#batches < BATCHES_MAX) {
+      const calls = [];
+      for (const call of this.#waiting) {
+        this.#waiting.delete(call);
+        if (calls.push(call) === BATCH_CALLS_MAX) break;
+      }
+      this.#batches++;
+      const answers = await this.#sendBatch(calls).catch(() => []);
+      this.#batches--;
+      calls.forEach((call, index) => call.finish(answers[index]));
+    }
+  }
+
+  async #sendBatch(calls) {
+    const url = `${this.#urls[this.#node % this.#urls.length]}/onebox/v1/calls`;
+    const response = await (this.#options.fetch ?? fetch)(url, {
+      method: "POST",
+      headers: { ...this.#headers(ATTEMPT_MS_MAX), "Content-Type": "application/x-ndjson" },
+      body: calls.map((call) => call.line).join("\n"),
+      signal: AbortSignal.timeout(ATTEMPT_MS_MAX + 500),
+    });
+    // A proxy, or a port of several services, may not have the route.
+    if (response.status === 404) this.#hasStreams = false;
+    const text = await response.text();
+    return response.ok ? text.trim().split("\n").map((line) => JSON.parse(line)) : [];
+  }
+
+  #headers(leftMs) {
+    const headers = { "Onebox-Timeout": `${Math.ceil(Math.min(leftMs, ATTEMPT_MS_MAX))}ms` };
+    if (this.#options.token) headers["Authorization"] = `Bearer ${this.#options.token}`;
+    if (this.#options.tenant) headers["Onebox-Tenant"] = this.#options.tenant;
+    return headers;
+  }
+
+  async #send(name, request, { signal, key, timeoutMs, end }) {
+    const [verb, template, hasBody, isRead] = METHODS[name];
+    const fields = { ...request };
+    let path = template.replace(/\{(\w+)\}/g, (_, field) => {
+      const value = fields[field];
+      delete fields[field];
+      return encodeURIComponent(value);
+    });
+    let body;
+    if (hasBody) {
+      body = toJson(fields);
+    } else {
+      const given = Object.entries(fields).filter(([, value]) => value !== undefined);
+      const text = (value) => (value instanceof Date ? value.toISOString() : String(value));
+      if (given.length) path += `?${new URLSearchParams(given.map(([field, value]) => [field, text(value)]))}`;
+    }
+
+    let problem = "";
+    for (let attempt = 0; ; attempt++) {
+      signal?.throwIfAborted();
+      const left = end - Date.now();
+      if (left <= 0) throw new Unavailable(`no node answered ${name} within ${timeoutMs} ms: ${problem}`, key);
+      const headers = this.#headers(left);
+      if (hasBody) headers["Content-Type"] = "application/json";
+      if (!isRead) headers["Idempotency-Key"] = key;
+      else if (this.#options.reads === "any") headers["Onebox-Read"] = "stale";
+      else if (this.#options.reads === "own" && this.#position) headers["Onebox-Read"] = `at-least ${this.#position}`;
+
+      let wait = Math.min(BACKOFF_MS * 2 ** attempt, BACKOFF_MS_MAX) * (0.5 + Math.random());
+      const stop = new AbortController();
+      const abort = () => stop.abort(signal.reason);
+      signal?.addEventListener("abort", abort, { once: true });
+      const timer = setTimeout(() => stop.abort(), Math.min(left, ATTEMPT_MS_MAX) + 500);
+      try {
+        const url = this.#urls[this.#node % this.#urls.length] + path;
+        const response = await (this.#options.fetch ?? fetch)(url, { method: verb, headers, body, signal: stop.signal });
+        const text = await response.text();
+        if (response.ok) {
+          this.#position = response.headers.get("Onebox-Position") ?? this.#position;
+          return JSON.parse(text);
+        }
+        const answer = parseProblem(text, response.status);
+        problem = answer.detail;
+        if (response.status === 400 && headers["Onebox-Read"]?.startsWith("at-least")) {
+          // After a restore of the service, positions from before it can be invalid.
+          this.#position = undefined;
+          continue;
+        }
+        const retryAfter = response.status === 429 && Number(response.headers.get("Retry-After"));
+        if (retryAfter) wait = retryAfter * 1000;
+        else if (response.status <= 501) throw new Refused(answer);
+      } catch (error) {
+        if (error instanceof Refused) throw error;
+        signal?.throwIfAborted();
+        problem = error.message;
+      } finally {
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", abort);
+      }
+      this.#node++;
+      await new Promise((resolve) => setTimeout(resolve, Math.min(wait, Math.max(end - Date.now(), 0))));
+    }
+  }
+}
+
+function toJson(fields) {
+  return JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? value.toString() : value));
+}
+
+function parseProblem(text, status) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return { detail: text || `HTTP status ${status}`, code: "UNKNOWN" };
+  }
+}
+
+function randomKey() {
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}

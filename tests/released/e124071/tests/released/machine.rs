@@ -1,0 +1,245 @@
+//! Runs the frozen service in a temporary folder. Each process ends with its test.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{self, Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::http::Client;
+
+/// The frozen service, compiled with this build of onebox.
+pub(crate) const THIS_BUILD: &str = env!("CARGO_BIN_EXE_library-e124071");
+/// The time limit for every wait. It is long enough for a busy machine.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Returns the path of a frozen file.
+pub(crate) fn frozen(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("frozen").join(name)
+}
+
+/// Returns the lines of a frozen list, without its comments.
+pub(crate) fn list(name: &str) -> Vec<String> {
+    let text = fs::read_to_string(frozen("lists").join(name)).expect("the list exists");
+    text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
+}
+
+/// Fails with each part of the release that this build lacks.
+#[track_caller]
+pub(crate) fn assert_nothing_is_gone(gone: &[String]) {
+    assert!(gone.is_empty(), "this build breaks programs of e124071:\n  {}", gone.join("\n  "));
+}
+
+/// Reports that a test cannot run. That is a failure on CI, where nobody would read the report.
+pub(crate) fn skip(reason: &str) {
+    let is_ci = env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false"));
+    assert!(!is_ci, "{reason}");
+    // The test harness would hide the output of `eprintln!`.
+    let _ = writeln!(io::stderr(), "SKIPPED: {reason}");
+}
+
+/// Repeats an attempt until it succeeds. Panics with the last error after the time limit.
+#[track_caller]
+pub(crate) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let started = Instant::now();
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(error) if started.elapsed() > WAIT_MAX => panic!("after {WAIT_MAX:?}: {error}"),
+            Err(_) => thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+/// Returns a free address for a process whose address must be known before it starts. The system
+/// assigns no port below 32768 by itself, so the port stays free.
+pub(crate) fn free_address() -> SocketAddr {
+    static USED: AtomicU32 = AtomicU32::new(0);
+    eventually(|| {
+        let offset = (process::id() % 100 * 40 + USED.fetch_add(1, Ordering::Relaxed)) % 4_000;
+        let listener = TcpListener::bind(("127.0.0.1", 25_000 + offset as u16));
+        listener.and_then(|listener| listener.local_addr()).map_err(|error| error.to_string())
+    })
+}
+
+/// A temporary folder, and the binary and the environment of the processes that run in it.
+pub(crate) struct Machine {
+    folder: TempDir,
+    pub(crate) binary: PathBuf,
+    variables: BTreeMap<String, String>,
+    started: Cell<u32>,
+}
+
+impl Machine {
+    pub(crate) fn new() -> Machine {
+        let folder = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("the folder is writable");
+        let (variables, started) = Default::default();
+        let mut machine = Machine { folder, binary: THIS_BUILD.into(), variables, started };
+        machine.set("ONEBOX_LISTEN", "127.0.0.1:0");
+        machine.set("ONEBOX_LOG_FORMAT", "json");
+        machine
+    }
+
+    /// Creates a machine with the files of a fixture. They belong to the user who runs the test.
+    pub(crate) fn with_fixture(name: &str) -> Machine {
+        let machine = Machine::new();
+        let mut tar = Command::new("tar");
+        tar.args(["--no-same-owner", "-xzf"]).arg(frozen(&format!("fixtures/{name}.tar.gz")));
+        output_of(tar.current_dir(machine.path("")))
+            .unwrap_or_else(|error| panic!("cannot unpack the fixture {name}: {error}"));
+        machine
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+    }
+
+    pub(crate) fn read_json(&self, name: &str) -> Value {
+        serde_json::from_str(&self.read(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+    }
+
+    /// Sets an environment variable of all later processes.
+    pub(crate) fn set(&mut self, name: &str, value: &str) {
+        self.variables.insert(name.to_owned(), value.to_owned());
+    }
+
+    /// Returns a command whose arguments are the words of `line`. `ARCHIVE` stands for the URL of
+    /// the folder `archive`.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(&self.binary);
+        let archive = format!("file://{}", self.path("archive").display());
+        let expand = |word: &str| if word == "ARCHIVE" { archive.clone() } else { word.to_owned() };
+        command.args(line.split_whitespace().map(expand)).current_dir(self.path(""));
+        command.env_clear().envs(self.variables.iter().map(|(name, value)| (name, expand(value))));
+        command
+    }
+
+    /// Runs a command to its end. Returns its output, or all its output as the error.
+    pub(crate) fn try_run(&self, line: &str) -> Result<String, String> {
+        output_of(&mut self.command(line))
+    }
+
+    #[track_caller]
+    pub(crate) fn run(&self, line: &str) -> String {
+        match self.try_run(line) {
+            Ok(output) => output,
+            Err(error) => panic!("`{line}` has failed: {error}"),
+        }
+    }
+
+    /// Starts a process without waiting.
+    pub(crate) fn start(&self, line: &str) -> Process {
+        let log = self.path(&format!("{}.log", self.started.replace(self.started.get() + 1)));
+        let file = File::create(&log).expect("the folder is writable");
+        let mut command = self.command(line);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file);
+        let token = self.variables.get("ONEBOX_TOKEN").cloned();
+        Process { child: command.spawn().expect("the binary exists"), log, token }
+    }
+
+    /// Starts a server, and waits until it is ready.
+    pub(crate) fn serve(&self, line: &str) -> Process {
+        let mut server = self.start(line);
+        server.await_ready();
+        server
+    }
+}
+
+/// Runs a command to its end. Returns its output, or all its output as the error.
+pub(crate) fn output_of(command: &mut Command) -> Result<String, String> {
+    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    let [out, errors] =
+        [output.stdout, output.stderr].map(|it| String::from_utf8_lossy(&it).into());
+    if output.status.success() { Ok(out) } else { Err(errors + &out[..]) }
+}
+
+/// A running process, whose log is a file.
+pub(crate) struct Process {
+    child: Child,
+    log: PathBuf,
+    token: Option<String>,
+}
+
+impl Process {
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    /// Returns the address for clients, which changes when the process restarts by itself.
+    fn find_address(&self) -> Result<SocketAddr, String> {
+        let log = self.log();
+        let address = |line: &str| {
+            let line: Value = serde_json::from_str(line).ok()?;
+            line["message"].as_str().filter(|message| message.starts_with("serving"))?;
+            let (_, port) = line["address"].as_str()?.rsplit_once(':')?;
+            Some(SocketAddr::from(([127, 0, 0, 1], port.parse().ok()?)))
+        };
+        log.lines().rev().find_map(address).ok_or_else(|| "the log has no address".to_owned())
+    }
+
+    /// Waits until the process listens.
+    pub(crate) fn await_address(&mut self) -> SocketAddr {
+        eventually(|| {
+            assert!(self.is_running(), "the process has ended");
+            self.find_address()
+        })
+    }
+
+    pub(crate) fn await_ready(&mut self) {
+        eventually(|| {
+            self.await_address();
+            self.client().try_get("/health/ready")
+        });
+    }
+
+    pub(crate) fn is_running(&mut self) -> bool {
+        self.child.try_wait().expect("the process is a child").is_none()
+    }
+
+    /// Returns a client for the tenant `default`, with the token of the machine.
+    pub(crate) fn client(&self) -> Client {
+        let client = Client::new(self.find_address().expect("the process listens"));
+        match &self.token {
+            Some(token) => client.with("Authorization", &format!("Bearer {token}")),
+            None => client,
+        }
+    }
+
+    /// Sends SIGTERM, and checks that the process ends without an error.
+    pub(crate) fn stop(self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).expect("the process is a child");
+        self.await_end().unwrap_or_else(|log| panic!("the process has failed:\n{log}"));
+    }
+
+    /// Waits until the process ends. Returns its log as the error if it has failed.
+    pub(crate) fn await_end(mut self) -> Result<(), String> {
+        eventually(|| if self.is_running() { Err("the process runs".to_owned()) } else { Ok(()) });
+        let status = self.child.wait().expect("the process is a child");
+        if status.success() { Ok(()) } else { Err(self.log()) }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // An error means that the process has ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if thread::panicking() {
+            eprintln!("log of a process of the failed test:\n{}", self.log());
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! Checks that the data and the programs of the release e124071 work with this build.
+//!
+//! The folder `frozen` has everything that the release wrote or ran. These tests may change, but
+//! each must keep checking its part of that folder. They use this build as a user does: as a process.
+
+mod answers;
+mod commands;
+mod copies;
+mod data_directories;
+mod format_3;
+mod http;
+mod library;
+mod machine;
+mod metrics;
+mod programs;
+mod real_release;
+mod routes;
+mod stored_bytes;
