@@ -108,6 +108,10 @@ fn continue_partitions(format: Format) {
         format_3::check_folder(&machine.path("mirror"));
         format_3::check_folder(&machine.path("site"));
         format_3::check_archive(&machine.path("archive"));
+    } else {
+        // A later build needs this file to refuse a directory before it writes anything.
+        machine.run("restore --from ARCHIVE --data restored");
+        assert!(machine.path("restored/partition-0/format").exists());
     }
 }
 
