@@ -148,6 +148,7 @@ fn check_place(place: &str, key: impl ToString, bytes: &[u8]) -> Result<(), Stri
         length if length.parse::<usize>().is_ok() => {
             Err(format!("{place} {key} has {} bytes instead of {length}", bytes.len()))
         }
+        message if key == "-" => check_message(message, bytes),
         message => check_message(message, bytes).map_err(|why| format!("in {place} {key}, {why}")),
     }
 }
