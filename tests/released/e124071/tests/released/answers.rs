@@ -7,6 +7,10 @@ use serde_json::Value;
 use crate::http::Client;
 use crate::machine::{Machine, eventually};
 
+/// The fields that change without a request. Each start extends the log, which moves `next` and the
+/// positions in `sources`. A delivery has an `error` while the other service is starting.
+const CHANGING: [&str; 3] = ["next", "sources", "error"];
+
 /// The relation between the node that responds now and the one that wrote the fixture.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -95,9 +99,8 @@ pub(crate) fn compare(recorded: &Value, found: &Value, origin: Origin) -> Result
         compare(recorded, found, origin).map_err(|rest| format!("/{}{rest}", step.to_string()))
     };
     match (recorded, found) {
-        // `next` names the end of the log, which each start extends.
         (Value::Object(fields), Value::Object(_)) => {
-            let mut compared = fields.iter().filter(|(name, _)| *name != "next");
+            let mut compared = fields.iter().filter(|(name, _)| !CHANGING.contains(&&name[..]));
             compared.try_for_each(|(name, value)| below(name, value, &found[name]))
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {

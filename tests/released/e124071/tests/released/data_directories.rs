@@ -177,8 +177,10 @@ fn continue_town(format: Format) {
     machine.set("PROGRAM", "town");
     let node = machine.serve("serve");
     if format == Format::Activated {
-        machine.run("library cluster format activate --at data/library");
-        machine.run("billing cluster format activate --at data/billing");
+        for name in ["library", "billing"] {
+            let line = format!("{name} cluster format activate --at data/{name}");
+            eventually(|| machine.try_run(&line));
+        }
     }
     compare_answers(&machine, &node.client(), Origin::Same);
     let billing = node.client().with("Host", "billing.localhost");

@@ -1,7 +1,7 @@
 //! Checks that the data and the programs of the release e124071 work with this build.
 //!
 //! The folder `frozen` has everything that the release wrote or ran. These tests may change, but
-//! each must keep checking its part of that folder. They use this build as a user does: as a process.
+//! each must keep checking its part of that folder.
 
 mod answers;
 mod commands;
