@@ -66,7 +66,7 @@ impl Base {
     /// The fault of `each`, or a row is corrupt.
     pub fn scan(
         &self,
-        each: &mut dyn FnMut(&[u8], &[u8]) -> Result<(), Fault>,
+        each: &mut impl FnMut(&[u8], &[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         run_redb(|| {
             for row in self.database.begin_read()?.open_table(ROWS)?.iter()? {
