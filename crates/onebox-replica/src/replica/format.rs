@@ -138,7 +138,9 @@ impl Replica {
         let active = format::active(&self.view)?;
         if active > self.formats.active {
             self.formats.active = active;
-            self.executor.state.request_flush();
+            if active > self.formats.first {
+                self.executor.state.request_flush();
+            }
             self.effects.notices.push(Notice::FormatActivated(active));
         }
         Ok(())
