@@ -21,6 +21,9 @@ fn a_new_project_resolves_with_the_tested_versions() {
     assert!(output.status.success(), "{output:?}");
     let project = folder.path().join("parcel_lockers");
     assert!(project.join("parcel_lockers.proto").exists());
+    if !env!("CARGO_MANIFEST_DIR").ends_with("/crates/onebox-cli") {
+        return eprintln!("skipped the resolution: outside the repository, it needs the registry");
+    }
     // Adds the project to the copied Cargo.lock, without other changes.
     let update = Command::new(env!("CARGO"))
         .args(["update", "--workspace", "--offline"])
