@@ -17,7 +17,7 @@ use crate::commands::simulate::NewWorkload;
 use crate::commands::spec_service::SpecService;
 use crate::functions::{self, Compilation};
 use crate::web::WebFile;
-use crate::{Load, commands, legacy, logging};
+use crate::{Load, commands, legacy, logging, this_program};
 
 /// The width of the list of settings, for a terminal of 80 columns.
 const SETTINGS_COLUMNS: usize = 76;
@@ -78,6 +78,7 @@ impl Binary {
 
     /// Like [`Binary::run`]. `workload` replaces the workload of the binary.
     pub(crate) fn run_with(self, workload: Option<&NewWorkload<'_>>) -> ExitCode {
+        this_program::restore_name();
         let matches = command(self.service.schema().name).get_matches();
         run(self, workload, &matches, &|settings| Ok(settings))
     }
@@ -96,7 +97,7 @@ pub(crate) fn run(
     let with_settings =
         |run: &dyn Fn(&Settings) -> Result<ExitCode, String>| run(&adapt(read_settings(None)?)?);
     match matches.subcommand() {
-        Some(("serve", arguments)) => serve(service, web, arguments, adapt),
+        Some(("serve", arguments)) => exit_code(name, Ok(serve(service, web, arguments, adapt))),
         Some(("gateway", arguments)) => exit_code(name, gateway(&service, web, arguments, adapt)),
         Some(("cluster", arguments)) => exit_code(
             name,
@@ -344,10 +345,12 @@ pub(crate) fn version() -> &'static str {
 
 /// Returns the exit code of a subcommand, after printing its error.
 pub(crate) fn exit_code(name: &str, result: Result<ExitCode, String>) -> ExitCode {
-    result.unwrap_or_else(|error| {
-        eprintln!("{name}: {error}");
+    let code = result.unwrap_or_else(|error| {
+        logging::print_error(&format!("{name}: {error}"));
         ExitCode::FAILURE
-    })
+    });
+    logging::flush();
+    code
 }
 
 /// Lists every setting with its default and its purpose.
@@ -456,12 +459,8 @@ pub(crate) fn end(result: Result<Exit, StartError>) -> ExitCode {
 /// Replaces this process by a new one with the same arguments and process id, so that a supervisor
 /// sees no restart.
 fn restart() -> ExitCode {
-    let mut arguments = std::env::args_os();
-    let this = std::env::current_exe()
-        .ok()
-        .or_else(|| arguments.next().map(PathBuf::from))
-        .unwrap_or_default();
-    let error = std::process::Command::new(this).args(std::env::args_os().skip(1)).exec();
+    logging::flush();
+    let error = this_program::command().args(std::env::args_os().skip(1)).exec();
     failed(format!("cannot restart: {error}. Start the node again; no acknowledged write is lost"))
 }
 

@@ -38,6 +38,7 @@ mod rules;
 mod scenario;
 mod services;
 mod testing;
+mod this_program;
 mod web;
 
 /// Everything that a feature, a query or an `apply` needs: `use onebox::prelude::*;`

@@ -1,11 +1,19 @@
 //! Sets up logging to standard error: text on a terminal, JSON otherwise.
 
-use std::io::IsTerminal;
+mod output;
+
+use std::io::{IsTerminal, Write};
+use std::sync::{Arc, OnceLock};
 
 use onebox_node::{LogFormat, Settings};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+
+use self::output::Output;
+
+/// Set once this process logs.
+static OUTPUT: OnceLock<Arc<Output>> = OnceLock::new();
 
 /// Starts logging to standard error.
 ///
@@ -21,9 +29,12 @@ pub(crate) fn start(settings: &Settings) -> Result<(), String> {
         LogFormat::Text => true,
         LogFormat::Json => false,
     };
+    let report = |lines| tracing::warn!(lines, "log lines were dropped: standard error has failed");
+    let output = Output::start(std::io::stderr(), report)
+        .map_err(|error| format!("cannot start the thread of the log: {error}"))?;
     let builder = tracing_subscriber::fmt()
         .with_max_level(LevelFilter::TRACE)
-        .with_writer(std::io::stderr)
+        .with_writer(Arc::clone(OUTPUT.get_or_init(|| output)))
         .with_target(false);
     let started = if text {
         builder.with_ansi(std::io::stderr().is_terminal()).finish().with(levels).try_init()
@@ -37,11 +48,29 @@ pub(crate) fn start(settings: &Settings) -> Result<(), String> {
     Ok(())
 }
 
+/// Gives the log a moment to reach standard error. Call it before the process ends.
+pub(crate) fn flush() {
+    OUTPUT.get().into_iter().for_each(|output| output.wait());
+}
+
+/// Prints a line to standard error, after the log. Never fails, and never blocks a node.
+pub(crate) fn print_error(line: &str) {
+    let line = format!("{line}\n");
+    match OUTPUT.get() {
+        Some(output) => output.push(line.as_bytes()),
+        None => drop(std::io::stderr().write_all(line.as_bytes())),
+    }
+}
+
 /// Logs each panic with its source location, which the response to the request does not contain.
 fn log_panics() {
     std::panic::set_hook(Box::new(|info| {
         let location = info.location().map_or_else(String::new, ToString::to_string);
         let message = info.payload_as_str().unwrap_or("no message");
-        tracing::error!(location, thread = std::thread::current().name(), "panic: {message}");
+        let thread = std::thread::current();
+        tracing::error!(location, thread = thread.name(), "panic: {message}");
+        if thread.name() == Some("main") {
+            flush();
+        }
     }));
 }

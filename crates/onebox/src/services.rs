@@ -49,6 +49,7 @@ impl Services {
     /// Parses the command line. `serve` runs all services, and `NAME COMMAND` a command of one
     /// service.
     pub fn run(mut self) -> ExitCode {
+        crate::this_program::restore_name();
         let names = self.services.iter().map(|binary| binary.service.schema().name);
         let command = Command::new(self.name)
             .about("Runs, tests and operates several services")

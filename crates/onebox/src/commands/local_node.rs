@@ -72,9 +72,7 @@ impl LocalNode {
     /// Returns a description if the program cannot be started.
     pub(crate) fn spawn(&self, adapt: impl FnOnce(&mut Command)) -> Result<Child, String> {
         let name = self.name();
-        let program = std::env::current_exe()
-            .map_err(|error| format!("cannot find this program: {error}"))?;
-        let mut command = Command::new(program);
+        let mut command = crate::this_program::command();
         // In a group of its own, the node does not receive Ctrl-C. The parent process stops it.
         command
             .process_group(0)

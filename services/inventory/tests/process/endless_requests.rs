@@ -1,6 +1,8 @@
 //! A request whose code never ends stops at most one node, and only until that node has restarted.
 
+use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::json;
 
@@ -25,7 +27,11 @@ pub(crate) fn add_product(name: &str) -> Request {
 }
 
 fn start(data: &Path, settings: &[(&str, &str)]) -> Server {
-    let mut command = command_of(&[], ENDLESS_SERVICE, settings);
+    start_binary(ENDLESS_SERVICE, data, settings)
+}
+
+fn start_binary(binary: &str, data: &Path, settings: &[(&str, &str)]) -> Server {
+    let mut command = command_of(&[], binary, settings);
     command.arg("serve").arg("--data").arg(data).args(["--listen", "127.0.0.1:0"]);
     Server::run(command)
 }
@@ -46,12 +52,19 @@ pub(crate) fn await_restart(server: &Server) {
 fn a_single_node_restarts_once_because_of_an_endless_request() {
     let _turn = turn();
     let folder = TestFolder::new("endless-single");
-    let server = start(&folder.join("data"), &[]);
+    let binary = folder.join("service");
+    // A copy by this process could leave a writable descriptor in the child of another test.
+    let copied = Command::new("cp").arg(ENDLESS_SERVICE).arg(&binary).status();
+    assert!(copied.is_ok_and(|status| status.success()));
+    let server = start_binary(&binary.to_string_lossy(), &folder.join("data"), &[]);
     await_condition("the node is ready", || server.await_address().is_some() && server.is_ready());
+    // A deployment replaces the file while the node runs.
+    fs::remove_file(&binary).and_then(|()| fs::write(&binary, "")).expect("the disk works");
     create_tenant(&mut server.connect());
     // The response may be an error, or the connection may end with the process.
     let _ = server.connect().send(&add_product("endless"));
     await_restart(&server);
+    assert_eq!(fs::read_to_string(format!("/proc/{}/comm", server.pid())).unwrap(), "service\n");
     let reply = server.connect().request(&add_product("endless"));
     assert!(reply.to_string().contains(REFUSED), "{reply}");
     server.connect().succeed(&add_product("chair"));

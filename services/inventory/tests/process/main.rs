@@ -35,6 +35,7 @@ mod invalid_requests;
 mod join;
 mod kill;
 mod load;
+mod log_output;
 mod logins;
 mod memory_quorum;
 mod messages;
