@@ -464,6 +464,8 @@ pub(crate) async fn find_tenant(
             mover::command(partitions, Step::Status, tenant, 0).await?;
             return Err(residences::lagging());
         }
+        // The id may be from a cache, which an erasure does not clear.
+        handle.check_not_erased(tenant)?;
         Ok((handle, id?))
     };
     redirects::follow(partitions, tenant, FIND_TIME_MAX, find).await

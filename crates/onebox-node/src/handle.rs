@@ -908,6 +908,13 @@ impl PartitionHandle {
         LogIndex(self.published.load(Ordering::Acquire))
     }
 
+    /// Fails if the state that readers see has erased a tenant.
+    pub(crate) fn check_not_erased(&self, tenant: &str) -> Result<(), Refusal> {
+        let Some(view) = self.published_view() else { return Ok(()) };
+        let erased = onebox_replica::erasure::refusal(&view, tenant);
+        erased.map_err(crate::event_feed::unreadable)?.map_or(Ok(()), Err)
+    }
+
     fn position_or_published(&self, at: LogIndex) -> LogIndex {
         if at == LogIndex(0) { self.published() } else { at }
     }

@@ -231,3 +231,37 @@ fn without_encryption_the_files_keep_the_data_of_a_deleted_tenant() {
     check_erased(&server);
     assert_eq!(count(&all_files(&site.0.join("a")), "acme"), 100);
 }
+
+#[test]
+fn no_route_serves_an_erased_tenant() {
+    let (_turn, site) = (turn(), Site::new("erased-routes"));
+    let server = site.serve("a", "--data a");
+    let record = || Request::post("/onebox/v1/admin/recording", &json!({}));
+    server.connect().succeed(&record());
+    plant(&server, "acme");
+    let write = server.connect().request(&add("acme", &secrets("acme").next().unwrap()).keyed("k"));
+    let index = server.connect().succeed(&Request::get("/"));
+    let methods = index["methods"].as_array().unwrap().iter().map(|method| &method["routes"]);
+    let routes = methods.chain([&index["platform"]]).flat_map(|routes| routes.as_array().unwrap());
+    let mut paths = Vec::from_iter(routes.filter_map(|it| it.as_str()?.strip_prefix("GET ")));
+    let reads = ["changes", "rows?table=products", "timers", "batch", "move?tenant=acme"];
+    let reads = reads.map(|read| format!("/onebox/v1/admin/{read}"));
+    paths.extend(reads.iter().map(String::as_str));
+    let get = |path: &str| {
+        let path = path.replace("{id}", crate::headers::request_id(&write));
+        let path = path.split('/').map(|it| if it.starts_with('{') { "0" } else { it });
+        let request = Request::get(Vec::from_iter(path).join("/")).with("Onebox-Tenant", "acme");
+        server.connect().request(&request).to_string()
+    };
+    await_condition("the changes are recorded", || count(&get(&reads[0]), "acme") > 0);
+    assert!(paths.iter().filter(|path| count(&get(path), "acme") > 0).count() >= 3);
+
+    site.run("a", "tenant erase acme --at a --yes").unwrap();
+    server.connect().succeed(&record());
+    for path in paths {
+        let reply = get(path);
+        assert_eq!(count(&reply, "acme"), 0, "{path}: {reply}");
+        let is_of_tenant = path.starts_with("/v1/") || reads.iter().any(|read| read == path);
+        assert!(!is_of_tenant || reply.contains("was erased"), "{path}: {reply}");
+    }
+}
