@@ -12,7 +12,7 @@ use std::time::Duration;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
-use onebox_replica::{PeerMessage, absent_tenant, erasure, tenant};
+use onebox_replica::{PeerMessage, absent_tenant, tenant, timeline};
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
@@ -40,6 +40,9 @@ const READ_TIME_MAX: Duration = Duration::from_secs(5);
 const CACHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The time after which a search without a result returns how far it came.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
+/// The time for which a read at the end of the log waits for this node to become ready. An election
+/// then interrupts no stream.
+const UNREADY_TIME_MAX: Duration = Duration::from_secs(2);
 /// The number of tenants whose ids are in memory.
 pub(crate) const TENANTS_CACHED_MAX: usize = 100_000;
 /// The number of tenants whose ids one tick reads from the state. Each read may need the disk.
@@ -201,7 +204,7 @@ impl EventFeed {
     /// Returns the next events of a tenant. Waits if there are none yet.
     ///
     /// # Errors
-    /// This node does not have all entries.
+    /// This node does not have all entries, or may lack the newest ones.
     pub(crate) async fn read(
         &self,
         handle: &PartitionHandle,
@@ -213,32 +216,40 @@ impl EventFeed {
         let first_page_until = Instant::now() + SEARCH_TIME_MAX;
         let search_until = first_page_until.max(read.wait_until);
         let (mut events, mut bytes) = (Vec::new(), 0);
-        let mut committed = LogIndex(0);
+        let (mut committed, may_wait) = (LogIndex(0), read.wait_until > Instant::now());
         loop {
             changes.mark_unchanged();
             if handle.is_stopping() {
                 return Err(stopping());
             }
-            if let Some(view) = handle.published_view()
-                && let Some(erased) = erasure::refusal(&view, read.subject).map_err(unreadable)?
-            {
-                return Err(erased);
-            }
+            handle.check_not_erased(read.subject)?;
             // Under load, the log grows during each read. A page with events does not wait for more.
             if events.is_empty() {
                 committed = read.last.unwrap_or_else(|| handle.published());
             }
             let is_at_end = next.entry > committed;
             if is_at_end && events.is_empty() && read.last.is_none() {
-                let changed = tokio::time::timeout_at(read.wait_until, changes.changed());
-                if matches!(changed.await, Ok(Ok(()))) {
+                let until = read.wait_until.min(Instant::now() + UNREADY_TIME_MAX);
+                let changed = tokio::time::timeout_at(until, changes.changed()).await;
+                let waits = until < read.wait_until && handle.health().ready;
+                if waits || matches!(changed, Ok(Ok(()))) {
                     continue;
                 }
+            }
+            // Without a leader, a node cannot tell a quiet log from one that continues elsewhere.
+            // No write follows a fence, but a reader that waits must change to the new cluster.
+            let is_end_unknown = is_at_end
+                && read.last.is_none()
+                && !handle.health().ready
+                && (may_wait || !is_fenced(handle));
+            if is_end_unknown && events.is_empty() {
+                await_ready(handle).await?;
+                continue;
             }
             let until = if events.is_empty() { search_until } else { first_page_until };
             if is_at_end || Instant::now() >= until {
                 let next = handle.client_ids.write_event(handle.partition, read.tenant, next);
-                return Ok(EventsPage { events, next, is_at_end });
+                return Ok(EventsPage { events, next, is_at_end: is_at_end && !is_end_unknown });
             }
             let part = self.part(handle, format, next.entry, committed).await?;
             // The beginning is the oldest event that is left. Any other reader would miss events.
@@ -374,6 +385,28 @@ impl EventFeed {
         }
         let message = format!("this node cannot read log entry {entry}; use another node");
         Err(Refusal::platform(Code::Unavailable, message))
+    }
+}
+
+fn is_fenced(handle: &PartitionHandle) -> bool {
+    handle.published_view().is_some_and(|view| matches!(timeline::fenced(&view), Ok(Some(_))))
+}
+
+/// Waits until the partition is ready on this node, but only for the time of an election.
+async fn await_ready(handle: &PartitionHandle) -> Result<(), Refusal> {
+    let until = Instant::now() + UNREADY_TIME_MAX;
+    loop {
+        let health = handle.health();
+        if health.ready {
+            return Ok(());
+        }
+        if handle.is_stopping() || Instant::now() >= until {
+            let reason = health.reason;
+            let message =
+                format!("this node may lack the newest events ({reason}); use another node");
+            return Err(Refusal::platform(Code::Unavailable, message));
+        }
+        tokio::time::sleep(REPEAT_INTERVAL).await;
     }
 }
 

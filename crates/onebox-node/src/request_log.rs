@@ -16,6 +16,8 @@ use crate::settings::Settings;
 
 /// The interval between two checks for new entries.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
+/// The checks without a leader after which following the log fails.
+const POLLS_WITHOUT_LEADER_MAX: u32 = 10;
 
 /// A request that changed something, without secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +66,7 @@ pub fn read(
     block_on(async {
         let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let status = client.status(at).await?;
-        let mut committed = status.committed;
+        let (mut committed, mut without_leader) = (status.committed, 0);
         let mut next = match part {
             Part::From(first) | Part::Follow(Some(first)) => first.max(1),
             // A node that has just started does not know yet that its last entries are committed.
@@ -88,7 +90,14 @@ pub fn read(
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            committed = client.status(at).await?.committed;
+            let status = client.status(at).await?;
+            committed = status.committed;
+            without_leader = if status.leader.is_some() { 0 } else { without_leader + 1 };
+            if without_leader > POLLS_WITHOUT_LEADER_MAX {
+                return Err(
+                    "the node has no leader, and may lack new entries; use another node".into()
+                );
+            }
         }
     })
 }

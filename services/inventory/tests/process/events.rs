@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::client::{Connection, Request};
 use crate::cluster::{Cluster, SetOnDrop};
 use crate::headers::{add_product_and_location, put};
-use crate::server::{Server, await_condition};
+use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
 use crate::turn;
 use crate::worker::{Step, Worker};
@@ -119,6 +119,36 @@ fn every_node_returns_all_events_in_order() {
         assert!(expected.starts_with(&events), "a subscriber misses no event and sees none twice");
         assert!(events.len() as u64 > RESPONSES, "{} events", events.len());
     }
+}
+
+#[test]
+fn a_node_without_a_leader_never_passes_for_a_quiet_one() {
+    let _turn = turn();
+    let mut cluster = Cluster::start_with("cut-off", "50");
+    let address = cluster.server(0).address();
+    add_product_and_location(&mut cluster.server(0).connect(), "GPU");
+    let (events, end) = read_all(address, "", 100);
+    let mut stream = Stream::open(address, "/onebox/v1/events", "");
+    stream.next();
+    let mut follow = command(&[]);
+    follow.args(["log", "--follow", "--at", &cluster.server(0).peer_address().to_string()]);
+    let follow = Server::run(follow);
+    (1..3).for_each(|number| cluster.take(number).kill());
+    await_condition("the node is not ready", || !cluster.server(0).is_ready());
+
+    let get = |query: &str| {
+        cluster.server(0).connect().request(&Request::get(format!("/onebox/v1/events{query}")))
+    };
+    let old = get("").json();
+    assert_eq!((&old["events"], &old["isAtEnd"]), (&json!(events), &json!(false)));
+    for query in [format!("?after={end}"), format!("?after={end}&wait=60"), "?after=now".into()] {
+        let reply = get(&query);
+        assert!(reply.status == 503 && reply.to_string().contains("no leader"), "{reply}");
+    }
+    // The last chunk of a response is empty.
+    let mut lines = stream.0.lines().map(|line| line.expect("the stream ends")).take(20);
+    assert!(lines.any(|line| line == "0"), "the stream continues");
+    follow.await_line("the node has no leader");
 }
 
 /// Reads server-sent events from a socket.
