@@ -9,9 +9,10 @@
 
 mod follow;
 mod outbox;
+mod slots;
 mod webhook;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use onebox_service::delivery::{
@@ -21,7 +22,9 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::{Address, Fault, Keyspace, Refusal, Service, TenantId};
+use onebox_store::state::{SeenWrites, View};
 
+use self::slots::Slots;
 use crate::delivery::shortened;
 use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX};
 use crate::tenant_move::Residence;
@@ -124,6 +127,7 @@ pub struct Dispatcher {
     followed: &'static [(&'static str, &'static str)],
     /// The newest tenant that follows the other services.
     last_tenant: TenantId,
+    seen: SeenWrites,
     /// The key at which the search for active rows continues. `None` for the first key.
     search_from: Option<Vec<u8>>,
     /// The tasks of each kind have their own limit, so that hanging webhooks delay no messages.
@@ -133,8 +137,7 @@ pub struct Dispatcher {
 #[derive(Default)]
 struct Queue {
     tasks: BTreeMap<TaskId, Box<dyn Task>>,
-    /// The tasks without an action in progress, by the time of their next step.
-    waiting: BTreeSet<(u64, TaskId)>,
+    slots: Slots,
 }
 
 trait Task: Send {
@@ -207,6 +210,7 @@ impl Dispatcher {
             service: service.schema().name,
             followed: service.followed_events(),
             last_tenant: if has_default_tenant { TenantId::PLATFORM } else { TenantId::DEFAULT },
+            seen: SeenWrites::default(),
             search_from: None,
             queues: BTreeMap::new(),
         }
@@ -220,7 +224,7 @@ impl Dispatcher {
     pub fn poll(
         &mut self,
         now: u64,
-        state: &dyn Keyspace,
+        state: &View,
         perform: &mut dyn FnMut(TaskId, Action),
     ) -> Result<(), Fault> {
         if timeline::is_paused(state)? {
@@ -228,33 +232,41 @@ impl Dispatcher {
         }
         self.find_tenants(now, state)?;
         self.find_active_rows(now, state)?;
-        for Queue { tasks, waiting } in self.queues.values_mut() {
+        for (kind, Queue { tasks, slots }) in &mut self.queues {
             let is_crowded = tasks.len() > ACTIONS_IN_PROGRESS_MAX;
-            while tasks.len() - waiting.len() < ACTIONS_IN_PROGRESS_MAX
-                && let Some((_, id)) = waiting.first().filter(|(due, _)| *due <= now).cloned()
-            {
-                let tenant = &requests::tenant_name(state, id.tenant)?;
-                let context = TaskContext {
-                    now,
-                    state,
-                    tenant: id.tenant,
-                    name: &id.name,
-                    own: Address::new(self.service, tenant),
-                    config: self.config,
-                    wait_ms: if is_crowded { 0 } else { WAIT_MS },
-                };
-                let step = match crate::is_removed(state, id.tenant)? {
-                    true => Step::End,
-                    false if Residence::of(state, id.tenant)?.is_suspended => {
-                        Step::SleepUntil(now + RETRY_FIRST)
+            // The tasks of the other kinds keep their slots while they wait for events.
+            while let Some(id) = slots.take(now, is_crowded || *kind == TaskKind::Outbox) {
+                let mut step = || {
+                    let tenant = &requests::tenant_name(state, id.tenant)?;
+                    let context = TaskContext {
+                        now,
+                        state,
+                        tenant: id.tenant,
+                        name: &id.name,
+                        own: Address::new(self.service, tenant),
+                        config: self.config,
+                        wait_ms: if is_crowded { 0 } else { WAIT_MS },
+                    };
+                    match crate::is_removed(state, id.tenant)? {
+                        true => Ok(Step::End),
+                        false if Residence::of(state, id.tenant)?.is_suspended => {
+                            Ok(Step::SleepUntil(now + RETRY_FIRST))
+                        }
+                        false => tasks.get_mut(&id).expect("a due task exists").step(&context),
                     }
-                    false => tasks.get_mut(&id).expect("a waiting task exists").step(&context)?,
                 };
-                waiting.pop_first();
+                let step = step();
+                if !matches!(step, Ok(Step::Perform(_))) {
+                    slots.release(id.tenant);
+                }
                 match step {
-                    Step::Perform(action) => perform(id, *action),
-                    Step::SleepUntil(due) => drop(waiting.insert((due, id))),
-                    Step::End => drop(tasks.remove(&id)),
+                    Ok(Step::Perform(action)) => perform(id, *action),
+                    Ok(Step::SleepUntil(due)) => slots.sleep_until(due, id),
+                    Ok(Step::End) => drop(tasks.remove(&id)),
+                    Err(fault) => {
+                        slots.sleep_until(now, id);
+                        return Err(fault);
+                    }
                 }
             }
         }
@@ -272,7 +284,8 @@ impl Dispatcher {
         task.complete(now, completion);
         let sleeps = is_idle && queue.tasks.len() > ACTIONS_IN_PROGRESS_MAX;
         let sleep = if sleeps { CROWDED_SLEEP * queue.tasks.len() as u64 } else { 0 };
-        queue.waiting.insert((now + sleep, id));
+        queue.slots.release(id.tenant);
+        queue.slots.sleep_until(now + sleep, id);
     }
 
     /// Lets each new tenant follow the other services.
@@ -288,22 +301,30 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Searches the next part of the index of active rows.
-    fn find_active_rows(&mut self, now: u64, state: &dyn Keyspace) -> Result<(), Fault> {
+    /// Adds the rows that new entries have activated, and searches the next part of the index. The
+    /// search finds the work of earlier leaders, and writes that were flushed between two polls.
+    fn find_active_rows(&mut self, now: u64, state: &View) -> Result<(), Fault> {
         let mut head = Vec::new();
         keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, ACTIVE, &mut head);
+        let end = keyspace::end_of_prefix(head.clone());
+        let task_of = |key: &[u8]| {
+            let (index, tenant, name): (u32, u64, String) = rows::unpack(&key[head.len()..]);
+            let is_webhook = index == Subscription::INDEX;
+            let kind = if is_webhook { TaskKind::Webhook } else { TaskKind::Outbox };
+            TaskId { kind, tenant: TenantId(tenant), name }
+        };
+        for key in state.new_keys(&mut self.seen, (&head, &end)) {
+            self.add_task(now, task_of(key));
+        }
         let from = self.search_from.take().unwrap_or_else(|| head.clone());
         let mut count = 0;
-        state.scan(&from, &keyspace::end_of_prefix(head.clone()), &mut |key, _| {
+        state.scan(&from, &end, &mut |key, _| {
             if count == ACTIVE_ROWS_PER_POLL_MAX {
                 self.search_from = Some(key.to_vec());
                 return ControlFlow::Break(());
             }
             count += 1;
-            let (index, tenant, name): (u32, u64, String) = rows::unpack(&key[head.len()..]);
-            let is_webhook = index == Subscription::INDEX;
-            let kind = if is_webhook { TaskKind::Webhook } else { TaskKind::Outbox };
-            self.add_task(now, TaskId { kind, tenant: TenantId(tenant), name });
+            self.add_task(now, task_of(key));
             ControlFlow::Continue(())
         })
     }
@@ -323,6 +344,6 @@ impl Dispatcher {
             }
         };
         queue.tasks.insert(id.clone(), task);
-        queue.waiting.insert((now, id));
+        queue.slots.sleep_until(now, id);
     }
 }

@@ -4,6 +4,7 @@ mod archive;
 mod at_most_once;
 mod budgets;
 mod deliveries;
+mod dispatcher;
 mod failures;
 mod fairness;
 mod formats;

@@ -64,7 +64,7 @@ pub use self::snapshot::{
     SNAPSHOT_FILE, SnapshotCheck, SnapshotImport, SnapshotSource, install_snapshot, summarize_rows,
 };
 pub use self::undo_log::Savepoint;
-pub use self::view::View;
+pub use self::view::{SeenWrites, View};
 pub use crate::names::NodeId;
 
 use self::checkpoint::CheckpointReader;

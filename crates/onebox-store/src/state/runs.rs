@@ -39,7 +39,7 @@ pub(crate) struct RunId(u64);
 /// Rows in key order, each key once.
 #[derive(Debug)]
 pub(crate) struct Run {
-    id: RunId,
+    pub(crate) id: RunId,
     rows: RowBuffer,
 }
 

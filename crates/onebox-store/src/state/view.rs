@@ -11,7 +11,7 @@ use onebox_service::{Bytes, Fault, Keyspace};
 use super::StatePosition;
 use super::checkpoint::CheckpointReader;
 use super::merge_scan::{self, RowSource};
-use super::runs::Run;
+use super::runs::{Run, RunId};
 use crate::keys::Keys;
 
 /// The committed rows at one position. Clones share them.
@@ -25,6 +25,10 @@ struct Contents {
     checkpoint: Arc<CheckpointReader>,
     position: StatePosition,
 }
+
+/// The writes that [`View::new_keys`] has returned from the views of one state.
+#[derive(Debug, Default)]
+pub struct SeenWrites(Vec<RunId>);
 
 impl View {
     pub(crate) fn new(
@@ -45,6 +49,20 @@ impl View {
     #[must_use]
     pub fn position(&self) -> StatePosition {
         self.0.position
+    }
+
+    /// Returns the keys in `from..to` that were written since the last call, without a read of the
+    /// disk. The result is a hint: it can contain older and deleted rows, and it lacks the writes
+    /// that were flushed between the calls.
+    pub fn new_keys<'v>(
+        &'v self,
+        seen: &mut SeenWrites,
+        (from, to): (&'v [u8], &'v [u8]),
+    ) -> impl Iterator<Item = &'v [u8]> + use<'v> {
+        let old = std::mem::replace(&mut seen.0, self.0.runs.iter().map(|run| run.id).collect());
+        let new = self.0.runs.iter().filter(move |run| !old.contains(&run.id));
+        let rows = new.flat_map(move |run| run.range(from, to));
+        rows.filter_map(|(key, value)| value.map(|_| key))
     }
 }
 
