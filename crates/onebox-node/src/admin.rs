@@ -92,8 +92,6 @@ pub struct ClusterStatus {
     pub archived: Option<u64>,
     /// Failed attempts to use the archive since the last success.
     pub archive_failures: u32,
-    /// Grows when a tenant arrives or departs.
-    pub residences_version: u64,
     /// The active format of the partition.
     pub format: Format,
     /// The newest format of the node's build.
@@ -735,7 +733,6 @@ fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
         is_rejoining: status.is_rejoining,
         archived: status.archived,
         archive_failures: status.archive_failures,
-        residences_version: status.residences_version,
     }
 }
 

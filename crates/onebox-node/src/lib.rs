@@ -26,6 +26,7 @@ mod cluster;
 pub mod cluster_format;
 mod cluster_key;
 mod compiler;
+mod consistent_cut;
 mod data_format;
 mod directory_lock;
 mod dispatcher_host;

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use onebox_replica::consistent_cut::Ties;
 use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
@@ -82,6 +83,11 @@ impl OfflineReplica {
             Some(done @ Reply::Done { .. }) => Ok(done),
             other => Err(format!("the replica replied {other:?}")),
         }
+    }
+
+    /// Reads the rows that refer to other partitions.
+    pub(crate) fn ties(&self) -> Result<Ties, String> {
+        Ties::read(&self.disk.keys(), self.replica.view()).map_err(|fault| fault.to_string())
     }
 
     /// Flushes everything to the checkpoint.

@@ -32,6 +32,7 @@ use self::primary::Leaders;
 use crate::archive::{self, ClusterArchive, Progress};
 use crate::clients::{ClientPort, listen};
 use crate::clocks::Clocks;
+use crate::consistent_cut::CutPlan;
 use crate::directory_lock::{DirectoryLock, FOLLOWING};
 use crate::folder::Folder;
 use crate::keyring::Keyring;
@@ -183,6 +184,7 @@ pub fn promote(
         site.write(data)?;
     }
     let keyring = Keyring::open(service.schema(), settings)?;
+    let mut ties = Vec::new();
     for (partition, last) in (0..).zip(&site.promoted_after) {
         let (disk, config) = site.partition(settings, &keyring, partition)?;
         let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
@@ -191,8 +193,10 @@ pub fn promote(
         let mut replica = OfflineReplica::start(opened, disk)?;
         let ended = EndedTimeline { id, last: LogIndex(*last) };
         replica.execute(|token| Input::BeginTimeline(token, ended))?;
+        ties.push(replica.ties()?);
         replica.finish()?;
     }
+    site.report += &CutPlan::default().check(&**service, &ties)?;
     cluster::create_restored(data, identity::node_id(data)?)?;
     identity::set_initialized(data)?;
     let removed = fs::remove_file(data.join(FOLLOWING)).and_then(|()| File::open(data)?.sync_all());

@@ -15,6 +15,7 @@
 
 pub(crate) mod archiver;
 mod compaction;
+mod copy;
 mod cut;
 pub mod event_replay;
 pub mod follower;
@@ -41,9 +42,10 @@ pub use self::archiver::{ArchiveConfig, ArchiveStatus};
 pub use self::compaction::{
     Compacted, Compaction, CompactionError, CompactionOptions, CompactionProgress, WrongRule,
 };
+pub use self::copy::ArchivedCopy;
 pub use self::cut::Cut;
 pub use self::objects::{CheckpointName, Descriptor};
-use self::objects::{Chunk, Manifest, TIMELINES, newest_first};
+use self::objects::{Chunk, Manifest, TIMELINES, newest_first, time_of};
 pub use self::state::{ArchivedState, Moment, Progress, RebuildOptions, fetch_missing_state};
 pub use self::stream::{CompactedStream, EventTotals, StreamBatch, StreamManifest, StreamTenant};
 pub use self::upload::{CheckpointUpload, EntriesUpload};
@@ -220,6 +222,19 @@ impl Archive {
         }
         // The search may find a new cut.
         Ok(self.chunk(index)?.map(|(chunk, _)| chunk.hash_at(index)).or_else(|| at_start(self)))
+    }
+
+    /// Returns the log time as of an archived entry, or 0 if no entry up to it has a time.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn time_at(&mut self, index: LogIndex) -> Result<Time, Fault> {
+        for index in (self.start().0.next().0..=index.0).rev() {
+            if let Some(time) = self.entries(LogIndex(index), 0)?.first().and_then(time_of) {
+                return Ok(time);
+            }
+        }
+        Ok(Time(0))
     }
 
     /// Downloads and verifies the chunks with these entries, unless they are given up.

@@ -16,6 +16,8 @@ mod tenant_move;
 mod time_reset;
 mod usage;
 
+pub(crate) use self::removal::RemovalChange;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 

@@ -17,6 +17,7 @@ mod clock;
 mod clock_skew;
 mod confirmation;
 mod consensus;
+pub mod consistent_cut;
 pub mod delivery;
 pub mod dialer;
 mod disk_space;

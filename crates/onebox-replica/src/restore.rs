@@ -109,6 +109,20 @@ impl RestoredPartition {
         Ok(())
     }
 
+    /// Begins with the empty state instead of rows. All entries from the first one on must follow,
+    /// and the first start applies them.
+    ///
+    /// # Errors
+    /// The disk's fault.
+    pub fn skip_rows(&mut self) -> Result<(), Fault> {
+        let history = NewHistory { history: History::open(Arc::clone(&self.disk))?, writer: None };
+        let (rows, rows_hash) =
+            (Position { index: LogIndex(0), term: Term(0) }, LogHash::default());
+        self.progress =
+            Progress::Entries(Box::new(NewEntries { rows, rows_hash, history, log: None }));
+        Ok(())
+    }
+
     fn membership(&self) -> Vec<u8> {
         Membership::of_voters([PeerId::of(self.options.node)]).encode()
     }

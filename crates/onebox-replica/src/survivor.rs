@@ -1,7 +1,7 @@
 //! Recovers a partition whose majority is lost for good: selects the surviving replica with the
 //! most complete log, and copies its data to a new partition.
 //!
-//! Only entries that no survivor has are lost. The survivor with the highest last term, and among
+//! Only entries that no survivor has are lost, and their effects in other partitions. The survivor with the highest last term, and among
 //! those the one with the highest last entry, has every committed entry that any survivor has. Raft
 //! elects leaders by the same rule.
 //!
@@ -13,11 +13,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Time};
-use onebox_store::log::{self, LogOptions, LogReader};
+use onebox_store::keys::Keys;
+use onebox_store::log::{self, LogEntry, LogOptions, LogReader};
 use onebox_store::state::{CheckpointMetadata, SnapshotSource, install_snapshot};
 use onebox_store::{Disk, LogIndex, Term};
 
+use crate::archive::Progress;
 use crate::consensus::membership_after;
+use crate::consistent_cut::{PartitionCopy, Ties};
 use crate::durability::UncleanFile;
 use crate::encryption::decrypt_entry;
 use crate::entry::{Entry, KIND_DATA, RecordKind};
@@ -64,6 +67,8 @@ pub struct Survivor {
     rows: SnapshotSource,
     log: LogReader,
     committed: LogIndex,
+    /// The last entry to copy.
+    last: LogIndex,
     members: Membership,
     is_unclean: bool,
     is_fenced: bool,
@@ -89,7 +94,8 @@ impl Survivor {
         let members = recorded.and_then(|bytes| Membership::decode(&bytes)).unwrap_or_default();
         let is_unclean = UncleanFile::find(&**disk)? != UncleanFile::Absent;
         let is_fenced = rows.contains(&fence_key())?;
-        let mut survivor = Survivor { rows, log, committed, members, is_unclean, is_fenced };
+        let last = log.last();
+        let mut survivor = Survivor { rows, log, committed, last, members, is_unclean, is_fenced };
         survivor.scan_log()?;
         Ok(survivor)
     }
@@ -165,7 +171,12 @@ impl Survivor {
         &self.members
     }
 
-    /// Copies all rows and entries to a new partition. Returns the last entry. `progress` receives
+    /// Ends the copy at the entry that a [consistent cut](crate::consistent_cut) has selected.
+    pub fn give_up_after(&mut self, last: LogIndex) {
+        self.last = last;
+    }
+
+    /// Copies the rows and the entries to a new partition. Returns the last entry. `progress` receives
     /// the number of copied rows and the total.
     ///
     /// # Errors
@@ -175,6 +186,29 @@ impl Survivor {
         mut partition: RestoredPartition,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<LogIndex, Fault> {
+        if self.last < self.checkpoint() {
+            partition.skip_rows()?;
+        } else {
+            self.copy_rows(&mut partition, progress)?;
+        }
+        // Entries before a gap of the history are not copied. They stay in the old data directory.
+        if let Some(gap) = self.log.history().newest_gap() {
+            partition.skip_lost_entries(gap.last, gap.hash)?;
+        }
+        let (mut next, end) = (self.first_entry(), self.last.next());
+        while next < end {
+            let entries = self.log.read(next, end, COPY_BYTES as u64)?;
+            next = entries.last().expect("a read returns at least one entry").index.next();
+            partition.add_entries(entries)?;
+        }
+        partition.finish()
+    }
+
+    fn copy_rows(
+        &self,
+        partition: &mut RestoredPartition,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<(), Fault> {
         let readable = self.readable_rows()?;
         let (mut after, mut copied, mut is_last) = (Bytes::new(), 0, false);
         while !is_last {
@@ -189,17 +223,7 @@ impl Survivor {
             progress(copied, chunk.rows_total);
             partition.add_rows(chunk)?;
         }
-        // Entries before a gap of the history are not copied. They stay in the old data directory.
-        if let Some(gap) = self.log.history().newest_gap() {
-            partition.skip_lost_entries(gap.last, gap.hash)?;
-        }
-        let (mut next, end) = (self.first_entry(), self.log.last().next());
-        while next < end {
-            let entries = self.log.read(next, end, COPY_BYTES as u64)?;
-            next = entries.last().expect("a read returns at least one entry").index.next();
-            partition.add_entries(entries)?;
-        }
-        partition.finish()
+        Ok(())
     }
 
     /// Describes the rows to copy. The keyring may be from a node that has erased more tenants. The
@@ -211,6 +235,35 @@ impl Survivor {
             }
         }
         Ok(self.rows.metadata())
+    }
+}
+
+impl PartitionCopy for Survivor {
+    fn keys(&self) -> Keys {
+        self.rows.keys().clone()
+    }
+
+    fn states(&self) -> Vec<LogIndex> {
+        let has_all_entries = self.first_entry() == LogIndex(1);
+        [self.checkpoint()].into_iter().chain(has_all_entries.then_some(LogIndex(0))).collect()
+    }
+
+    fn ties(&mut self, _: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
+        let (mut ties, mut after, mut rows) = (Ties::new(self.rows.keys()), Bytes::new(), 0);
+        loop {
+            let chunk = read_chunk(&self.rows, after, COPY_BYTES)?;
+            ties.add_rows(&chunk);
+            rows += chunk.rows.len() as u64;
+            progress(Progress::Rows(rows, chunk.rows_total));
+            match chunk.rows.last().filter(|_| !chunk.is_last) {
+                Some(row) => after = row.key.clone(),
+                None => return Ok(ties),
+            }
+        }
+    }
+
+    fn entries(&mut self, from: LogIndex) -> Result<Vec<LogEntry>, Fault> {
+        self.log.read(from, self.last.next(), COPY_BYTES as u64)
     }
 }
 

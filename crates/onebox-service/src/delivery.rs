@@ -333,7 +333,7 @@ pub struct BatchedMessage {
 }
 
 /// The row that a destination keeps for each outbox of a sender.
-#[derive(Clone, PartialEq, Message)]
+#[derive(Clone, Copy, PartialEq, Message)]
 pub struct Inbox {
     /// See [`Outbox::epoch`].
     #[prost(uint64, tag = "1")]

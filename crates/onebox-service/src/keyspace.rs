@@ -77,16 +77,20 @@ fn take_number(key: &mut &[u8]) -> Option<u64> {
 
 /// The parts of an encoded key.
 #[derive(Clone, Copy)]
-pub(crate) struct KeyParts<'k> {
-    pub(crate) tenant: TenantId,
-    pub(crate) table: u32,
-    pub(crate) index: u32,
+pub struct KeyParts<'k> {
+    /// The tenant.
+    pub tenant: TenantId,
+    /// The id of the table.
+    pub table: u32,
+    /// The index in the table.
+    pub index: u32,
     /// The encoded fields.
-    pub(crate) fields: &'k [u8],
+    pub fields: &'k [u8],
 }
 
 /// Splits an encoded key. Returns `None` if the bytes are not a key.
-pub(crate) fn split(mut key: &[u8]) -> Option<KeyParts<'_>> {
+#[must_use]
+pub fn split(mut key: &[u8]) -> Option<KeyParts<'_>> {
     let tenant = TenantId(take_number(&mut key)?);
     let table = take_number(&mut key)?.try_into().ok()?;
     let index = take_number(&mut key)?.try_into().ok()?;

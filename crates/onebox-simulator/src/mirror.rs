@@ -4,7 +4,7 @@
 //! a second seed stand for a restored cluster. After each commit, the rows in the database must be
 //! those at its positions.
 
-mod cluster;
+pub(crate) mod cluster;
 mod database;
 
 use std::sync::Arc;

@@ -4,6 +4,7 @@
 //! settings and invariants, and follows one tenant through the logs of all partitions.
 
 mod checks;
+mod cuts;
 mod machines;
 mod traffic;
 
@@ -72,16 +73,19 @@ pub fn run(seed: u64, counts: &mut Counts) -> Verdict {
     world.counts = std::mem::take(counts);
     let result = catch(|| world.run()).unwrap_or_else(|message| Err(("nothing panics", message)));
     world.machines.iter_mut().for_each(Machine::kill);
-    *counts = world.counts;
+    *counts = std::mem::take(&mut world.counts);
+    let (at, logs) = (world.now, world.into_logs(seed));
+    let check_cuts = || cuts::check(&logs, counts);
+    let result = result.and_then(|()| {
+        catch(check_cuts).unwrap_or_else(|message| Err(("nothing panics", message)))
+    });
     match result {
         Ok(()) => Verdict::Passed,
-        Err((invariant, message)) => {
-            Verdict::Violated(FailedInvariant { invariant, message, at: world.now })
-        }
+        Err((invariant, message)) => Verdict::Violated(FailedInvariant { invariant, message, at }),
     }
 }
 
-/// The result of a run, for the simulation of a mirror.
+/// The result of a run, for the checks of cuts and the simulation of a mirror.
 pub(crate) struct CommittedLogs {
     pub(crate) seed: u64,
     pub(crate) partitions: usize,
@@ -96,10 +100,7 @@ pub(crate) fn committed_logs(seed: u64) -> CommittedLogs {
     let (_in_run, mut world) = (InRun::begin(), World::new(seed));
     let _ = catch(|| world.run());
     world.machines.iter_mut().for_each(Machine::kill);
-    let (keyring, config) =
-        (Keyring::create(world.plan.is_encrypted), world.machines[0].replica_config(&world.plan));
-    let (partitions, entries) = (world.plan.partitions, world.history.entries);
-    CommittedLogs { seed, partitions, keyring, config, entries }
+    world.into_logs(seed)
 }
 
 impl World {
@@ -168,6 +169,13 @@ impl World {
                 result => return result.and_then(|()| self.check_responses()),
             }
         }
+    }
+
+    fn into_logs(mut self, seed: u64) -> CommittedLogs {
+        let (keyring, config) =
+            (Keyring::create(self.plan.is_encrypted), self.machines[0].replica_config(&self.plan));
+        let (partitions, entries) = (self.plan.partitions, self.history.entries);
+        CommittedLogs { seed, partitions, keyring, config, entries }
     }
 
     fn next_number(&mut self) -> u64 {

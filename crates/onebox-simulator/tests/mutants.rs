@@ -261,6 +261,12 @@ fn the_simulation_of_moves_finds_its_mutants() {
         "writes during the copy of a move lost",
         "idempotency keys not moved",
         "late command of a move accepted",
+        "cut without the sends",
+        "cut without the executions",
+        "cut without receipts",
+        "cut without the arrivals",
+        "cut without the departures",
+        "cut keeps a later checkpoint",
     ] {
         enable_mutant(name);
         let mut verdicts = (1..=100).map(|seed| (seed, run(seed)));

@@ -343,7 +343,14 @@ fn a_tenant_moves_between_partitions() {
     for seed in 34..=38 {
         assert_eq!(onebox_simulator::moves::run(seed, &mut counts), Verdict::Passed, "seed {seed}");
     }
-    for path in ["moves", "cancelled: an operator cancelled it", "erasures", "crashes"] {
+    for path in [
+        "moves",
+        "cancelled: an operator cancelled it",
+        "erasures",
+        "crashes",
+        "cuts that give up entries",
+        "cuts before a checkpoint",
+    ] {
         assert!(counts.contains_key(path), "{path}: {counts:?}");
     }
 }

@@ -3,7 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use onebox_replica::archive::{self, ArchivedState, Moment, Progress, RebuildOptions, Verified};
+use onebox_replica::archive::{
+    self, ArchivedCopy, ArchivedState, Moment, Progress, RebuildOptions, Verified,
+};
+use onebox_replica::consistent_cut::Ties;
 use onebox_replica::{Bootstrap, EndedTimeline, Membership, PeerId};
 use onebox_service::{Fault, Service, Time};
 use onebox_store::NodeId;
@@ -11,6 +14,7 @@ use onebox_store::state::StatePosition;
 
 use super::{ClusterArchive, Target};
 use crate::backup::NewData;
+use crate::consistent_cut::{CutPlan, Inconsistency};
 use crate::folder::Folder;
 use crate::identity;
 use crate::keyring::Keyring;
@@ -26,10 +30,13 @@ pub struct RestoreOptions {
     pub events_only: bool,
     /// Begins no timeline. Only [`read_offline`](crate::read_offline) may use the directory.
     pub is_for_reading: bool,
+    /// Decides whether the partitions end at a consistent cut.
+    pub inconsistency: Inconsistency,
 }
 
 /// Creates the data directory of a new cluster with one node, or continues an interrupted restore
-/// with the same options. Returns the last restored entry of each partition.
+/// with the same options. Returns the last restored entry of each partition, and the report of the
+/// consistent cut.
 ///
 /// # Errors
 /// The archive is damaged or lacks the target, the directory is not empty, or a store failed.
@@ -40,9 +47,9 @@ pub fn restore(
     data: &Path,
     options: RestoreOptions,
     progress: &mut dyn FnMut(u32, Progress),
-) -> Result<Vec<StatePosition>, String> {
+) -> Result<(Vec<StatePosition>, String), String> {
     let count = from.partitions.len() as u32;
-    let (first, mut until) = first_moment(&from, options.target)?;
+    let moments = moments(&from, options.target)?;
     let purpose = format!("{} {options:?}", from.timeline);
     let new = NewData::resume(service.schema(), data, settings, count, Some(&purpose))?;
     let node = new.log_options().node;
@@ -51,8 +58,21 @@ pub fn restore(
         events_only: options.events_only,
         ..rebuild_options(settings, node, count)?
     };
-    let mut states = Vec::new();
-    for partition in (first..count).chain(0..first) {
+    let plan = match options.inconsistency {
+        Inconsistency::Avoided if count > 1 => {
+            let mut copies = Vec::new();
+            for (partition, (archive, until)) in (0..).zip(from.partitions.iter().zip(&moments)) {
+                let keys = new.disk(partition)?.keys();
+                let copy = ArchivedCopy::open(archive.clone(), keys, *until, options.events_only);
+                copies.push(copy.map_err(|fault| fault.to_string())?);
+            }
+            CutPlan::find(&**service, options.inconsistency, &mut copies, progress)?
+        }
+        Inconsistency::Avoided | Inconsistency::Allowed => CutPlan::default(),
+    };
+    let (mut states, mut ties) = (Vec::new(), Vec::new());
+    for (partition, until) in (0..).zip(moments) {
+        let until = plan.last(partition).map_or(until, Moment::Entry);
         let (archive, disk) = (from.partitions[partition as usize].clone(), new.disk(partition)?);
         let progress = &mut |step| progress(partition, step);
         let failed = |fault: Fault| format!("{fault}; the same command continues the restore");
@@ -62,15 +82,13 @@ pub fn restore(
         if state.position().index.0 == 0 {
             return Err(format!("partition {partition} has no archived entry up to this moment"));
         }
-        if let Moment::Entry(_) = until {
-            until = Moment::Time(state.position().time);
-        }
+        ties.push(Ties::read(&disk.keys(), state.executor.state()).map_err(failed)?);
         states.push(state);
     }
     if states.iter().all(|state| state.position().time == Time(0)) {
         return Err("the archive has no write up to this moment; choose a later one".to_owned());
     }
-    states.rotate_right(first as usize);
+    let report = plan.check(&**service, &ties)?;
     new.forbid_resuming()?;
     let mut positions = Vec::new();
     for (partition, state) in (0..).zip(states) {
@@ -82,15 +100,16 @@ pub fn restore(
         }
         positions.push(position);
     }
-    new.finish().map(|()| positions)
+    new.finish().map(|()| (positions, report))
 }
 
-/// Returns the partition to restore first, and its moment. If the target is an entry, the other
-/// partitions are restored to the time of that entry.
-fn first_moment(from: &ClusterArchive, target: Target) -> Result<(u32, Moment), String> {
+/// Returns the moment of each partition. If the target is an entry, the other partitions have the
+/// time of that entry.
+fn moments(from: &ClusterArchive, target: Target) -> Result<Vec<Moment>, String> {
+    let all = |moment| vec![moment; from.partitions.len()];
     let (timeline, partition, index) = match target {
-        Target::End => return Ok((0, Moment::End)),
-        Target::Time(time) => return Ok((0, Moment::Time(time))),
+        Target::End => return Ok(all(Moment::End)),
+        Target::Time(time) => return Ok(all(Moment::Time(time))),
         Target::Entry(timeline, partition, index) => (timeline, partition, index),
     };
     let archive = from.partitions.get(partition as usize).filter(|_| timeline == from.timeline);
@@ -103,14 +122,17 @@ fn first_moment(from: &ClusterArchive, target: Target) -> Result<(u32, Moment), 
             archive.given_up()
         ));
     }
-    let is_archived = archive.clone().hash_at(index).map_err(|fault| fault.to_string())?.is_some();
+    let mut archive = archive.clone();
+    let is_archived = archive.hash_at(index).map_err(|fault| fault.to_string())?.is_some();
     if !is_archived {
         return Err(format!(
             "entry {index} of partition {partition} is not in the archive; if the cluster runs, \
              wait for its next upload, or run `backup --to URL`"
         ));
     }
-    Ok((partition, Moment::Entry(index)))
+    let mut moments = all(Moment::Time(archive.time_at(index).map_err(|it| it.to_string())?));
+    moments[partition as usize] = Moment::Entry(index);
+    Ok(moments)
 }
 
 /// Verifies all partitions. Their states are built in the empty directory `scratch`.

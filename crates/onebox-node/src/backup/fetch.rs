@@ -1,6 +1,7 @@
 //! Fetches the rows and the log entries of all partitions from a node, and writes them to a backup
 //! file or an archive. Or fetches only the rows, and writes them to a data directory.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
@@ -10,13 +11,13 @@ use onebox_replica::archive::{CheckpointUpload, Descriptor, EntriesUpload};
 use onebox_replica::encryption::encrypt_rows;
 use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
 use onebox_replica::restore::{EntriesCheck, RestoredPartition, RowsCheck};
-use onebox_service::{Fault, Schema, Service};
+use onebox_service::{Fault, Format, Schema, Service};
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use prost::Message;
 use tokio::time::Instant;
 
-use super::file::{BackupWriter, Header, RecordBody};
+use super::file::{BackupWriter, Header, LaterEntries, RecordBody};
 use super::restore::{BackupSummary, NewData, PartitionSummary};
 use crate::admin::{self, ClusterStatus};
 use crate::client_ids::timeline_of;
@@ -96,17 +97,14 @@ pub fn backup(
     let mut writer = BackupWriter::create(to, header.clone(), format)?;
     let fetched =
         admin::block_on(fetch_all(schema, settings, at, &committed, &mut writer, progress));
-    // Each partition has its own moment, so a tenant that moves could be in two of them, or in none.
+    // Without these entries, a restore must rebuild the later partitions from their events.
     let fetched = fetched.and_then(|partitions| {
-        let version = |status: &ClusterStatus| status.residences_version;
-        match admin::statuses(schema, settings, at)?
-            .iter()
-            .map(version)
-            .eq(before.iter().map(version))
-        {
-            true => Ok(partitions),
-            false => Err("a tenant has moved during the backup; repeat the backup".to_owned()),
+        if partitions.len() > 1 && format >= Format::V4 {
+            let committed = committed_now(schema, settings, at)?;
+            let ranges = partitions.iter().zip(committed).map(|(it, last)| it.entry + 1..=last);
+            admin::block_on(fetch_later_entries(schema, settings, at, ranges, &mut writer))?;
         }
+        Ok(partitions)
     });
     match fetched {
         Ok(partitions) => {
@@ -118,6 +116,29 @@ pub fn backup(
             Err(error)
         }
     }
+}
+
+/// Writes the entries that bring all partitions past the moment of the newest rows. That moment is a
+/// consistent cut.
+async fn fetch_later_entries(
+    schema: &Schema,
+    settings: &Settings,
+    at: &str,
+    ranges: impl Iterator<Item = RangeInclusive<u64>>,
+    writer: &mut BackupWriter,
+) -> Result<(), String> {
+    let mut connection = ObserverConnection::open(schema, settings, at, "backup").await?;
+    for (partition, (mut next, last)) in (0..).zip(ranges.map(RangeInclusive::into_inner)) {
+        while next <= last {
+            let chunk = connection.entries(partition, next, last).await?;
+            if chunk.entries.first().is_none_or(|entry| entry.index != next) {
+                return Err(format!("the node does not have entry {next}; use another node"));
+            }
+            next += chunk.entries.len() as u64;
+            writer.add(RecordBody::LaterEntries(LaterEntries { partition, chunk }))?;
+        }
+    }
+    Ok(())
 }
 
 /// Adds a checkpoint and the missing entries of all partitions to an archive. They contain
@@ -143,6 +164,7 @@ pub fn backup_to_archive(
     let created_at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
     let mut summary = BackupSummary { cluster, created_at, partitions: Vec::new(), bytes: 0 };
     let progress = &mut |partition| progress(BackupProgress::Partition(partition));
+    let mut uploads = Vec::new();
     admin::block_on(async {
         let connection = &mut ObserverConnection::open(schema, settings, at, "backup").await?;
         for (partition, committed) in (0..).zip(committed) {
@@ -152,12 +174,25 @@ pub fn backup_to_archive(
             let descriptor = Descriptor::new(schema.service, timeline, partition, partitions);
             let upload =
                 EntriesUpload::begin(&store, descriptor.starting_after(missing, hash), missing);
-            let to = (partition, upload.map_err(text)?);
+            let to = (partition, uploads.push_mut(upload.map_err(text)?));
             let keys = keyring.keys(partition);
             let last = upload_partition(connection, to, &keys, committed, progress).await?;
             let PartitionProgress { entry_last: entry, rows, bytes, .. } = last;
             summary.partitions.push(PartitionSummary { entry, rows, events_from: missing.0 + 1 });
             summary.bytes += bytes;
+        }
+        Ok(())
+    })?;
+    if partitions == 1 {
+        return Ok(summary);
+    }
+    // With these entries, a consistent cut contains all new checkpoints.
+    let committed = committed_now(schema, settings, at)?;
+    admin::block_on(async {
+        let connection = &mut ObserverConnection::open(schema, settings, at, "backup").await?;
+        for (partition, (upload, last)) in (0..).zip(uploads.iter_mut().zip(committed)) {
+            let count = &mut |_, bytes| summary.bytes += bytes;
+            upload_entries(connection, (partition, upload), last, count).await?;
         }
         Ok(summary)
     })
@@ -166,7 +201,7 @@ pub fn backup_to_archive(
 /// Uploads rows that contain entry `committed`, then the entries up to these rows.
 async fn upload_partition(
     connection: &mut ObserverConnection,
-    (partition, mut upload): (u32, EntriesUpload),
+    (partition, upload): (u32, &mut EntriesUpload),
     keys: &Keys,
     committed: u64,
     progress: &mut dyn FnMut(PartitionProgress),
@@ -174,7 +209,7 @@ async fn upload_partition(
     let (mut checkpoint, mut bytes) = (CheckpointUpload::default(), 0);
     let write = &mut |record| {
         if let RecordBody::Rows(chunk) = record {
-            checkpoint.add(&upload, keys, &chunk).map_err(text)?;
+            checkpoint.add(upload, keys, &chunk).map_err(text)?;
             bytes += chunk.encoded_len() as u64;
         }
         Ok(bytes)
@@ -183,8 +218,23 @@ async fn upload_partition(
     let (rows, entry_last, _) = fetch.rows(committed).await?;
     let mut done =
         PartitionProgress { partition, rows, rows_total: rows, entry: 0, entry_last, bytes };
-    while upload.end().index.0 < entry_last {
-        let chunk = connection.entries(partition, upload.next().0, entry_last).await?;
+    let mut report = |entry, bytes| {
+        (done.entry, done.bytes) = (entry, done.bytes + bytes);
+        progress(done);
+    };
+    upload_entries(connection, (partition, &mut *upload), entry_last, &mut report).await?;
+    checkpoint.finish(upload).map(|()| done).map_err(text)
+}
+
+/// Uploads the entries up to `last`. `progress` receives the end and the bytes of each chunk.
+async fn upload_entries(
+    connection: &mut ObserverConnection,
+    (partition, upload): (u32, &mut EntriesUpload),
+    last: u64,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<(), String> {
+    while upload.end().index.0 < last {
+        let chunk = connection.entries(partition, upload.next().0, last).await?;
         if chunk.missing.as_ref().is_some_and(|missing| missing.is_given_up) {
             return Err(format!(
                 "the archive at this URL needs entry {}, which the cluster has given up; copy the \
@@ -196,13 +246,12 @@ async fn upload_partition(
         if chunk.entries.is_empty() {
             return Err(format!("the node does not have entry {}; use another node", chunk.from));
         }
-        done.bytes += chunk.encoded_len() as u64;
+        let bytes = chunk.encoded_len() as u64;
         let entries: Result<_, _> = chunk.entries.into_iter().map(LogEntry::try_from).collect();
         entries.and_then(|entries| upload.append(entries)).map_err(text)?;
-        done.entry = upload.end().index.0;
-        progress(done);
+        progress(upload.end().index.0, bytes);
     }
-    checkpoint.finish(&mut upload).map(|()| done).map_err(text)
+    Ok(())
 }
 
 fn text(fault: Fault) -> String {
@@ -265,7 +314,9 @@ pub fn copy_rows(
                 RecordBody::Rows(chunk) => {
                     restored.add_rows(chunk).map(|()| 0).map_err(|fault| fault.to_string())
                 }
-                RecordBody::Header(_) | RecordBody::Entries(_) => Ok(0),
+                RecordBody::Header(_) | RecordBody::Entries(_) | RecordBody::LaterEntries(_) => {
+                    Ok(0)
+                }
             };
             let connection = &mut connection;
             let mut fetch =
@@ -277,6 +328,11 @@ pub fn copy_rows(
         Ok(())
     })?;
     new.finish()
+}
+
+/// Like [`committed_at_leaders`], with new statuses.
+fn committed_now(schema: &Schema, settings: &Settings, at: &str) -> Result<Vec<u64>, String> {
+    committed_at_leaders(schema, settings, &admin::statuses(schema, settings, at)?)
 }
 
 /// Returns the last entry that the leader of each partition has committed.
@@ -327,7 +383,9 @@ async fn fetch_all(
                 RecordBody::Rows(chunk) => {
                     RecordBody::Rows(encrypt_rows(&keys, chunk).map_err(text)?)
                 }
-                RecordBody::Header(_) | RecordBody::Entries(_) => record,
+                RecordBody::Header(_) | RecordBody::Entries(_) | RecordBody::LaterEntries(_) => {
+                    record
+                }
             })?;
             Ok(writer.bytes())
         };

@@ -5,7 +5,7 @@
 //! it, so that an incomplete or changed file is recognized.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{BufReader, BufWriter, Read, Write};
+use std::io::{BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,7 @@ const HASH_BYTES: usize = 32;
 /// The content of a record.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Record {
-    #[prost(oneof = "RecordBody", tags = "1, 2, 3")]
+    #[prost(oneof = "RecordBody", tags = "1, 2, 3, 4")]
     pub(crate) body: Option<RecordBody>,
 }
 
@@ -41,6 +41,18 @@ pub(crate) enum RecordBody {
     /// Log entries of this partition, after its rows.
     #[prost(message, tag = "3")]
     Entries(EntriesChunk),
+    /// Entries after the rows of a partition. They follow all partitions, and need format 4.
+    #[prost(message, tag = "4")]
+    LaterEntries(LaterEntries),
+}
+
+/// Entries that bring a partition to the moment of the last one.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct LaterEntries {
+    #[prost(uint32, tag = "1")]
+    pub(crate) partition: u32,
+    #[prost(message, required, tag = "2")]
+    pub(crate) chunk: EntriesChunk,
 }
 
 /// The description of a backup.
@@ -206,7 +218,8 @@ impl BackupReader {
             .map_err(|why| format!("cannot read the backup {}: {why}", path.display()))?;
         match reader.next()? {
             Some(RecordBody::Header(header)) => reader.header = header,
-            Some(RecordBody::Rows(_) | RecordBody::Entries(_)) | None => {
+            Some(RecordBody::Rows(_) | RecordBody::Entries(_) | RecordBody::LaterEntries(_))
+            | None => {
                 return Err(reader.corrupt("the header is missing"));
             }
         }
@@ -221,6 +234,12 @@ impl BackupReader {
     /// The length of the file.
     pub(crate) fn bytes_total(&self) -> u64 {
         self.file.get_ref().metadata().map_or(0, |file| file.len())
+    }
+
+    /// Continues at the offset of a record. The reader can then no longer verify the whole file.
+    pub(crate) fn seek(&mut self, offset: u64) -> Result<(), String> {
+        self.bytes = offset;
+        self.file.seek(SeekFrom::Start(offset)).map(drop).map_err(|error| self.unreadable(&error))
     }
 
     /// Returns the next record, or `None` after the last one. The whole file is intact then.

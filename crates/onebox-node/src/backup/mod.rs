@@ -8,6 +8,7 @@
 //! continue, and the members of the cluster do not change. `restore` verifies the whole file before
 //! it writes anything.
 
+mod content;
 mod fetch;
 mod file;
 mod recover;
@@ -18,4 +19,6 @@ pub use fetch::{
 };
 pub use recover::{PartitionPlan, RecoveryPlan, RecoveryReason};
 pub(crate) use restore::NewData;
-pub use restore::{BackupSummary, PartitionSummary, restore, verify};
+pub use restore::{BackupSummary, PartitionSummary, RestoreProgress, restore, verify};
+
+pub use crate::consistent_cut::Inconsistency;

@@ -18,6 +18,7 @@ use onebox_store::{LogIndex, Term};
 use super::restore::NewData;
 use crate::admin::{self, ClusterStatus};
 use crate::client_ids::timeline_of;
+use crate::consistent_cut::{CutPlan, Inconsistency};
 use crate::directory_lock::DirectoryLock;
 use crate::folder::Folder;
 use crate::keyring::Keyring;
@@ -49,6 +50,9 @@ pub enum RecoveryReason {
 pub struct RecoveryPlan {
     reason: RecoveryReason,
     stopped: Vec<StoppedNode>,
+    /// The most complete replica of each partition.
+    survivors: Vec<Survivor>,
+    cut: CutPlan,
     /// The addresses of the running survivors, and their statuses when the plan was made.
     running: Vec<(String, Vec<ClusterStatus>)>,
     /// The partitions, in order.
@@ -88,10 +92,10 @@ impl RecoveryPlan {
         settings: &Settings,
         stopped: &[PathBuf],
         running: &[String],
-        reason: RecoveryReason,
+        (reason, inconsistency): (RecoveryReason, Inconsistency),
     ) -> Result<RecoveryPlan, String> {
         let keyring = Keyring::open(service.schema(), settings)?;
-        let stopped: Vec<StoppedNode> = stopped
+        let mut stopped: Vec<StoppedNode> = stopped
             .iter()
             .map(|data| StoppedNode::open(data, settings, &keyring))
             .collect::<Result<_, _>>()?;
@@ -125,11 +129,29 @@ impl RecoveryPlan {
         for (at, statuses) in &running {
             belongs(&statuses[0].cluster, statuses.len(), at)?;
         }
-        let partitions = (0..first.partitions.len())
+        let mut partitions: Vec<PartitionPlan> = (0..first.partitions.len())
             .map(|partition| plan_partition(partition, &stopped, &running, reason))
             .collect::<Result<_, _>>()?;
         let running = running.into_iter().map(|(at, statuses)| (at.clone(), statuses)).collect();
-        Ok(RecoveryPlan { reason, stopped, running, partitions })
+        // The last partition first, so that the positions of the others stay valid.
+        let selected = partitions.iter().enumerate().rev();
+        let mut survivors =
+            Vec::from_iter(selected.map(|(number, it)| stopped[it.from].partitions.remove(number)));
+        survivors.reverse();
+        let cut = CutPlan::find(&**service, inconsistency, &mut survivors, &mut |_, _| {})?;
+        let earliest = partitions.iter().map(|plan| plan.complete_until).min().unwrap_or(0);
+        for (number, plan) in (0..).zip(&mut partitions) {
+            if let Some(LogIndex(last)) = cut.last(number).filter(|last| last.0 < plan.last) {
+                (plan.committed, plan.complete_until) = (plan.committed.min(last), earliest);
+            }
+        }
+        Ok(RecoveryPlan { reason, stopped, survivors, cut, running, partitions })
+    }
+
+    /// Describes the writes that the survivors have, and that the recovery gives up because their
+    /// causes in other partitions are lost.
+    pub fn report(&self) -> String {
+        self.cut.report()
     }
 
     /// Creates the data directory of the new cluster. `progress` receives the number of copied rows
@@ -144,13 +166,14 @@ impl RecoveryPlan {
         data: &Path,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), String> {
-        let RecoveryPlan { reason, mut stopped, running, partitions } = self;
+        let RecoveryPlan { reason, stopped, survivors, cut, running, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
         let new = NewData::create(service.schema(), data, settings, partitions.len() as u32)?;
-        // The last partition first, so that the positions of the others stay valid.
-        for (partition, plan) in partitions.iter().enumerate().rev() {
-            let number = partition as u32;
-            let survivor = stopped[plan.from].partitions.remove(partition);
+        let mut ties = Vec::new();
+        for (number, mut survivor) in (0..).zip(survivors) {
+            if let Some(last) = cut.last(number) {
+                survivor.give_up_after(last);
+            }
             let restored = RestoredPartition::new(new.disk(number)?, new.log_options());
             let last = survivor.copy_to(restored, progress).map_err(|fault| fault.to_string())?;
             let mut replica =
@@ -160,8 +183,10 @@ impl RecoveryPlan {
                     replica.execute(|token| Input::ResetTime(token, tenant))
                 })?;
             }
+            ties.push(replica.ties()?);
             replica.finish()?;
         }
+        cut.check(&**service, &ties)?;
         if reason == RecoveryReason::LogTimeAhead {
             for (at, before) in &running {
                 let now = admin::statuses(service.schema(), settings, &admin::address(at)?)?;

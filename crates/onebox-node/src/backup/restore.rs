@@ -7,23 +7,24 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use onebox_replica::encryption::decrypt_rows;
-use onebox_replica::restore::{EntriesCheck, RestoredPartition, RowsCheck};
+use onebox_replica::archive::Progress;
+use onebox_replica::restore::RestoredPartition;
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Replica};
-use onebox_service::{Fault, Schema, Service};
-use onebox_store::keys::Keys;
+use onebox_service::{Schema, Service};
+use onebox_store::Disk;
 use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;
-use onebox_store::{Disk, LogIndex};
 
-use super::file::{BackupReader, Header, RecordBody};
+use super::content::{self, BackupCopy};
+use super::file::Header;
 use crate::client_ids::timeline_of;
+use crate::consistent_cut::{CutPlan, Inconsistency};
 use crate::directory_lock::{DirectoryLock, Restoring};
 use crate::folder::Folder;
 use crate::keyring::Keyring;
 use crate::offline_replica::OfflineReplica;
 use crate::opening::replica_config;
-use crate::partitions::{PARTITIONS_MAX, folder_of};
+use crate::partitions::folder_of;
 use crate::settings::Settings;
 use crate::{cluster, identity, partitions};
 
@@ -62,93 +63,50 @@ impl BackupSummary {
     }
 }
 
-/// Verifies a backup file completely. `progress` receives the bytes read and the total.
+/// The progress of a verification or a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestoreProgress {
+    /// The position in the file, and its length. A restore reads the file twice.
+    Bytes(u64, u64),
+    /// The search for a consistent cut has reached this entry of a partition.
+    Cut(u32, u64),
+}
+
+/// Verifies a backup file completely. Also returns the report of its consistent cut.
 ///
 /// # Errors
 /// The file cannot be read, belongs to another service, is incomplete, or was changed.
 pub fn verify(
-    schema: &Schema,
+    service: &dyn Service,
     settings: &Settings,
-    from: &Path,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<BackupSummary, String> {
-    let mut reader = open(schema, from)?;
-    let mut partitions = Vec::new();
+    (from, inconsistency): (&Path, Inconsistency),
+    progress: &mut dyn FnMut(RestoreProgress),
+) -> Result<(BackupSummary, String), String> {
+    let (summary, _, plan) = plan(service, settings, (from, inconsistency), progress)?;
+    Ok((summary, plan.report()))
+}
+
+fn plan(
+    service: &dyn Service,
+    settings: &Settings,
+    (from, inconsistency): (&Path, Inconsistency),
+    progress: &mut dyn FnMut(RestoreProgress),
+) -> Result<(BackupSummary, Vec<BackupCopy>, CutPlan), String> {
+    let schema = service.schema();
     let keyring = Keyring::open(schema, settings)?;
-    for keys in (0..reader.header.partitions).map(|partition| keyring.keys(partition)) {
-        partitions.push(read_partition(&mut reader, &keys, &mut |_| Ok(()), progress)?);
-    }
-    expect_end(&mut reader)?;
-    Ok(BackupSummary::new(&reader.header, partitions, reader.bytes()))
-}
-
-/// Reads and verifies the rows and then the entries of the next partition. Passes each record to
-/// `write`.
-fn read_partition(
-    reader: &mut BackupReader,
-    keys: &Keys,
-    write: &mut dyn FnMut(RecordBody) -> Result<(), Fault>,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<PartitionSummary, String> {
-    let mut rows = RowsCheck::default();
-    let mut entries: Option<(LogIndex, EntriesCheck)> = None;
-    loop {
-        let record = reader.next()?.ok_or_else(|| reader.corrupt("a partition is missing"))?;
-        let record = match record {
-            RecordBody::Rows(chunk) => {
-                RecordBody::Rows(decrypt_rows(keys, chunk).map_err(|fault| fault.to_string())?)
-            }
-            RecordBody::Header(_) | RecordBody::Entries(_) => record,
-        };
-        let checked = match (&record, &mut entries) {
-            (RecordBody::Rows(chunk), None) => rows.add(chunk).and_then(|()| {
-                if rows.is_complete() {
-                    let entry = LogIndex(chunk.snapshot_index);
-                    entries = Some((entry, EntriesCheck::new(chunk)?));
-                }
-                Ok(())
-            }),
-            (RecordBody::Entries(chunk), Some((_, entries))) => entries.add(chunk),
-            _ => return Err(reader.corrupt("a record is not in its place")),
-        };
-        checked.map_err(|fault| reader.corrupt(&fault.to_string()))?;
-        write(record).map_err(|fault| fault.to_string())?;
-        progress(reader.bytes(), reader.bytes_total());
-        if let Some((LogIndex(entry), entries)) = &entries
-            && entries.is_complete()
-        {
-            let (rows, events_from) = (rows.rows(), entries.first().0);
-            return Ok(PartitionSummary { entry: *entry, rows, events_from });
+    let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
+    let (summary, mut copies) = content::verify(schema, &keyring, from, bytes)?;
+    let entries = &mut |partition, step| {
+        if let Progress::Entries(at) = step {
+            progress(RestoreProgress::Cut(partition, at.index.0));
         }
-    }
-}
-
-fn expect_end(reader: &mut BackupReader) -> Result<(), String> {
-    match reader.next()? {
-        None => Ok(()),
-        Some(_) => Err(reader.corrupt("it has more partitions than its header states")),
-    }
-}
-
-fn open(schema: &Schema, from: &Path) -> Result<BackupReader, String> {
-    let reader = BackupReader::open(from)?;
-    let Header { service, partitions, .. } = &reader.header;
-    if service != schema.service {
-        return Err(format!(
-            "the backup {} is of the service {service}, and this program runs {}",
-            from.display(),
-            schema.service
-        ));
-    }
-    if !(1..=PARTITIONS_MAX).contains(partitions) {
-        return Err(reader.corrupt("the number of partitions is invalid"));
-    }
-    Ok(reader)
+    };
+    let plan = CutPlan::find(service, inconsistency, &mut copies, entries)?;
+    Ok((summary, copies, plan))
 }
 
 /// Creates the data directory of a new cluster from a backup. The new cluster has one node, and
-/// begins with outgoing work paused. `progress` receives the bytes read and the total, first for
-/// the verification, then for the restore.
+/// begins with outgoing work paused. Also returns the report of the consistent cut.
 ///
 /// # Errors
 /// The backup is not valid, or the directory is not empty or cannot be written. No node starts with
@@ -156,30 +114,27 @@ fn open(schema: &Schema, from: &Path) -> Result<BackupReader, String> {
 pub fn restore(
     service: &Arc<dyn Service>,
     settings: &Settings,
-    from: &Path,
+    from: (&Path, Inconsistency),
     data: &Path,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<BackupSummary, String> {
-    let summary = verify(service.schema(), settings, from, progress)?;
-    let mut reader = open(service.schema(), from)?;
-    let ended = cluster::parse_name(&reader.header.cluster)
-        .ok_or_else(|| reader.corrupt("the name of the cluster is invalid"))?;
-    let new = NewData::create(service.schema(), data, settings, reader.header.partitions)?;
-    for partition in 0..new.partitions {
-        let mut restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
-        let mut write = |record| match record {
-            RecordBody::Rows(chunk) => restored.add_rows(chunk),
-            RecordBody::Entries(chunk) => restored.add_chunk(chunk),
-            RecordBody::Header(_) => Ok(()),
-        };
-        read_partition(&mut reader, &new.keyring.keys(partition), &mut write, progress)?;
-        let last = restored.finish().map_err(|fault| fault.to_string())?;
-        new.begin_timeline(service, partition, EndedTimeline { id: timeline_of(ended), last })?
-            .finish()?;
+    progress: &mut dyn FnMut(RestoreProgress),
+) -> Result<(BackupSummary, String), String> {
+    let (summary, copies, plan) = plan(&**service, settings, from, progress)?;
+    let ended = cluster::parse_name(&summary.cluster).ok_or_else(|| {
+        format!("the backup {} is corrupt: the name of the cluster is invalid", from.0.display())
+    })?;
+    let new = NewData::create(service.schema(), data, settings, copies.len() as u32)?;
+    let mut ties = Vec::new();
+    for (partition, copy) in (0..).zip(copies) {
+        let restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
+        let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
+        let last = copy.write_to(restored, plan.last(partition), bytes)?;
+        let ended = EndedTimeline { id: timeline_of(ended), last };
+        let replica = new.begin_timeline(service, partition, ended)?;
+        ties.push(replica.ties()?);
+        replica.finish()?;
     }
-    expect_end(&mut reader)?;
-    new.finish()?;
-    Ok(summary)
+    let report = plan.check(&**service, &ties)?;
+    new.finish().map(|()| (summary, report))
 }
 
 /// The data directory of a new cluster while it is being written.

@@ -462,7 +462,7 @@ pub(crate) struct StatusMessage {
     /// Failed attempts to use the archive since the last success.
     #[prost(uint32, tag = "19")]
     pub(crate) archive_failures: u32,
-    /// Grows when a tenant arrives or departs.
+    /// Grows when a tenant arrives or departs. The command `backup` of e124071 reads it.
     #[prost(uint64, tag = "20")]
     pub(crate) residences_version: u64,
     /// The active format, see [`Format::to_field`].

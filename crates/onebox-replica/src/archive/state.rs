@@ -281,7 +281,7 @@ fn can_continue(archive: &mut Archive, staging: &Staging, until: Moment) -> Resu
 }
 
 /// Returns the checkpoint to begin with, or `None` for the empty state.
-fn select_checkpoint(
+pub(super) fn select_checkpoint(
     archive: &Archive,
     until: Moment,
     is_oldest: bool,

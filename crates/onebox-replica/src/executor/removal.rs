@@ -12,10 +12,10 @@ use crate::tenant_removal::{self, Reason};
 
 /// The request of a record of the kind [`RecordKind::Removal`]. Absent fields have no effect.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct RemovalChange {
+pub(crate) struct RemovalChange {
     /// Erases the tenant with this name.
     #[prost(string, optional, tag = "1")]
-    name: Option<String>,
+    pub(crate) name: Option<String>,
     /// Erases this id, even if it has no name yet.
     #[prost(uint64, optional, tag = "2")]
     erased: Option<u64>,

@@ -88,14 +88,15 @@ fn service() -> Arc<dyn Service> {
     RegisterWorkload::default().service()
 }
 
-fn executor(logs: &CommittedLogs, partition: usize) -> Executor {
+/// Returns the empty state of a partition.
+pub(crate) fn executor(logs: &CommittedLogs, partition: usize) -> Executor {
     let (disk, keyring) = (Arc::new(MemoryDisk::new()), logs.keyring.original());
     let disk = FolderDisk::new(disk, String::new(), keyring, partition).expect(READABLE);
     let RebuildOptions { limits, state, .. } = (&logs.config).into();
     Executor::new(service(), limits, State::open(Arc::new(disk), state).expect(READABLE).0)
 }
 
-fn apply(executor: &mut Executor, LogEntry { index, term, data, .. }: &LogEntry) {
+pub(crate) fn apply(executor: &mut Executor, LogEntry { index, term, data, .. }: &LogEntry) {
     if data.is_empty() {
         let time = executor.state().applied().time;
         return executor.state_mut().advance(*index, *term, time);

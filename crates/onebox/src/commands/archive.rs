@@ -181,7 +181,8 @@ pub(super) fn restore(
 ) -> Result<(), String> {
     let mut from = open(service.schema(), settings, arguments, options.target)?;
     let mut report = progress(&from);
-    let restored = archive::restore(service, settings, from.clone(), data, options, &mut report)?;
+    let (restored, cut) =
+        archive::restore(service, settings, from.clone(), data, options, &mut report)?;
     for (partition, last) in restored.iter().enumerate() {
         let is_end = from.partitions[partition].end().is_ok_and(|end| end.index == last.index);
         print(&format!(
@@ -191,7 +192,7 @@ pub(super) fn restore(
             if is_end { "; the archive ends here" } else { "" }
         ))?;
     }
-    Ok(())
+    print(&cut)
 }
 
 /// Returns a function that prints the progress of a partition from time to time.

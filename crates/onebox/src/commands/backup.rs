@@ -11,7 +11,8 @@ use onebox_node::Settings;
 use onebox_node::admin;
 use onebox_node::archive::{RestoreOptions, Target, is_url};
 use onebox_node::backup::{
-    self, BackupProgress, BackupSummary, MissingEvents, PartitionProgress, PartitionSummary,
+    self, BackupProgress, BackupSummary, Inconsistency, MissingEvents, PartitionProgress,
+    PartitionSummary, RestoreProgress,
 };
 use onebox_service::Service;
 
@@ -57,6 +58,7 @@ pub(crate) fn restore_command() -> Command {
             "Applies all archived events instead of using a checkpoint, and accepts rows that \
              differ from the recorded ones",
         ))
+        .arg(allow_inconsistent())
         .arg(
             Arg::new("data")
                 .long("data")
@@ -84,6 +86,20 @@ pub(crate) fn pause_command() -> Command {
     Command::new("pause")
         .about("Pauses timers, messages and webhooks until `resume`; requests are still served")
         .arg(at())
+}
+
+pub(super) fn allow_inconsistent() -> Arg {
+    Arg::new("allow-inconsistent")
+        .long("allow-inconsistent")
+        .action(ArgAction::SetTrue)
+        .help("Keeps all entries of each partition, also those whose cause another partition lacks")
+}
+
+pub(super) fn inconsistency(arguments: &ArgMatches) -> Inconsistency {
+    match arguments.get_flag("allow-inconsistent") {
+        true => Inconsistency::Allowed,
+        false => Inconsistency::Avoided,
+    }
 }
 
 pub(super) fn at() -> Arg {
@@ -135,10 +151,11 @@ pub(crate) fn restore(
     let from = arguments.get_one::<String>("from").expect("clap requires it");
     let target = arguments.get_one("target").copied().unwrap_or(Target::End);
     let events_only = arguments.get_flag("events-only");
+    let inconsistency = inconsistency(arguments);
     if is_url(from) {
         let data = arguments.get_one::<PathBuf>("data");
         let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
-        let options = RestoreOptions { target, events_only, is_for_reading: false };
+        let options = RestoreOptions { target, events_only, is_for_reading: false, inconsistency };
         archive::restore(service, settings, arguments, data, options)?;
         let source = format!(
             "{from}\nThe node needs this archive to read older events; for a test, omit the \
@@ -151,18 +168,26 @@ pub(crate) fn restore(
             "--at, --timeline and --events-only need the URL of an archive, not {from}"
         ));
     }
-    let from = Path::new(from);
-    let mut report = Report::begin();
-    let mut progress = |bytes: u64, total: u64| {
-        report.print(|| format!("{} of {} bytes\n", grouped(bytes), grouped(total)));
+    let (file, mut report) = ((Path::new(from), inconsistency), Report::begin());
+    let progress = &mut |progress| {
+        report.print(|| match progress {
+            RestoreProgress::Bytes(at, total) => {
+                format!("{} of {} bytes\n", grouped(at), grouped(total))
+            }
+            RestoreProgress::Cut(partition, entry) => {
+                format!(
+                    "partition {partition}: the entries up to {entry} fit the other partitions\n"
+                )
+            }
+        });
     };
     let Some(data) = arguments.get_one::<PathBuf>("data") else {
-        let summary = backup::verify(service.schema(), settings, from, &mut progress)?;
-        print(&format!("{} is complete and correct\n{}", from.display(), describe(&summary)))?;
+        let (summary, cut) = backup::verify(&**service, settings, file, progress)?;
+        print(&format!("{from} is complete and correct\n{}{cut}", describe(&summary)))?;
         return Ok(ExitCode::SUCCESS);
     };
-    let summary = backup::restore(service, settings, from, data, &mut progress)?;
-    print_next_steps(service, data, &format!("the backup of {}", describe(&summary)))
+    let (summary, cut) = backup::restore(service, settings, file, data, progress)?;
+    print_next_steps(service, data, &format!("the backup of {}{cut}", describe(&summary)))
 }
 
 fn print_next_steps(

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use onebox_node::Settings;
 use onebox_node::archive::{RestoreOptions, Target};
-use onebox_node::{Settings, backup};
+use onebox_node::backup::{self, Inconsistency};
 use onebox_service::Service;
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
@@ -83,7 +84,12 @@ pub(crate) fn run(
     }
     let copied = if ARCHIVE_FLAGS.iter().any(|flag| arguments.contains_id(flag)) {
         let target = arguments.get_one("target").copied().unwrap_or(Target::End);
-        let options = RestoreOptions { target, events_only: false, is_for_reading: true };
+        let options = RestoreOptions {
+            target,
+            events_only: false,
+            is_for_reading: true,
+            inconsistency: Inconsistency::Avoided,
+        };
         archive::restore(service, settings, arguments, data, options)
     } else {
         let (at, mut report) = (address(settings, arguments)?, Report::begin());

@@ -17,6 +17,7 @@ mod call_streams;
 mod client;
 mod cluster;
 mod compaction;
+mod consistent_cuts;
 mod console;
 mod corruption;
 mod demo;

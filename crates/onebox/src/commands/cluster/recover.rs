@@ -9,13 +9,14 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
-use onebox_node::backup::{PartitionPlan, RecoveryPlan, RecoveryReason};
+use onebox_node::backup::{Inconsistency, PartitionPlan, RecoveryPlan, RecoveryReason};
 use onebox_service::Service;
 
 use super::print;
+use crate::commands::backup;
 
 pub(super) fn command() -> Command {
-    with_arguments(Command::new("recover")).about(
+    with_arguments(Command::new("recover")).arg(backup::allow_inconsistent()).about(
         "Creates a new cluster from the surviving nodes, if a majority is lost for good; \
              acknowledged writes may be lost",
     )
@@ -73,9 +74,14 @@ pub(super) fn run(
     let running: Vec<String> =
         arguments.get_many("survivor").unwrap_or_default().cloned().collect();
     let to = arguments.get_one::<PathBuf>("to").expect("clap requires it");
-    let plan = RecoveryPlan::new(service, settings, &stopped, &running, reason)?;
+    let inconsistency = match reason {
+        RecoveryReason::MajorityLost => backup::inconsistency(arguments),
+        // A majority has all causes.
+        RecoveryReason::LogTimeAhead => Inconsistency::Allowed,
+    };
+    let plan = RecoveryPlan::new(service, settings, &stopped, &running, (reason, inconsistency))?;
     print(&match reason {
-        RecoveryReason::MajorityLost => describe(&plan.partitions),
+        RecoveryReason::MajorityLost => describe(&plan.partitions) + &plan.report(),
         RecoveryReason::LogTimeAhead => describe_time_reset(&plan.partitions),
     });
     if plan.partitions.iter().any(|partition| partition.is_fenced) {

@@ -1,0 +1,71 @@
+//! Presents an archive up to a moment to the search for a [consistent cut](crate::consistent_cut).
+
+use onebox_service::Fault;
+use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
+use onebox_store::log::LogEntry;
+
+use super::objects::time_of;
+use super::state::select_checkpoint;
+use super::{Archive, CheckpointName, Moment, Progress};
+use crate::consistent_cut::{PartitionCopy, Ties};
+
+/// The archive of one partition up to a moment.
+pub struct ArchivedCopy {
+    archive: Archive,
+    keys: Keys,
+    until: Moment,
+    /// The newest first. `None` is the empty state.
+    states: Vec<Option<CheckpointName>>,
+    /// The end of the archive when it was opened. The cluster may still upload.
+    last: LogIndex,
+}
+
+impl ArchivedCopy {
+    /// Lists the checkpoints. With `events_only`, only the oldest state is used.
+    ///
+    /// # Errors
+    /// The store failed, or the archive begins after `until`.
+    pub fn open(
+        mut archive: Archive,
+        keys: Keys,
+        until: Moment,
+        events_only: bool,
+    ) -> Result<ArchivedCopy, Fault> {
+        let oldest = select_checkpoint(&archive, until, true)?;
+        let mut checkpoints = if events_only { Vec::new() } else { archive.checkpoints()? };
+        checkpoints.retain(|name| until.includes(name.index, name.time) && Some(*name) != oldest);
+        let states = checkpoints.into_iter().map(Some).chain([oldest]).collect();
+        let last = archive.end()?.index;
+        Ok(ArchivedCopy { archive, keys, until, states, last })
+    }
+}
+
+impl PartitionCopy for ArchivedCopy {
+    fn keys(&self) -> Keys {
+        self.keys.clone()
+    }
+
+    fn states(&self) -> Vec<LogIndex> {
+        self.states.iter().map(|name| name.map_or(LogIndex(0), |name| name.index)).collect()
+    }
+
+    fn ties(&mut self, state: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
+        let name = self.states.iter().flatten().find(|name| name.index == state);
+        let manifest = self.archive.manifest(*name.expect("the state is one of the list"))?;
+        let mut ties = Ties::new(&self.keys);
+        for (number, part) in manifest.parts.iter().enumerate() {
+            progress(Progress::Rows(part.rows_before, manifest.head.rows_total));
+            ties.add_rows(&self.archive.rows(&self.keys, &manifest, number)?);
+        }
+        Ok(ties)
+    }
+
+    fn entries(&mut self, from: LogIndex) -> Result<Vec<LogEntry>, Fault> {
+        let is_included = |entry: &LogEntry| {
+            entry.index <= self.last
+                && self.until.includes(entry.index, time_of(entry).unwrap_or_default())
+        };
+        Ok(self.archive.entries(from, usize::MAX)?.into_iter().take_while(is_included).collect())
+    }
+}
