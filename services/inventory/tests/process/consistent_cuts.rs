@@ -21,11 +21,12 @@ const FUNDS: i64 = 1_000_000;
 struct Ledger {
     folder: TestFolder,
     nodes: Vec<Server>,
+    has_archive: bool,
 }
 
 impl Ledger {
-    fn start(name: &str) -> Ledger {
-        let mut ledger = Ledger { folder: TestFolder::new(name), nodes: Vec::new() };
+    fn start(name: &str, has_archive: bool) -> Ledger {
+        let mut ledger = Ledger { folder: TestFolder::new(name), nodes: Vec::new(), has_archive };
         let first = Server::run(ledger.serve_node(0));
         first.await_line("listening for other nodes");
         ledger.run(&format!("cluster init --partitions 4 --at {}", first.peer_address()));
@@ -73,7 +74,7 @@ impl Ledger {
     fn serve_node(&self, node: usize) -> std::process::Command {
         let line = format!("serve --data n{node} --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0");
         let mut serve = self.command(&line);
-        serve.env("ONEBOX_ARCHIVE", self.archive());
+        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.archive())));
         serve.env("ONEBOX_ARCHIVE_INTERVAL_MS", ["300", "700", "1100"][node]);
         serve.envs(self.nodes.first().map(|it| ("ONEBOX_PEERS", it.peer_address().to_string())));
         serve
@@ -176,7 +177,7 @@ fn balance(connection: &mut Connection, tenant: &str, account: &str) -> i64 {
 /// `ONEBOX_TEST_RESTORES` sets the number of rounds.
 #[test]
 fn backups_and_restores_from_the_archive_have_balanced_books() {
-    let (_turn, ledger, sent) = (turn(), Ledger::start("cuts"), Sent::default());
+    let (_turn, ledger, sent) = (turn(), Ledger::start("cuts", true), Sent::default());
     let (rounds, mut reports) = (number_from("ONEBOX_TEST_RESTORES", 1), Vec::new());
     for round in 0..rounds {
         let (at, mut before) = (ledger.nodes[round as usize % 3].peer_address(), [[0; 4]; 2]);
@@ -203,7 +204,8 @@ fn backups_and_restores_from_the_archive_have_balanced_books() {
 
 #[test]
 fn a_recovery_gives_up_the_effects_of_lost_entries() {
-    let (_turn, mut ledger, sent) = (turn(), Ledger::start("cut-recovery"), Sent::default());
+    // Without an archive, each node has all events.
+    let (_turn, mut ledger, sent) = (turn(), Ledger::start("cut-recovery", false), Sent::default());
     ledger.under_load(&sent, || {});
     // One partition of the survivor lags, as if its replica had been cut off from here on.
     let before = sent.each_ref().map(|count| count.load(SeqCst));
