@@ -4,13 +4,13 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 
-from library import AlreadyLent, Details, LibraryClient, Refused
+from library import AlreadyLent, Details, LibraryClient, Refused, Unavailable
 
 url, tenant = sys.argv[1:]
 client = LibraryClient([url], tenant=tenant, reads="own", timeout=60)
 
 details = Details(ratings={"ann": -1}, cover=b"\0\1", shelf_mark=2**64 - 1)
-emma = {"isbn": "11", "title": "Ema", "pages": 400, "genre": "GENRE_NOVEL", "details": details}
+emma = dict(isbn="11", title="Ema", pages=400, genre="GENRE_NOVEL", details=details)
 book = client.add_book(**emma, key="emma").book
 assert client.add_book(**emma, key="emma").book == book
 client.rename(book=book, title="Emma")

@@ -163,7 +163,7 @@ class Writer:
         clauses = [it["bound_predicate"] for it in generics["where_predicates"]]
         return declared, names, [f"{self.type(it['type'])}: {self.bounds(it['bounds'])}" for it in clauses]
 
-    def check(self, generics: list[str], body: str, inputs: str = "", clauses: list[str] = [], prefix: str = "") -> str:  # noqa: B006 - only read
+    def check(self, generics: list[str], body: str, inputs: str = "", clauses: list[str] = [], prefix: str = "") -> str:
         where = f" where {', '.join(clauses)}" if clauses else ""
         return f"const _: () = {{ {prefix}fn check{angled(lifetimes_first(generics))}({inputs}){where} {{ {body} }} }};"
 

@@ -30,7 +30,7 @@ def write(name: str, lines: list[str]) -> None:
 
 def run(program: str, *words: str, **variables: str) -> tuple[int, str]:
     binary = BINARIES / ("onebox" if program == "onebox" else "library")
-    ran = subprocess.run([binary, *words], check=False, env={"PROGRAM": program, "COLUMNS": "1000", **variables},
+    ran = subprocess.run([binary, *words], env={"PROGRAM": program, "COLUMNS": "1000", **variables},
                          stdin=subprocess.DEVNULL, capture_output=True, text=True)
     return ran.returncode, ran.stdout + ran.stderr
 
@@ -50,7 +50,7 @@ def commands(program: str, verb: list[str], depth: int, candidates: list[str]) -
     sections = {part.split(":\n")[0]: part for part in text.split("\n\n")}
     usage = re.search(r"Usage: .*", text)[0]
     required = re.findall(r"--[a-z-]+", usage)
-    arguments = re.findall(r"^  ([<\[]\w+[>\]](?:\.\.\.)?)", sections.get("Arguments", ""), re.MULTILINE)
+    arguments = re.findall(r"^  ([<\[]\w+[>\]](?:\.\.\.)?)", sections.get("Arguments", ""), re.M)
     yield " ".join([name, ":", *arguments, *required])
     flags = set()
     for part in re.split(r"\n(?= +-)", sections["Options"])[1:]:
@@ -71,7 +71,7 @@ def commands(program: str, verb: list[str], depth: int, candidates: list[str]) -
             is_switch = "unexpected value" in run(program, *verb, f"{flag}=x", "--no-such-flag")[1]
             yield f"{name} {flag}{'' if is_switch else '=VALUE'}"
     if "Commands" in sections and depth > 0:
-        listed = [it for it in re.findall(r"^  ([a-z][a-z-]*)", sections["Commands"], re.MULTILINE) if it != "help"]
+        listed = [it for it in re.findall(r"^  ([a-z][a-z-]*)", sections["Commands"], re.M) if it != "help"]
         hidden = [it for it in candidates if it not in listed and run(program, "help", *verb, it)[0] == 0]
         for child in listed + hidden:
             yield from commands(program, verb + [child], depth - 1, candidates)
@@ -93,7 +93,7 @@ def list_commands() -> None:
 
 def list_settings() -> None:
     lines = ["# SETTING VARIABLE and valid values in TOML, of which the first is the default"]
-    for name, default in re.findall(r"^  ([a-z_.]+) \[default: (.*)\]$", run("library", "serve", "-h")[1], re.MULTILINE):
+    for name, default in re.findall(r"^  ([a-z_.]+) \[default: (.*)\]$", run("library", "serve", "-h")[1], re.M):
         variable = "ONEBOX_" + name.upper().replace(".", "_")
         error = run("library", "keyring", "show", **{variable: "?"})[1]
         assert "is not a setting" not in error, error
@@ -231,7 +231,7 @@ def send_grpc(path: str, headers: dict[str, str]) -> tuple[int, dict[str, str]]:
     """Sends an empty message over HTTP/2. Returns the head of the response, which may never end."""
     line = ["curl", "-s", "--http2-prior-knowledge", "--max-time", "1", "--data-binary", "@-", "-D", "-",
             "-o", "/dev/null", f"127.0.0.1:{NODE}{path}", *(f"-H{name}: {value}" for name, value in headers.items())]
-    first, *rest = subprocess.run(line, input=b"\0" * 5, check=False, capture_output=True).stdout.decode().split("\r\n\r\n")[0].split("\r\n")
+    first, *rest = subprocess.run(line, input=b"\0" * 5, capture_output=True).stdout.decode().split("\r\n\r\n")[0].split("\r\n")
     return int(first.split()[1]), dict(line.split(": ", 1) for line in rest)
 
 

@@ -61,8 +61,8 @@ bodies: dict[str, dict[Path, str]] = {}
 for file in (it for it in files if not it.name.endswith("_tests.rs")):
     text = file.read_text().split("#[cfg(test)]\nmod tests")[0]
     derive = r"#\[derive\([^\]]*\b(?:Message|Oneof|Enumeration)\b[^\]]*\]\n(?:#[^\n]*\n)*"
-    for name, body in re.findall(derive + r"(?:pub\S* )?(?:struct|enum) (\w+) \{\n(.*?)\n\}", text, re.DOTALL):
-        bodies.setdefault(name, {})[file] = re.sub(r"^ *///.*\n", "", body + "\n", flags=re.MULTILINE)
+    for name, body in re.findall(derive + r"(?:pub\S* )?(?:struct|enum) (\w+) \{\n(.*?)\n\}", text, re.S):
+        bodies.setdefault(name, {})[file] = re.sub(r"^ *///.*\n", "", body + "\n", flags=re.M)
 
 
 def find(name: str, near: Path | None) -> tuple[Path, str]:
