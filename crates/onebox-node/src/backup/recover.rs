@@ -129,6 +129,7 @@ impl RecoveryPlan {
         for (at, statuses) in &running {
             belongs(&statuses[0].cluster, statuses.len(), at)?;
         }
+        require_best_logs(&stopped, &running)?;
         let mut partitions: Vec<PartitionPlan> = (0..first.partitions.len())
             .map(|partition| plan_partition(partition, &stopped, &running, reason))
             .collect::<Result<_, _>>()?;
@@ -246,25 +247,49 @@ fn require_no_leader(
     ))
 }
 
+/// Fails if a running node has a more complete log than all stopped ones.
+fn require_best_logs(
+    stopped: &[StoppedNode],
+    running: &[(&String, Vec<ClusterStatus>)],
+) -> Result<(), String> {
+    let best_stopped = |partition: usize| {
+        stopped.iter().map(|node| node.partitions[partition].log_end()).max().unwrap_or_default()
+    };
+    let log_end =
+        |it: &ClusterStatus| LogEnd { term: Term(it.last_term), index: LogIndex(it.last) };
+    let running = running.iter().map(|(at, all)| (&at[..], all.iter().map(log_end).collect()));
+    let stopped = Vec::from_iter((0..stopped[0].partitions.len()).map(best_stopped));
+    advise(&stopped, &Vec::from_iter(running)).map_or(Ok(()), Err)
+}
+
+/// Names the running nodes that a recovery needs. Each node has a log end for each partition.
+fn advise(stopped: &[LogEnd], running: &[(&str, Vec<LogEnd>)]) -> Option<String> {
+    let best = |at: usize| running.iter().map(|(_, logs)| logs[at]).fold(stopped[at], LogEnd::max);
+    let partition = (0..stopped.len()).find(|at| best(*at) > stopped[*at])?;
+    let has_all = |logs: &[LogEnd]| (0..stopped.len()).all(|at| logs[at] == best(at));
+    if let Some((at, _)) = running.iter().find(|(_, logs)| has_all(logs)) {
+        return Some(format!(
+            "the running node at {at} has the most complete log of partition {partition}; start this \
+             node again, stop that one, and run the command on its machine"
+        ));
+    }
+    let is_needed = |logs: &[LogEnd]| logs.iter().zip(stopped).any(|(log, own)| log > own);
+    let needed = running.iter().filter(|(_, logs)| is_needed(logs)).map(|(at, _)| *at);
+    Some(format!(
+        "no single node has the most complete logs of all partitions; stop the nodes at {}, copy \
+         their data directories to this machine, and name each of them with another --data",
+        Vec::from_iter(needed).join(" and ")
+    ))
+}
+
 fn plan_partition(
     partition: usize,
     stopped: &[StoppedNode],
     running: &[(&String, Vec<ClusterStatus>)],
     reason: RecoveryReason,
 ) -> Result<PartitionPlan, String> {
-    let mut logs: Vec<LogEnd> =
-        stopped.iter().map(|node| node.partitions[partition].log_end()).collect();
-    logs.extend(running.iter().map(|(_, statuses)| {
-        let ClusterStatus { last, last_term, .. } = statuses[partition];
-        LogEnd { term: Term(last_term), index: LogIndex(last) }
-    }));
+    let logs = Vec::from_iter(stopped.iter().map(|node| node.partitions[partition].log_end()));
     let from = most_complete(&logs).expect("there is a survivor");
-    if let Some((at, _)) = from.checked_sub(stopped.len()).map(|position| &running[position]) {
-        return Err(format!(
-            "the running node at {at} has the most complete log of partition {partition}; start this \
-             node again, stop that one, and run the command on its machine"
-        ));
-    }
     let node = &stopped[from];
     let survivor = &node.partitions[partition];
     let members = survivor.members();
@@ -305,4 +330,18 @@ fn plan_partition(
             .filter(|voter| !survivors.contains(&PeerId(*voter)))
             .collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_never_leads_back_to_the_first_survivor() {
+        let logs = |last: [u64; 2]| last.map(|it| LogEnd { term: Term(1), index: LogIndex(it) });
+        let advice = |own, other| advise(&logs(own), &[("b:1", logs(other).to_vec())]);
+        assert_eq!(advice([5, 5], [5, 4]), None);
+        assert!(advice([5, 4], [5, 5]).unwrap().contains("run the command on its machine"));
+        assert!(advice([5, 4], [4, 5]).unwrap().contains("stop the nodes at b:1, copy"));
+    }
 }
