@@ -68,7 +68,9 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Opens the copy on a disk. The first start imports the newest archived checkpoint.
+    /// Opens the copy on a disk. The first start imports the newest archived checkpoint. So does a
+    /// start that cannot reproduce the rows of an entry, if the checkpoint contains that entry: its
+    /// leader may have logged a wrong hash, and the cluster has agreed on the rows since.
     ///
     /// # Errors
     /// The disk failed, this build cannot apply an entry, or the store failed in the first start.
@@ -79,22 +81,54 @@ impl Follower {
         replica: &ReplicaConfig,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Follower, Fault> {
+        loop {
+            let mut follower = Follower::open_files(
+                config.clone(),
+                Arc::clone(&disk),
+                service,
+                replica,
+                progress,
+            )?;
+            let Some(difference) = follower.apply_until_difference()? else {
+                follower.lag.complete_until = follower.position().time;
+                follower.state.executor.state.set_replaying(false);
+                return Ok(follower);
+            };
+            let checkpoints = open_archive(&config).and_then(|archive| archive.checkpoints());
+            let differs_at = follower.position().index;
+            if checkpoints.unwrap_or_default().iter().all(|name| name.index < differs_at) {
+                return Err(difference);
+            }
+            drop(follower);
+            Staging::new(&disk).clear()?;
+        }
+    }
+
+    fn open_files(
+        config: ArchiveConfig,
+        disk: Arc<dyn Disk>,
+        service: &Arc<dyn Service>,
+        replica: &ReplicaConfig,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Follower, Fault> {
         let options = LogOptions { segment_bytes: replica.segment_bytes, node: replica.node };
         let rebuild = RebuildOptions { members: Some(sole_voter(options)), ..replica.into() };
-        let state = if log::preceding_entry(&*disk, options)?.is_some() {
+        let last = log::open_offline(&disk, options)?.map(|log| log.reader.last());
+        let has_rows = Staging::new(&disk).list("")?.iter().any(|name| name == CHECKPOINT_FILE);
+        let state = if last.is_some() && has_rows {
             ArchivedState::resume(unopened(&config), &disk, service, rebuild)?
         } else {
             let archive = open_archive(&config)?;
-            let state =
-                ArchivedState::open(archive, &disk, service, rebuild, Moment::End, progress)?;
+            ArchivedState::open(archive, &disk, service, rebuild, Moment::End, progress)?
+        };
+        if last < Some(state.position().index) {
             disk.sync_folder("")?;
             restart_log(&disk, options, state.position())?;
-            state
-        };
+        }
         let StatePosition { index, term, .. } = state.position();
         let mut log = log::open(Arc::clone(&disk), options, index, term, None)?;
         log.reader.continue_history(index, state.log_hash())?;
-        let mut follower = Follower {
+        Ok(Follower {
             config,
             archive: None,
             disk,
@@ -105,11 +139,7 @@ impl Follower {
             disk_space: DiskSpace::default(),
             disk_free_min: replica.limits.disk_free_min,
             is_trim_due: false,
-        };
-        follower.apply_log()?;
-        follower.lag.complete_until = follower.position().time;
-        follower.state.executor.state.set_replaying(false);
-        Ok(follower)
+        })
     }
 
     /// Fetches and applies the next entries. Returns true if more are waiting. [`Follower::lag`]
@@ -130,7 +160,7 @@ impl Follower {
         let entries = live.unwrap_or_else(|_| self.read_archive().unwrap_or_default());
         let has_advanced = !entries.is_empty();
         self.append(entries)?;
-        self.apply_log()?;
+        self.apply_until_difference()?.map_or(Ok(()), Err)?;
         if !self.log.reader.sealed_below(self.position().index).is_empty() {
             self.shorten_log()?;
             self.is_trim_due = true;
@@ -201,18 +231,23 @@ impl Follower {
         Ok(())
     }
 
-    fn apply_log(&mut self) -> Result<(), Fault> {
+    /// Applies the local log. Describes an entry whose rows differ from those of its leader.
+    fn apply_until_difference(&mut self) -> Result<Option<Fault>, Fault> {
         let (last, bytes) = (self.log.reader.last(), self.config.chunk_bytes as u64);
         while self.position().index < last {
             for entry in self.log.reader.read(self.position().index.next(), last.next(), bytes)? {
                 if let Some(what) = self.state.apply(&entry)? {
-                    let detail = format!("entry {}: {what}; use the primary's build", entry.index);
-                    return Err(self.state.archive.fault("apply", detail));
+                    let detail = format!(
+                        "entry {}: {what}; use the primary's build; if this is its build, run \
+                         `backup --to URL` at the primary, and start again",
+                        entry.index
+                    );
+                    return Ok(Some(self.state.archive.fault("apply", detail)));
                 }
             }
         }
         self.lag.newest = self.lag.newest.max(last);
-        self.destroy_keys()
+        self.destroy_keys().map(|()| None)
     }
 
     /// Destroys the keys of the tenants that the primary has erased.
