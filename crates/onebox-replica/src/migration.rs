@@ -42,6 +42,9 @@ pub struct MigrationCommand {
     /// For `Start`: the version that the operator expects, or 0. The leader's build may lack it.
     #[prost(uint32, tag = "6")]
     pub version: u32,
+    /// For `Switch`: the operator has checked that the active functions work with the new tables.
+    #[prost(bool, tag = "7")]
+    pub accepts_functions: bool,
 }
 
 /// The kinds of commands.

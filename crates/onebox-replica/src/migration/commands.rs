@@ -3,6 +3,7 @@
 //! Invariant: a migration and a move of a tenant never overlap in a partition, and the version of a
 //! migration is activated only in a state in which all tenants have complete new tables.
 
+use onebox_service::function::registry::Registry;
 use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{Action, Replay};
 use onebox_service::migration::{Kind, Migration};
@@ -70,6 +71,11 @@ pub(crate) fn execute(
     }
     let row = PartitionProgress::read(&executor.state)?;
     let pending = Migration::pending(executor.service.schema(), &executor.state)?;
+    if let (Verb::Switch, Stage::Running, Some(migration)) = (command.verb(), row.stage(), pending)
+        && !command.accepts_functions
+    {
+        check_functions(&executor.state, migration)?;
+    }
     let wipe_at = executor.entry_time().0.saturating_add(command.wipe_after);
     let for_all = |stage: Stage, wants_new| PartitionProgress {
         stage: stage as i32,
@@ -122,6 +128,21 @@ pub(crate) fn execute(
     };
     executor.take_migration_step(TenantId::PLATFORM, Action::Partition(new))?;
     Ok(())
+}
+
+/// Refuses the switch of a rebuild while modules are active. A module names its tables only when it
+/// runs, so nobody but its author can tell whether it reads a replaced one.
+fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), CommandError> {
+    let registry = Registry::read(space)?;
+    let methods = Vec::from_iter(registry.serving().into_keys()).join(", ");
+    let tables = Vec::from_iter(migration.old_tables().map(|table| table.name)).join(", ");
+    if migration.kind != Kind::Rebuild || methods.is_empty() || tables.is_empty() {
+        return Ok(());
+    }
+    refused(format!(
+        "the functions of {methods} fail after the switch if they read {tables}; roll them back, or \
+         push modules that work with both versions and add --force (see docs/rebuild.md#functions)"
+    ))
 }
 
 fn existing(executor: &Executor, id: u64) -> Result<Option<TenantId>, Fault> {

@@ -49,7 +49,7 @@ pub(crate) fn command() -> Command {
             Command::new("switch")
                 .about("Lets tenants use the new tables; a conversion then converts their rows")
                 .arg(tenants())
-                .arg(force.help("Switches although compared requests have other results")),
+                .arg(force.help("Switches although compared requests have other results, or functions are active")),
             Command::new("back").about("Lets tenants use the old tables again").arg(tenants()),
             Command::new("cancel")
                 .about("Returns all tenants to the old tables, and deletes the new rows"),
@@ -156,13 +156,13 @@ impl Operator {
                 different.different, different.requests, different.first
             ));
         }
-        self.choose(Verb::Switch)?;
+        self.choose(&MigrationCommand { accepts_functions: is_forced, ..Verb::Switch.into() })?;
         self.await_tenants(|tenant| tenant.phase() == Phase::Switched)
     }
 
     fn back(&mut self) -> Result<(), String> {
         self.check_way_back()?;
-        self.choose(Verb::Back)?;
+        self.choose(&Verb::Back.into())?;
         let is_rebuild = self.is_rebuild();
         self.await_progress(|operator| {
             operator.check_way_back()?;
@@ -216,14 +216,14 @@ impl Operator {
     }
 
     /// Sends `Switch` or `Back` for the selected tenants.
-    fn choose(&mut self, verb: Verb) -> Result<(), String> {
+    fn choose(&mut self, command: &MigrationCommand) -> Result<(), String> {
         // A leader with the old build knows no migration, and would accept the command.
         let is_pending = |it: &Listing| Migration::after(self.schema, it.active_version).is_some();
         if self.listings.iter().any(|it| is_pending(it) && it.partition.stage() == Stage::Idle) {
             return Err("the migration is not running; run `migrate start`".to_owned());
         }
         if self.names.is_empty() {
-            return self.client.send_to_all(&verb.into());
+            return self.client.send_to_all(command);
         }
         let is_known = |name: &&String| self.tenants().any(|(_, tenant, _)| tenant.name == **name);
         if let Some(name) = self.names.iter().find(|name| !is_known(name)) {
@@ -231,7 +231,7 @@ impl Operator {
         }
         let ids: Vec<_> = self.tenants().map(|(partition, it, _)| (partition, it.id)).collect();
         ids.into_iter().try_for_each(|(partition, tenant)| {
-            self.client.send(partition, MigrationCommand { tenant, ..verb.into() }).map(drop)
+            self.client.send(partition, MigrationCommand { tenant, ..command.clone() }).map(drop)
         })
     }
 
