@@ -33,6 +33,9 @@ pub(crate) enum MessageRoute {
     List,
     Skip,
     Reset,
+    Return,
+    Retry,
+    RetrySource,
     SeekSource,
 }
 
@@ -53,6 +56,9 @@ pub(crate) async fn handle(
         MessageRoute::List
         | MessageRoute::Skip
         | MessageRoute::Reset
+        | MessageRoute::Return
+        | MessageRoute::Retry
+        | MessageRoute::RetrySource
         | MessageRoute::SeekSource => Permission::Admin,
     };
     let request = TenantRequest::read(gateway, request, permission).await?;
@@ -71,6 +77,12 @@ pub(crate) async fn handle(
         MessageRoute::List => DeliveryCommand::new("", Operation::List(())),
         MessageRoute::Skip => progress(ProgressAction::Skip(request.json::<Skip>()?.through)),
         MessageRoute::Reset => progress(ProgressAction::Reset(())),
+        MessageRoute::Return => progress(ProgressAction::Return(request.json::<Skip>()?.through)),
+        MessageRoute::Retry => progress(ProgressAction::Retry(())),
+        MessageRoute::RetrySource => {
+            check_is_followed(&request)?;
+            progress(ProgressAction::RetrySource(()))
+        }
         MessageRoute::SeekSource => {
             progress(ProgressAction::SeekSource(source_position(&request)?))
         }
@@ -103,12 +115,17 @@ async fn receive(request: &TenantRequest<'_>) -> Result<DeliveryResponse, Box<Pr
     request.execute(DeliveryCommand::new("", Operation::Receive(batch))).await
 }
 
-fn source_position(request: &TenantRequest<'_>) -> Result<String, Box<Problem>> {
+fn check_is_followed(request: &TenantRequest<'_>) -> Result<(), Box<Problem>> {
     let followed = request.gateway.service.followed_events();
     if !followed.iter().any(|(source, _)| *source == request.name) {
         let message = format!("this service does not follow {:?}", shown(&request.name));
         return Err(Problem::new(Code::NotFound, message));
     }
+    Ok(())
+}
+
+fn source_position(request: &TenantRequest<'_>) -> Result<String, Box<Problem>> {
+    check_is_followed(request)?;
     let Seek { to } = request.json()?;
     check_position_length(&to)?;
     match &to[..] {
@@ -123,7 +140,8 @@ fn describe(response: &DeliveryResponse) -> Value {
         json!({
             "to": outbox.to.to_string(),
             "delivered": outbox.delivered,
-            "waiting": outbox.sent - outbox.delivered,
+            "waiting": outbox.waiting(),
+            "isTenantMissing": outbox.lacks_tenant(),
             "error": outbox.error,
         })
     });

@@ -79,12 +79,15 @@ const SUBSCRIPTIONS: [(Verb, &str, SubscriptionRoute); 10] = [
     (Verb::Post, "/onebox/v1/subscriptions/{name}:ack", SubscriptionRoute::Ack),
 ];
 
-const MESSAGES: [(Verb, &str, MessageRoute); 6] = [
+const MESSAGES: [(Verb, &str, MessageRoute); 9] = [
     (Verb::Post, messages::RECEIVE_PATH, MessageRoute::Receive),
     (Verb::Post, messages::READ_EVENTS_PATH, MessageRoute::ReadEvents),
     (Verb::Get, "/onebox/v1/messages", MessageRoute::List),
     (Verb::Post, "/onebox/v1/outboxes/{name}:skip", MessageRoute::Skip),
     (Verb::Post, "/onebox/v1/outboxes/{name}:reset", MessageRoute::Reset),
+    (Verb::Post, "/onebox/v1/outboxes/{name}:return", MessageRoute::Return),
+    (Verb::Post, "/onebox/v1/outboxes/{name}:retry", MessageRoute::Retry),
+    (Verb::Post, "/onebox/v1/sources/{name}:retry", MessageRoute::RetrySource),
     (Verb::Post, "/onebox/v1/sources/{name}:seek", MessageRoute::SeekSource),
 ];
 

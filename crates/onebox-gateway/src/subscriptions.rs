@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 use http::Uri;
 use onebox_service::Code;
 use onebox_service::delivery::{
-    Acquire, DeliveryCommand, DeliveryResponse, EventsPage, IDLE_STORE_INTERVAL, Operation,
-    Subscription, SubscriptionAction,
+    Acquire, DeliveryCommand, DeliveryResponse, EventsPage, Operation, Subscription,
+    SubscriptionAction, is_idle_store_due,
 };
 use onebox_service::identifiers::check_tenant_name;
 use serde::Deserialize;
@@ -233,7 +233,8 @@ async fn lease_events(
     let page = events::read(request.gateway, &request.headers.tenant, query).await?;
     let is_empty = page.events.is_empty();
     // An epoch is the log time at which it began.
-    if is_empty && page.is_at_end && now < row.epoch + IDLE_STORE_INTERVAL {
+    let is_due = is_idle_store_due(now.saturating_sub(row.epoch), page.passed_or_many());
+    if is_empty && page.is_at_end && !is_due {
         return Ok(None);
     }
     let micros = if is_empty { 0 } else { pull.lease * 1_000_000 };

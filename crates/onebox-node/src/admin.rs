@@ -623,7 +623,8 @@ impl AdminClient<'_> {
     async fn send_to_leader(self, address: &str, command: Command) -> Result<(), String> {
         for attempt in 0..LEADER_ATTEMPTS_MAX {
             let status = self.status(address).await?;
-            if (attempt > 0 || !matches!(command, Command::Remove(_) | Command::Pause))
+            if (attempt > 0
+                || !matches!(command, Command::Remove(_) | Command::Pause | Command::Resume))
                 && command.is_complete(&status)
             {
                 return Ok(());

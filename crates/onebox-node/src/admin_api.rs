@@ -7,6 +7,7 @@ mod actions;
 mod batch;
 pub(crate) mod chaos;
 mod data;
+mod delivery_problems;
 mod functions;
 mod limits;
 mod overlay;
@@ -17,14 +18,13 @@ pub(crate) mod report;
 use std::sync::{Arc, Mutex};
 
 use onebox_gateway::AdminRequest;
-use onebox_replica::inspection;
 use onebox_service::{Code, Fault, Refusal, Schema, TenantId, version};
 use onebox_store::state::View;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use self::actions::Action;
-use self::limits::{READ_TIME_MAX, READS_MAX, WEBHOOK_PROBLEMS_MAX, WEBHOOKS_SEARCHED_MAX};
+use self::limits::{READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
 use self::report::{Cluster, Member};
 use crate::admin::{self, Command, TimerAction, TimerCommand};
@@ -32,7 +32,7 @@ use crate::backend::find_tenant;
 use crate::event_feed::EventFormat;
 use crate::handle::PartitionHandle;
 use crate::partitions::Partitions;
-use crate::peers::Peers;
+use crate::peers::{Peers, lock};
 use crate::settings::Settings;
 
 /// Returns the JSON of an encoded message with this full name, or null.
@@ -144,19 +144,14 @@ impl AdminApi {
         let mut problems = problems::find(&cluster, program, &at);
         let views = self.views();
         let stored = self.read(move || {
-            let read = |view: &View| {
-                let webhooks = inspection::failing_webhooks(view, WEBHOOKS_SEARCHED_MAX)?;
-                Ok((version::active(view)?, webhooks))
-            };
-            views?.iter().map(read).collect::<Result<Vec<_>, Fault>>().map_err(unreadable)
+            let versions = views?.into_iter().map(|view| version::active(&view));
+            versions.collect::<Result<Vec<_>, Fault>>().map_err(unreadable)
         });
         // The reports of the nodes matter most if this node cannot read its rows.
         let stored = stored.await.unwrap_or_default();
-        let webhooks = stored.iter().flat_map(|(_, webhooks)| webhooks).take(WEBHOOK_PROBLEMS_MAX);
-        let listen = &self.settings.listen.to_string();
-        problems.extend(
-            webhooks.map(|(tenant, row)| problems::of_webhook(program, listen, tenant, row)),
-        );
+        let addresses = (&self.settings.listen.to_string()[..], &at[..]);
+        let stuck = Vec::from_iter(self.partitions.all().map(|it| Arc::clone(&lock(&it.stuck))));
+        problems.extend(delivery_problems::find(&stuck, program, addresses));
         let describe = |member: &Member| {
             let actions = Action::offered(&cluster, member).map(|action| {
                 json!({ "action": action, "refusal": action.check(&cluster, member).err() })
@@ -167,7 +162,7 @@ impl AdminApi {
         };
         json!({
             "node": report::name(self.peers.local_node()),
-            "activeVersion": stored.iter().map(|(version, _)| version).min(),
+            "activeVersion": stored.iter().min(),
             "nodes": cluster.members.iter().map(describe).collect::<Value>(),
             "partitions": cluster.partitions,
             "problems": problems,

@@ -11,6 +11,7 @@ use onebox_replica::dispatcher::{Action, Completion, Dispatcher, DispatcherConfi
 use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
 use tokio::runtime::Handle;
 
+use crate::census::CensusTaker;
 use crate::handle::PartitionHandle;
 use crate::outgoing_http::OutgoingHttp;
 
@@ -35,6 +36,7 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
     let mut dispatcher = Dispatcher::new(&**handle.service(), DispatcherConfig::default(), is_home);
     // The dispatcher limits the number of actions in progress, and with it this queue.
     let (sender, completions) = crossbeam_channel::unbounded::<(TaskId, Completion)>();
+    let mut census = CensusTaker::default();
     let mut warned_at: Option<Instant> = None;
     let mut may_warn = || {
         let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
@@ -58,7 +60,10 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
             }
             dispatcher.complete(handle.uptime(), id, completion);
         }
-        let Some(view) = handle.view_of_leader() else { continue };
+        if let Err(fault) = census.step(handle) {
+            return handle.report_fault(fault);
+        }
+        let Some(view) = handle.view_for_deliveries() else { continue };
         let polled = dispatcher.poll(handle.uptime(), &view, &mut |id, action| {
             let (destinations, sender) = (Arc::clone(destinations), sender.clone());
             // The receiver is gone once the node has stopped.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
-use onebox_replica::{PeerMessage, absent_tenant, tenant, timeline};
+use onebox_replica::{PeerMessage, absent_tenant, event_search, tenant, timeline};
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
@@ -43,6 +43,8 @@ const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
 /// The time for which a read at the end of the log waits for this node to become ready. An election
 /// then interrupts no stream.
 const UNREADY_TIME_MAX: Duration = Duration::from_secs(2);
+/// A reader that is more entries behind first checks which of them it can skip.
+const SEARCHED_ENTRIES_MAX: u64 = 256;
 /// The number of tenants whose ids are in memory.
 pub(crate) const TENANTS_CACHED_MAX: usize = 100_000;
 /// The number of tenants whose ids one tick reads from the state. Each read may need the disk.
@@ -212,7 +214,9 @@ impl EventFeed {
         read: EventsRead<'_>,
     ) -> Result<EventsPage, Refusal> {
         let mut changes = self.changed.subscribe();
-        let mut next = read.after;
+        let start = skip_empty_entries(handle, &read).await?;
+        // The skipped entries count like events, because the next reader may have to search them.
+        let (mut next, mut passed) = (start, start.entry.0 - read.after.entry.0);
         let first_page_until = Instant::now() + SEARCH_TIME_MAX;
         let search_until = first_page_until.max(read.wait_until);
         let (mut events, mut bytes) = (Vec::new(), 0);
@@ -249,11 +253,12 @@ impl EventFeed {
             let until = if events.is_empty() { search_until } else { first_page_until };
             if is_at_end || Instant::now() >= until {
                 let next = handle.client_ids.write_event(handle.partition, read.tenant, next);
-                return Ok(EventsPage { events, next, is_at_end: is_at_end && !is_end_unknown });
+                let is_at_end = is_at_end && !is_end_unknown;
+                return Ok(EventsPage { events, next, is_at_end, passed: Some(passed) });
             }
             let part = self.part(handle, format, next.entry, committed).await?;
             // The beginning is the oldest event that is left. Any other reader would miss events.
-            if part.is_given_up && next.entry > LogIndex(1) {
+            if part.is_given_up && (read.after.entry > LogIndex(1) || next != start) {
                 let message = format!(
                     "the events after this position are given up, at least up to log entry {}; \
                      read again from the beginning, which is the oldest remaining event",
@@ -261,7 +266,7 @@ impl EventFeed {
                 );
                 return Err(Refusal::platform(Code::OutOfRange, message));
             }
-            let after = next;
+            let (after, found_before) = (next, events.len());
             for event in part.events.iter().filter(|event| event.is_in(&read, after)) {
                 next = EventPosition { entry: event.entry, number: event.number };
                 let create = || event.for_subscriber(handle, read.subject, next);
@@ -270,9 +275,11 @@ impl EventFeed {
                 events.push(event);
                 if events.len() >= read.limit || bytes >= read.bytes {
                     let next = handle.client_ids.write_event(handle.partition, read.tenant, next);
-                    return Ok(EventsPage { events, next, is_at_end: false });
+                    return Ok(EventsPage { events, next, is_at_end: false, passed: Some(passed) });
                 }
             }
+            let earlier = part.events.partition_point(|event| event.entry < after.entry);
+            passed += (part.events.len() - earlier - (events.len() - found_before)) as u64;
             next = EventPosition { entry: part.last.next(), number: 0 };
         }
     }
@@ -386,6 +393,20 @@ impl EventFeed {
         let message = format!("this node cannot read log entry {entry}; use another node");
         Err(Refusal::platform(Code::Unavailable, message))
     }
+}
+
+/// Returns the position at which the search of a reader begins.
+async fn skip_empty_entries(
+    handle: &PartitionHandle,
+    read: &EventsRead<'_>,
+) -> Result<EventPosition, Refusal> {
+    let EventsRead { tenant, after, .. } = *read;
+    let is_far_behind = handle.published().0.saturating_sub(after.entry.0) > SEARCHED_ENTRIES_MAX;
+    let Some(view) = handle.published_view().filter(|_| is_far_behind) else { return Ok(after) };
+    let find = move || event_search::empty_until(&view, tenant, after.number);
+    let last = tokio::task::spawn_blocking(find).await.map_err(|_| stopping())?;
+    let entry = last.map_err(unreadable)?.next();
+    Ok(if entry > after.entry { EventPosition { entry, number: 0 } } else { after })
 }
 
 fn is_fenced(handle: &PartitionHandle) -> bool {

@@ -137,6 +137,8 @@ pub(crate) struct PartitionHandle {
     replies: Mutex<Vec<(Token, Reply, LogIndex)>>,
     has_replies: tokio::sync::Notify,
     pub(crate) events: EventFeed,
+    /// The result of the last census.
+    pub(crate) stuck: Mutex<Arc<onebox_replica::census::Stuck>>,
     pub(crate) recent_syncs: Arc<RecentSyncs>,
     pub(crate) disk_faults: Arc<DiskFaults>,
     /// How often the leader has changed.
@@ -308,6 +310,7 @@ impl PartitionHandle {
             replies: Mutex::default(),
             has_replies: tokio::sync::Notify::new(),
             events: EventFeed::default(),
+            stuck: Mutex::default(),
             recent_syncs: Arc::default(),
             disk_faults: Arc::default(),
             leader_changes: AtomicU64::new(0),
@@ -884,6 +887,12 @@ impl PartitionHandle {
     pub(crate) fn view_of_leader(&self) -> Option<View> {
         lock(&self.status).as_ref().filter(|status| status.replica.is_leader)?;
         lock(&self.view).clone()
+    }
+
+    /// Like [`Self::view_of_leader`], unless outgoing work is paused.
+    pub(crate) fn view_for_deliveries(&self) -> Option<View> {
+        lock(&self.status).as_ref().filter(|status| !status.is_paused)?;
+        self.view_of_leader()
     }
 
     /// Returns the state that readers see.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use onebox_replica::Status;
+use onebox_replica::census::Stuck;
 use onebox_service::Format;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -16,6 +17,7 @@ use prometheus_client::registry::Unit;
 
 use crate::handle::PartitionHandle;
 use crate::partitions::{Partitions, folder_of};
+use crate::peers::lock;
 
 /// A value of a partition, with its name and its description.
 type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);
@@ -56,6 +58,17 @@ const ARCHIVE_GAUGES: [StatusGauge; 3] = [
     }),
 ];
 
+/// A result of the census of a partition, with its name and its description.
+type CensusGauge = (&'static str, &'static str, fn(&Stuck) -> u64);
+
+const CENSUS_GAUGES: [CensusGauge; 5] = [
+    ("messages_waiting", "Messages in all outboxes", |it| it.waiting_messages),
+    ("outboxes_stuck", "Outboxes whose last delivery failed", |it| it.outboxes.count),
+    ("followers_stuck", "Tenants that cannot follow a service, per service", |it| it.sources.count),
+    ("webhooks_stuck", "Webhooks with an error or parked events", |it| it.webhooks.count),
+    ("timers_stuck", "Timers that fail, or wait for an operator", |it| it.timers.count),
+];
+
 /// The folders and files of a partition whose sizes are reported.
 const DISK_PARTS: [&str; 3] = ["log", "history", "checkpoint.redb"];
 
@@ -88,6 +101,12 @@ impl Collector for NodeMetrics {
             let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
             for (labels, status) in &statuses {
                 metric.encode_family(labels)?.encode_gauge(&value(status))?;
+            }
+        }
+        for (name, about, value) in CENSUS_GAUGES {
+            let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
+            for handle in &handles {
+                metric.encode_family(&label(handle))?.encode_gauge(&value(&lock(&handle.stuck)))?;
             }
         }
         let about = "1 if timers, messages and webhooks wait for `resume`, otherwise 0";

@@ -127,6 +127,7 @@ pub fn serve(
     let keyring = crate::Keyring::open(service.schema(), settings)?;
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
+    crate::held_abort::install();
     let runtime = network_runtime(settings)?;
     // The task starts now, so that it receives signals that arrive during the start.
     let stop = runtime.spawn(stop);

@@ -148,6 +148,9 @@ impl PartitionOpener<'_> {
         handle.set_published(opened.replica.view().position().index);
         let clock = clocks.read();
         handle.set_log_time_estimate(opened.replica.log_time(clock), clock.uptime);
+        if self.settings.start_paused {
+            opened.replica.start_paused();
+        }
         Ok(OpenPartition { data, disk, handle, scheduler, opened })
     }
 }

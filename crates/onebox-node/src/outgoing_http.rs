@@ -117,7 +117,8 @@ impl OutgoingHttp {
     ) -> Result<DeliveryResponse, Refusal> {
         let body = self.call(to, RECEIVE_PATH, batch.encode_to_vec()).await?;
         let response = DeliveryResponse::decode(body).ok();
-        response.filter(|response| !response.receipts.is_empty()).ok_or_else(|| not_a_service(to))
+        let fits = |it: &DeliveryResponse| it.receipts.is_empty() == batch.messages.is_empty();
+        response.filter(fits).ok_or_else(|| not_a_service(to))
     }
 
     pub(crate) async fn read_events(

@@ -335,7 +335,8 @@ impl ReplicaHost {
             self.effects.handle.publish(view.clone());
         }
         self.effects.handle.events.find_tenants(view);
-        let is_paused = timeline::is_paused(view).unwrap_or(false);
+        let is_paused =
+            self.replica.has_started_paused() || timeline::is_paused(view).unwrap_or(false);
         let ended_timelines = EndedTimelines::read(view).unwrap_or_default();
         let version = api_keys::version(view).unwrap_or(self.api_keys.0);
         if version != self.api_keys.0

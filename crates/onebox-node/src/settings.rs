@@ -163,6 +163,8 @@ pub struct Settings {
     pub service_tokens: String,
     /// Milliseconds within which a webhook must respond.
     pub webhook_timeout_ms: u64,
+    /// The node fires no timers and delivers nothing from its start until the next `resume`.
+    pub start_paused: bool,
     /// Milliseconds from which the node keeps the trace of a successful request.
     pub trace_slow_ms: u64,
     /// The base URL of an OTLP/HTTP collector. Empty for no export.
@@ -223,6 +225,7 @@ impl Default for Settings {
             services: String::new(),
             service_tokens: String::new(),
             webhook_timeout_ms: 15_000,
+            start_paused: false,
             trace_slow_ms: 50,
             otlp_endpoint: String::new(),
             otlp_headers: String::new(),
@@ -405,6 +408,7 @@ pub const SETTINGS: &[SettingDoc] = &[
     ),
     doc("service_tokens", "API keys for these services, like ledger=KEY, separated by commas"),
     doc("webhook_timeout_ms", "milliseconds within which a webhook must respond"),
+    doc("start_paused", "fire no timers and deliver nothing from the start until `resume`"),
     doc("trace_slow_ms", "milliseconds from which the trace of a successful request is kept"),
     doc("otlp_endpoint", "OTLP/HTTP collector for traces, like http://127.0.0.1:4318"),
     doc("otlp_headers", "headers for the collector, like x-api-key=KEY, separated by commas"),

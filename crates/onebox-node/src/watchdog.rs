@@ -12,6 +12,7 @@ use onebox_replica::{Input, SlowRequest};
 
 use crate::clocks::micros;
 use crate::handle::PartitionHandle;
+use crate::held_abort;
 use crate::partition::{PartitionReport, Reports};
 use crate::queries::ReaderPool;
 use crate::slow_request_file::SlowRequestFile;
@@ -85,7 +86,7 @@ impl PartitionWatchdog {
         } else if report.refused_micros == 0 {
             self.suspect.used_before = self.suspect.used_before.or_else(|| self.threads.used());
         } else if !self.suspect.is_refused {
-            if !self.computes() {
+            if !self.computes() && !held_abort::is_aborting() {
                 return self
                     .handle
                     .report_slow_request(&SlowRequest { refused_micros: 0, ..report });

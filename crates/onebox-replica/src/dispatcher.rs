@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use onebox_service::delivery::{
-    BATCH_MAX, CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, IDLE_STORE_INTERVAL,
-    ReadEvents, Subscription,
+    BATCH_MAX, CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, ReadEvents,
+    Subscription,
 };
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
@@ -32,6 +32,8 @@ use crate::{requests, rows, timeline};
 
 /// Microseconds until the first retry. Each further retry waits twice as long.
 const RETRY_FIRST: u64 = 100_000;
+/// Microseconds after which a task that waits checks for commands of operators.
+const CHECK_INTERVAL: u64 = 500_000;
 /// Milliseconds for which a read waits for new events.
 const WAIT_MS: u32 = 1_000;
 /// With more tasks than actions in progress, reads do not wait, because they would block other

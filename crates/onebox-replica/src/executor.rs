@@ -46,6 +46,7 @@ use crate::entry::{
     Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private, Record, RecordKind,
 };
 use crate::erasure::{self, Erasures};
+use crate::event_search;
 use crate::limits::Limits;
 use crate::migration::comparison::Comparison;
 use crate::migration::recent_events::RecentEvents;
@@ -102,6 +103,8 @@ pub struct Executor {
     pub(crate) comparison: Comparison,
     /// The newest format that this executor applies.
     pub(crate) format_max: Format,
+    /// This node does no outgoing work until an entry after this one resumes it.
+    pub(crate) paused_after: Option<LogIndex>,
 }
 
 /// The entry that collects executed requests until it is sealed.
@@ -190,6 +193,7 @@ impl Executor {
             recent_events: RecentEvents::default(),
             comparison: Comparison::default(),
             format_max: Format::NEWEST,
+            paused_after: None,
         }
     }
 
@@ -344,6 +348,7 @@ impl Executor {
     /// The fault of reading a row.
     pub fn resume_outgoing(&mut self) -> Result<(), Fault> {
         self.assert_entry_has_begun();
+        self.paused_after = None;
         timeline::resume(&mut self.state)?;
         self.add_platform_record(RecordKind::ResumeOutgoing, &[]);
         Ok(())
@@ -423,7 +428,11 @@ impl Executor {
         })?;
         let savepoint = self.state.savepoint();
         let mut recorded = std::mem::take(&mut self.open.recorded);
-        let (method, result) = self.run_timer(tenant, &timer, id, &mut recorded);
+        let held = self.slow_timer(tenant, &timer);
+        let (method, result) = match held.clone() {
+            Some((method, refusal)) => (method, Err(Failure::Refused(refusal))),
+            None => self.run_timer(tenant, &timer, id, &mut recorded),
+        };
         let mut inputs = Vec::new();
         let failure = match result {
             Err(Failure::Fault(fault)) => return Err(fault),
@@ -437,7 +446,10 @@ impl Executor {
         if let Some(refusal) = &failure {
             self.state.rollback_to(savepoint);
             recorded.clear();
-            let failed = timer.failed(now, refusal, !method.is_empty());
+            let failed = match held {
+                Some(_) if !mutant("endless timer retried") => timer.held(now, refusal),
+                Some(_) | None => timer.failed(now, refusal, !method.is_empty()),
+            };
             recorded.push_encoded(TimerFailed::ID, &failed.encode_to_vec());
             self.apply_timer_events(tenant, &recorded)?;
         }
@@ -486,6 +498,21 @@ impl Executor {
         })
     }
 
+    /// Returns the method and the refusal of a timer whose request runs too long on some node.
+    fn slow_timer(&self, tenant: TenantId, timer: &Timer) -> Option<(&'static str, Refusal)> {
+        let (schema, request) = (self.service.schema(), timer.request.as_ref()?);
+        let name = schema.methods.iter().find(|method| method.request == request.name())?.name;
+        // The reports of timers have the id of their tenant instead of its name.
+        let refusal =
+            match self.slow_requests.reply_to(&tenant.to_string(), name, &request.value)? {
+                Reply::Refused(Refusal { code, message, .. }) => {
+                    Refusal::platform(code, format!("parked until `timers retry`: {message}"))
+                }
+                _ => Refusal::platform(Code::Unavailable, "another node still runs the request"),
+            };
+        Some((name, refusal))
+    }
+
     /// Runs the request of a timer. Returns the name of its method, and the failure or the encoded
     /// inputs for a re-execution.
     fn run_timer(
@@ -504,12 +531,7 @@ impl Executor {
         };
         let method = MethodId(position as u16);
         let name = schema.info(method).name;
-        // Slow requests are reported with the name of their tenant, which is not known here.
         let tenant_name = tenant.to_string();
-        if self.slow_requests.reply_to(&tenant_name, name, &request.value).is_some() {
-            let message = "the request did not end in time on another node".to_owned();
-            return (name, Err(Failure::Bug(message)));
-        }
         let seed = timer_seed(self.open.seed, id, self.open_bytes());
         let sequence = Sequence(id.0 as u64);
         let id = RequestId { session: SessionId(0), sequence, not_after: self.open.time };
@@ -887,7 +909,11 @@ impl Executor {
             RecordKind::CreateTenant => {
                 let name = decode_name(index, private.request)?;
                 let tenant = TenantId(decode_number(index, private.response)?);
-                requests::apply_tenant(&mut self.state, name, tenant).map_err(StopReason::Fault)?;
+                requests::apply_tenant(&mut self.state, name, tenant)
+                    .and_then(|()| {
+                        event_search::note_creation(&mut self.state, tenant, private.inputs)
+                    })
+                    .map_err(StopReason::Fault)?;
             }
             RecordKind::PlaceTenant => {
                 let name = decode_name(index, private.request)?;
@@ -940,6 +966,7 @@ impl Executor {
             }
             RecordKind::ResumeOutgoing => {
                 has_session = false;
+                self.paused_after.take_if(|last| index > *last);
                 timeline::resume(&mut self.state).map_err(StopReason::Fault)?;
             }
             RecordKind::PauseOutgoing => {
@@ -1146,7 +1173,7 @@ impl Executor {
         let outcome = match result {
             // This refusal is not sampled, because a replay has no quotas. It is not stored under
             // the idempotency key, because a retry should succeed once the tenant has room.
-            Ok(_) if let Some(refusal) = self.check_bytes(tenant, tenant_name)? => {
+            Ok(_) if let Some(refusal) = self.check_growth(tenant, tenant_name, &recorded)? => {
                 self.state.rollback_to(savepoint);
                 ExecutionOutcome::NoEffect(Reply::Refused(refusal))
             }
@@ -1310,7 +1337,10 @@ impl Executor {
             return Ok(refuse(Code::ResourceExhausted, message));
         };
         let response = tenant.0.to_be_bytes();
+        let inputs = event_search::creation_inputs(self.open.format, self.state.applied().index);
+        event_search::note_creation(&mut self.state, tenant, &inputs)?;
         let record = NewRecord {
+            inputs: &inputs,
             method: "CreateTenant",
             request: name.as_bytes(),
             response: &response,

@@ -3,6 +3,11 @@
 //! Invariant: a quota only decides whether a request enters the log. Applying and replaying an entry
 //! never reads a quota.
 
+use std::ops::ControlFlow;
+
+use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
+use onebox_service::keyspace::end_of_prefix;
+use onebox_service::message::Outbox;
 use onebox_service::usage::Quota;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
@@ -45,6 +50,33 @@ pub(crate) fn bytes_exceeded(tenant: &str, needed: u64, max: u64) -> Refusal {
     let message = format!(
         "tenant {tenant:?} would store {needed} bytes, and its quota is {max}; nothing was \
          changed; delete data, or raise the quota with `tenant quota`"
+    );
+    Refusal::platform(Code::ResourceExhausted, message)
+}
+
+/// Counts the waiting messages of a tenant, until they exceed `max`. Also returns the rows read.
+pub(crate) fn waiting_messages(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    max: u64,
+) -> Result<(u64, u64), Fault> {
+    let head = rows::key(TenantId::PLATFORM, ACTIVE, &(Outbox::INDEX, tenant.0));
+    let mut names: Vec<String> = Vec::new();
+    space.scan(&head, &end_of_prefix(head.clone()), &mut |key, _| {
+        names.push(rows::unpack(&key[head.len()..]));
+        if names.len() as u64 > max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    let mut waiting = 0;
+    for name in &names {
+        waiting += Outbox::get(space, tenant, name)?.map_or(0, |outbox| outbox.waiting());
+    }
+    Ok((waiting, 2 * names.len() as u64))
+}
+
+pub(crate) fn messages_exceeded(tenant: &str, max: u64) -> Refusal {
+    let message = format!(
+        "tenant {tenant:?} would exceed its quota of {max} waiting messages; nothing was changed; \
+         retry later, see `messages`, or raise the quota with `tenant quota`"
     );
     Refusal::platform(Code::ResourceExhausted, message)
 }

@@ -477,6 +477,17 @@ impl Replica {
         }
     }
 
+    /// Pauses the outgoing work of this replica until the next `resume`. This needs no entry, so
+    /// it precedes the first timer.
+    pub fn start_paused(&mut self) {
+        self.executor.paused_after = Some(self.consensus.last_index());
+    }
+
+    /// Returns true from [`Replica::start_paused`] until the next `resume`.
+    pub fn has_started_paused(&self) -> bool {
+        self.executor.paused_after.is_some()
+    }
+
     /// Returns the term, and the node that this replica votes for in it; 0 for none.
     pub fn vote(&self) -> (Term, u64) {
         (self.consensus.term(), self.consensus.vote())

@@ -39,6 +39,7 @@ pub(crate) mod index {
     pub(crate) const RESIDENCE: u32 = 42;
     pub(crate) const RESIDENCES_VERSION: u32 = 43;
     pub(crate) const RETIRED_IDS: u32 = 44;
+    pub(crate) const CREATED_AFTER: u32 = 45;
     // 50 to 52 belong to the migrations of onebox-service, 53 to 55 to its functions, and 56 is
     // the active format.
 }

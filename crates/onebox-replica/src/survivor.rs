@@ -35,7 +35,7 @@ use crate::timeline::fence_key;
 const COPY_BYTES: usize = 4 << 20;
 
 /// The end of a surviving replica's log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
     /// The term of the last entry.
     pub term: Term,

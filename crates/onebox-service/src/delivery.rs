@@ -17,9 +17,31 @@ pub const COMMAND_BYTES_MAX: usize = 2 * 1024 * 1024;
 pub const BATCH_MAX: usize = 256;
 /// The size at which a batch of messages, events or receipts ends. Its last item may exceed it.
 pub const BATCH_BYTES: usize = 128 * 1024;
-/// Microseconds after which a reader stores a position that only other events have moved. The next
-/// reader then need not search that part of the log again.
-pub const IDLE_STORE_INTERVAL: u64 = 60_000_000;
+/// The beginning of the message of an `ABORTED` that [parks](is_parked) a delivery.
+pub const PARKED: &str = "parked until `messages retry`: ";
+const MINUTE: u64 = 60_000_000;
+/// The number of other events that a reader may have to search again after a failover.
+const PASSED_EVENTS_MAX: u64 = 10_000;
+
+/// Returns true if the error of an outbox or a follower makes it wait for an operator. Another
+/// attempt would stop another leader.
+#[must_use]
+pub fn is_parked(error: &str) -> bool {
+    error.strip_prefix("ABORTED: ").is_some_and(|message| message.starts_with(PARKED))
+}
+
+/// Returns true if a reader should store a position that no event of its own has moved. It stored
+/// the last one `micros` ago, and has [passed](EventsPage::passed) so many events since.
+///
+/// Each store is a new entry, which moves the position again. Only other events make it urgent.
+#[must_use]
+pub fn is_idle_store_due(micros: u64, passed: u64) -> bool {
+    match passed {
+        0 => micros >= 24 * 60 * MINUTE,
+        1..PASSED_EVENTS_MAX => micros >= 60 * MINUTE,
+        PASSED_EVENTS_MAX.. => micros >= MINUTE,
+    }
+}
 
 /// A command for one tenant.
 #[derive(Clone, PartialEq, Message)]
@@ -124,6 +146,18 @@ pub struct EventsPage {
     /// True if there were no further events.
     #[prost(bool, tag = "3")]
     pub is_at_end: bool,
+    /// The number of events of other tenants and types that the search has passed. The nodes of
+    /// format 3 do not count them.
+    #[prost(uint64, optional, tag = "4")]
+    pub passed: Option<u64>,
+}
+
+impl EventsPage {
+    /// Returns the number of passed events, or a large one if the source does not count them.
+    #[must_use]
+    pub fn passed_or_many(&self) -> u64 {
+        self.passed.unwrap_or(PASSED_EVENTS_MAX)
+    }
 }
 
 /// An event as subscribers receive it: `onebox.v1.Event`. The fields are shared bytes, so that a
@@ -378,7 +412,7 @@ pub struct FollowedEvents {
 #[derive(Clone, PartialEq, Message)]
 pub struct ProgressCommand {
     /// The action.
-    #[prost(oneof = "ProgressAction", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "ProgressAction", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub action: Option<ProgressAction>,
 }
 
@@ -397,6 +431,15 @@ pub enum ProgressAction {
     /// Sets the position in a followed service.
     #[prost(string, tag = "4")]
     SeekSource(String),
+    /// Refuses the waiting messages up to this number, without their destination.
+    #[prost(uint64, tag = "5")]
+    Return(u64),
+    /// Continues a [parked](is_parked) outbox.
+    #[prost(message, tag = "6")]
+    Retry(()),
+    /// Continues a [parked](is_parked) follower.
+    #[prost(message, tag = "7")]
+    RetrySource(()),
 }
 
 /// The result of an attempt to deliver a [`MessageBatch`].

@@ -210,7 +210,7 @@ fn run_feature(
     recorded: &mut RecordedEvents,
 ) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
     recorded.clear();
-    let mut tx = Tx::new(keyspace, context, version, recorded);
+    let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
     let result = guarded(|| {
         before(&mut tx);
         tx.access().restrict(service.schema().info(method).limits);

@@ -215,6 +215,31 @@ pub struct Outbox {
     pub skipped: u64,
 }
 
+impl Outbox {
+    /// Returns the number of waiting messages.
+    #[must_use]
+    pub fn waiting(&self) -> u64 {
+        self.sent - self.delivered
+    }
+
+    /// Returns true if the destination has reported that it has no such tenant.
+    #[must_use]
+    pub fn lacks_tenant(&self) -> bool {
+        self.error.starts_with("NOT_FOUND: there is no tenant ")
+    }
+
+    /// Deletes an outbox without messages.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn remove(&self, space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
+        assert_eq!(self.waiting(), 0, "the outbox to {} has messages", self.to);
+        let count = OutboxCount::of(space, tenant)? - 1;
+        OutboxCount { count }.put(space, tenant, &0)?;
+        Outbox::delete(space, tenant, &self.to.to_string())
+    }
+}
+
 impl MessageSent {
     /// Creates the event of a message without a reply.
     pub fn new<R: Sendable>(to: To<'_>, request: &R) -> MessageSent {
@@ -252,13 +277,19 @@ impl MessageSent {
         Some(MessageSent { to: Address::new(sender, ""), request, reply: None, sent_at: 0 })
     }
 
-    /// Returns the refusal if this message exceeds a limit.
+    /// Returns the refusal if this message of the service `sender` exceeds a limit.
     pub(crate) fn exceeded_limit(
         &self,
         space: &dyn Keyspace,
-        tenant: TenantId,
+        (sender, tenant): (&str, TenantId),
     ) -> Result<Option<Refusal>, Fault> {
         let bytes = self.encoded_len();
+        // The outbox of replies does not count, because no limit can refuse a reply.
+        let is_full = || {
+            let count = OutboxCount::of(space, tenant)? as usize;
+            Ok(count > OUTBOXES_MAX
+                || (count == OUTBOXES_MAX && Outbox::get(space, tenant, &sender)?.is_none()))
+        };
         let reason = match Outbox::get(space, tenant, &self.to.to_string())? {
             _ if bytes > MESSAGE_BYTES_MAX => {
                 format!("it has {bytes} bytes, and the limit is {MESSAGE_BYTES_MAX}")
@@ -266,8 +297,11 @@ impl MessageSent {
             Some(outbox) if outbox.sent - outbox.delivered >= OUTBOX_MESSAGES_MAX => {
                 format!("{OUTBOX_MESSAGES_MAX} messages wait already; see the command `messages`")
             }
-            None if OutboxCount::of(space, tenant)? >= OUTBOXES_MAX as u64 => {
-                format!("the tenant has the maximum of {OUTBOXES_MAX} destinations")
+            None if is_full()? => {
+                format!(
+                    "the tenant has the maximum of {OUTBOXES_MAX} destinations; `messages return \
+                     --missing` removes those that do not exist"
+                )
             }
             Some(_) | None => return Ok(None),
         };

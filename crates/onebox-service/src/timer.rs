@@ -20,16 +20,15 @@ use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::message::{DeliveryRefused, MessageSent};
 use crate::mutant::mutant;
 use crate::{
-    Apply, Event, EventId, Fault, FaultKind, Keyspace, Read, Refusal, Request, Rows,
+    Apply, Code, Event, EventId, Fault, FaultKind, Keyspace, Read, Refusal, Request, Rows,
     ScriptInstalled, TenantId, Time, Timestamp,
 };
 
 /// The smallest id of an event of the platform. Schemas use smaller ids.
 pub const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
 
-/// Index numbers in the platform table. Those of timers are in the rows of each tenant, those of
-/// due times in the rows of the platform.
-pub(crate) const TIMER: u32 = 5;
+/// The index of the timers, in the platform table of each tenant.
+pub const TIMER: u32 = 5;
 /// The index of the due times, in the platform table of the platform.
 pub const DUE: u32 = 28;
 
@@ -323,7 +322,10 @@ impl Timer {
     /// this build does not have the method.
     #[must_use]
     pub fn failed(&self, now: Time, refusal: &Refusal, has_method: bool) -> TimerFailed {
-        let is_refused = !refusal.kind.is_empty();
+        // Unlike a message, a timer has no sender that could react to an exceeded limit.
+        let is_failure = refusal.kind.is_empty()
+            && matches!(refusal.code, Code::Internal | Code::ResourceExhausted);
+        let is_refused = !is_failure && !refusal.is_temporary();
         let (due, planned) = if is_refused && self.every_micros > 0 {
             let next = self.next_time(now);
             (next, next)
@@ -337,6 +339,14 @@ impl Timer {
         };
         let (code, message) = (refusal.code as i32, refusal.message.clone());
         TimerFailed { request: self.request.clone(), code, message, due, planned }
+    }
+
+    /// Returns the event for a request that must not run, because it does not end on some node.
+    /// The timer waits for an operator if the request is refused. Otherwise it is due again soon.
+    #[must_use]
+    pub fn held(&self, now: Time, refusal: &Refusal) -> TimerFailed {
+        let due = if refusal.is_temporary() { now.0.saturating_add(RETRY_AFTER.0) } else { 0 };
+        TimerFailed { due, planned: self.planned, ..self.failed(now, refusal, true) }
     }
 
     /// Returns the next time of a repeating timer.

@@ -243,6 +243,8 @@ impl<'a> Reader<'a> {
 /// provides ids, random numbers and the time. If the feature refuses the request or panics, onebox
 /// undoes all changes.
 pub struct Tx<'a> {
+    /// The short name of the service.
+    service: &'static str,
     caller: &'a Caller,
     keyspace: &'a mut dyn KeyspaceMut,
     access: Access,
@@ -254,12 +256,14 @@ pub struct Tx<'a> {
 
 impl<'a> Tx<'a> {
     pub(crate) fn new(
+        service: &'static str,
         keyspace: &'a mut dyn KeyspaceMut,
         context: &Context<'a>,
         version: Option<u32>,
         recorded: &'a mut RecordedEvents,
     ) -> Tx<'a> {
         Tx {
+            service,
             caller: context.caller,
             keyspace,
             access: Access::new(context, version),
@@ -370,7 +374,8 @@ impl<'a> Tx<'a> {
                 reason,
             ))));
         }
-        if let Some(refusal) = or_abort(message.exceeded_limit(&*self.keyspace, self.tenant())) {
+        let sender = (self.service, self.tenant());
+        if let Some(refusal) = or_abort(message.exceeded_limit(&*self.keyspace, sender)) {
             resume_unwind(Box::new(Abort::Refused(refusal)));
         }
         self.record(message);

@@ -26,6 +26,9 @@ pub struct Quota {
     /// Named subscriptions.
     #[prost(uint64, optional, tag = "4")]
     pub subscriptions: Option<u64>,
+    /// Messages that wait in all outboxes. A limit needs format 4.
+    #[prost(uint64, optional, tag = "5")]
+    pub messages: Option<u64>,
 }
 
 impl Quota {
@@ -35,6 +38,7 @@ impl Quota {
         bytes: Some(0),
         keys: Some(0),
         subscriptions: Some(0),
+        messages: Some(0),
     };
 
     /// Takes the missing limits from another quota.
@@ -45,6 +49,7 @@ impl Quota {
             bytes: self.bytes.or(other.bytes),
             keys: self.keys.or(other.keys),
             subscriptions: self.subscriptions.or(other.subscriptions),
+            messages: self.messages.or(other.messages),
         }
     }
 }

@@ -143,7 +143,7 @@ impl Simulation {
             CommittedEvent { id, sequence, name, data: event.value.into(), json: "{}".into() }
         });
         let (events, next) = (events.collect(), last.to_string());
-        Completion::Read(EventsPage { events, next, is_at_end: last == count })
+        Completion::Read(EventsPage { events, next, is_at_end: last == count, passed: None })
     }
 
     fn receive_post(&mut self, partition: usize, sequence: u64) -> Completion {

@@ -53,6 +53,7 @@ impl Simulation {
                 bytes: limit(2_000),
                 keys: limit(20),
                 subscriptions: None,
+                messages: limit(8),
             };
             let change = QuotaChange { tenant: Some(TENANTS[1].to_owned()), quota, reset: true };
             self.admin_request(leader, |token| Input::ChangeQuota(token, Box::new(change)));

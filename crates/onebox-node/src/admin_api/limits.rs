@@ -12,9 +12,8 @@ pub(super) const PAGE_ITEMS_MAX: usize = 50;
 pub(super) const SEARCHED_ITEMS_MAX: usize = 10_000;
 /// The stored bytes after which a search ends. The last item may exceed them.
 pub(super) const SEARCHED_BYTES_MAX: usize = 1 << 20;
-/// Webhooks of a partition that are searched for problems.
-pub(super) const WEBHOOKS_SEARCHED_MAX: usize = 5_000;
-pub(super) const WEBHOOK_PROBLEMS_MAX: usize = 10;
+/// Problems about each kind of delivery.
+pub(super) const DELIVERY_PROBLEMS_MAX: usize = 10;
 
 /// The time after which a recording ends, unless a request renews it.
 pub(super) const RECORDING_TIME_MAX: Duration = Duration::from_secs(15 * 60);

@@ -1,6 +1,5 @@
 //! Turns the reports of the members into problems: a cause in words, and the command that helps.
 
-use onebox_service::delivery::Subscription;
 use serde::Serialize;
 
 use super::actions::is_healthy;
@@ -21,7 +20,7 @@ pub(super) struct Problem {
 }
 
 impl Problem {
-    fn new(kind: &'static str, title: String, advice: &str, command: &str) -> Problem {
+    pub(super) fn new(kind: &'static str, title: String, advice: &str, command: &str) -> Problem {
         Problem {
             kind,
             title,
@@ -186,23 +185,6 @@ fn of_disk(
 
 fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
     member.replicas().iter().map(value).max().unwrap_or(0)
-}
-
-pub(super) fn of_webhook(program: &str, at: &str, tenant: &str, row: &Subscription) -> Problem {
-    let Subscription { name, error, parked, .. } = row;
-    let command =
-        |verb| format!("{program} subscription {verb} {name} --tenant {tenant} --at {at}");
-    let webhook = format!("The webhook {name} of the tenant {tenant}");
-    if error.is_empty() {
-        let title = format!("{webhook} has parked events: {parked}");
-        let advice = "Correct the receiver, then send the events again:";
-        return Problem::new("eventsParked", title, advice, &command("resend"));
-    }
-    let advice = format!(
-        "Last error: {error}. Repair the receiver. Its events wait, and onebox retries. This \
-         command stops the retries until `subscription resume`:"
-    );
-    Problem::new("webhookFailing", format!("{webhook} fails"), &advice, &command("pause"))
 }
 
 #[cfg(test)]

@@ -101,6 +101,7 @@ impl Cluster<'_> {
             | Change::Served(_, None)
             | Change::Placed(_)
             | Change::Erased(_)
+            | Change::OutboxRemoved(..)
             | Change::Sent(..)
             | Change::Imported(_) => None,
         }

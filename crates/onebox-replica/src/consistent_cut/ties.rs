@@ -54,6 +54,7 @@ pub(super) enum Change {
     Departure(Box<Move>),
     Arrival(Box<Move>),
     Outbox(TenantId, Outbox),
+    OutboxRemoved(TenantId, String),
     Inbox(TenantId, InboxName, Inbox),
     Sent(TenantId, Address, Time),
     /// A row that a move has copied. Its cause is the switch.
@@ -128,6 +129,7 @@ impl Ties {
             Change::Outbox(tenant, row) => {
                 self.outboxes.insert((tenant, row.to.to_string()), row);
             }
+            Change::OutboxRemoved(tenant, name) => drop(self.outboxes.remove(&(tenant, name))),
             Change::Inbox(tenant, name, row) => drop(self.inboxes.insert((tenant, name), row)),
             Change::Sent(tenant, to, Time(epoch)) => {
                 let outbox = self.outboxes.entry((tenant, to.to_string()));
@@ -203,6 +205,7 @@ impl Change {
             (true, index::ERASED_NAME) => Change::Erased(name()?),
             (true, index::DEPARTURE) => Change::Departure(Box::new(Move::decode(value?).ok()?)),
             (true, index::ARRIVAL) => Change::Arrival(Box::new(Move::decode(value?).ok()?)),
+            (false, Outbox::INDEX) if value.is_none() => Change::OutboxRemoved(tenant, name()?),
             (false, Outbox::INDEX) => Change::Outbox(tenant, Outbox::decode(value?).ok()?),
             (false, Inbox::INDEX) => {
                 Change::Inbox(tenant, unpack(fields).ok()?, Inbox::decode(value?).ok()?)

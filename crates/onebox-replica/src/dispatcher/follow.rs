@@ -3,10 +3,12 @@
 //! The task needs no lease, because the leader executes events only at the stored position.
 
 use onebox_service::Fault;
-use onebox_service::delivery::{DeliveryCommand, EventsPage, FollowedEvents, Operation, Source};
+use onebox_service::delivery::{
+    DeliveryCommand, EventsPage, FollowedEvents, Operation, Source, is_idle_store_due, is_parked,
+};
 use onebox_service::delivery_rows::DeliveryRow;
 
-use super::{Backoff, Completion, IDLE_STORE_INTERVAL, Step, Task, TaskContext};
+use super::{Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
 
 pub(super) struct FollowTask {
     types: Vec<String>,
@@ -17,6 +19,8 @@ pub(super) struct FollowTask {
     /// The command of the next step.
     command: Option<FollowedEvents>,
     stored_at: u64,
+    /// The other events between the position of `row` and `searched`.
+    passed: u64,
     backoff: Backoff,
 }
 
@@ -28,12 +32,13 @@ impl FollowTask {
             searched: String::new(),
             command: None,
             stored_at: now,
+            passed: 0,
             backoff: Backoff::default(),
         }
     }
 
     fn store(&mut self, now: u64, page: EventsPage, error: String) {
-        self.stored_at = now;
+        (self.stored_at, self.passed) = (now, 0);
         self.command = Some(FollowedEvents { after: self.row.position.clone(), page, error });
     }
 }
@@ -48,6 +53,9 @@ impl Task for FollowTask {
             return Ok(context.execute(DeliveryCommand::new(name, Operation::Follow(command))));
         }
         let row = Source::get(state, tenant, &name)?.unwrap_or_default();
+        if is_parked(&row.error) {
+            return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
+        }
         if row.position != self.row.position {
             self.searched.clone_from(&row.position);
             self.backoff = Backoff::default();
@@ -59,8 +67,9 @@ impl Task for FollowTask {
     fn complete(&mut self, now: u64, completion: Completion) {
         match completion {
             Completion::Read(mut page) => {
-                let is_due =
-                    page.next != self.row.position && now >= self.stored_at + IDLE_STORE_INTERVAL;
+                self.passed += page.passed_or_many();
+                let is_due = page.next != self.row.position
+                    && is_idle_store_due(now - self.stored_at, self.passed);
                 if page.events.is_empty() && self.row.error.is_empty() && !is_due {
                     self.searched = page.next;
                 } else {

@@ -4,14 +4,15 @@
 
 use onebox_service::delivery::{
     BATCH_BYTES, BatchedMessage, Delivered, DeliveryCommand, MessageBatch, Operation,
-    ProgressAction,
+    ProgressAction, is_parked,
 };
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{MessageSent, Outbox};
+use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault};
 use prost::Message;
 
-use super::{Action, Backoff, Completion, Step, Task, TaskContext};
+use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
 
 #[derive(Default)]
 pub(super) struct OutboxTask {
@@ -38,16 +39,22 @@ impl Task for OutboxTask {
             return Ok(context.execute(DeliveryCommand::progress(name, action)));
         }
         let outbox = Outbox::get(state, tenant, &name)?.unwrap_or_default();
+        if outbox.waiting() == 0 {
+            return Ok(Step::End);
+        }
+        if is_parked(&outbox.error) && !mutant("parked message sent again") {
+            return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
+        }
         // A missing tenant is often a typing error, so the failure can last for ever.
         let is_missing = outbox.error.starts_with(Code::NotFound.name());
         let delay_max = if is_missing { config.slow_retry_max } else { config.service_retry_max };
         if let Some(until) = self.backoff.waits_until(now, delay_max) {
             return Ok(Step::SleepUntil(until));
         }
-        let messages = oldest_messages(context, &outbox)?;
-        if messages.is_empty() {
-            return Ok(Step::End);
-        }
+        // An operator may return the messages of a missing tenant at any time. None of them may be
+        // on its way then, so an empty batch first checks whether the tenant exists now.
+        let messages =
+            if outbox.lacks_tenant() { Vec::new() } else { oldest_messages(context, &outbox)? };
         let mut to = outbox.to.clone();
         if to.tenant.is_empty() {
             to.tenant.clone_from(&context.own.tenant);

@@ -6,23 +6,23 @@
 
 use std::collections::VecDeque;
 
-use onebox_service::Fault;
 use onebox_service::delivery::{
     Acquire, Advance, CommittedEvent, DeliveryCommand, EventsPage, ParkedEvent, Subscription,
-    SubscriptionAction,
+    SubscriptionAction, is_idle_store_due,
 };
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::mutant::mutant;
+use onebox_service::{Code, Fault};
 
-use super::{Action, Backoff, Completion, IDLE_STORE_INTERVAL, Step, Task, TaskContext};
+use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
 use crate::delivery::subscriptions::parked_events;
 use crate::limits::PARKED_EVENTS_MAX;
 
 /// Microseconds after which the position is stored although more events wait. It limits the
 /// duplicates after a failover.
 const STORE_INTERVAL: u64 = 200_000;
-/// Microseconds after which a task that waits for a retry checks for commands of operators.
-const CHECK_INTERVAL: u64 = 500_000;
+/// The error of a parked event that the log no longer has.
+const GIVEN_UP: &str = "the original event is given up; another `resend` removes it from this list";
 
 #[derive(Default)]
 pub(super) struct WebhookTask {
@@ -43,6 +43,8 @@ struct Lease {
     /// The command of the next step.
     advance: Option<Advance>,
     stored_at: u64,
+    /// The other events that reads have passed since then.
+    passed: u64,
 }
 
 impl Task for WebhookTask {
@@ -89,6 +91,7 @@ impl Task for WebhookTask {
             Completion::Failed(_) if mutant("failed post counts as delivered") => {
                 lease.finish_event(now, None)
             }
+            Completion::Failed(error) if lease.search_from_beginning(&error) => true,
             Completion::Failed(error) => lease.fail(error),
             Completion::Executed(_) => unreachable!("the last action was not a command"),
         };
@@ -110,7 +113,7 @@ impl WebhookTask {
             && let Some(row) = response.subscriptions.pop()
         {
             let lease = self.lease.get_or_insert_default();
-            (lease.row, lease.stored_at) = (row, now);
+            (lease.row, lease.stored_at, lease.passed) = (row, now, 0);
         } else {
             // The command may still arrive. A new epoch keeps it from moving the position back.
             self.lease = None;
@@ -135,21 +138,45 @@ impl Lease {
         Ok(context.read(&context.own.service, after, types))
     }
 
-    fn add_events(&mut self, now: u64, EventsPage { events, next, .. }: EventsPage) -> bool {
-        self.events = events.into();
-        if let Some(parked) = &mut self.resending {
-            self.events.truncate(1);
-            if self.events.is_empty() {
-                parked.after = next;
-            }
-        } else if self.events.is_empty() {
-            self.row.position = next;
+    fn add_events(&mut self, now: u64, page: EventsPage) -> bool {
+        if let Some(parked) = self.resending.take() {
+            self.find_parked(parked, page);
+            return true;
+        }
+        self.passed += page.passed_or_many();
+        self.events = page.events.into();
+        if self.events.is_empty() {
+            self.row.position = page.next;
             let had_error = !std::mem::take(&mut self.row.error).is_empty();
-            if had_error || now >= self.stored_at + IDLE_STORE_INTERVAL {
+            if had_error || is_idle_store_due(now - self.stored_at, self.passed) {
                 self.store();
             }
         }
         true
+    }
+
+    /// Continues the search for a parked event with a page.
+    fn find_parked(&mut self, mut parked: ParkedEvent, page: EventsPage) {
+        let mut events = page.events.into_iter();
+        match events.find(|event| event.sequence >= parked.sequence) {
+            Some(event) if event.sequence == parked.sequence => self.events.push_back(event),
+            None if !page.is_at_end => parked.after = page.next,
+            Some(_) | None => {
+                let advance = self.store();
+                advance.resent = parked.sequence;
+                advance.park = (parked.error != GIVEN_UP)
+                    .then(|| ParkedEvent { error: GIVEN_UP.to_owned(), ..parked });
+                return;
+            }
+        }
+        self.resending = Some(parked);
+    }
+
+    /// Returns true if the position before a parked event is given up. The event itself may be left.
+    fn search_from_beginning(&mut self, error: &str) -> bool {
+        let is_given_up = self.events.is_empty() && error.starts_with(Code::OutOfRange.name());
+        let parked = self.resending.as_mut().filter(|it| is_given_up && !it.after.is_empty());
+        parked.map(|parked| parked.after.clear()).is_some()
     }
 
     /// Continues after the first event. With a rejection, parks the event.

@@ -7,7 +7,7 @@
 use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
 use onebox_service::delivery::{
     BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, DeliveryCommand, DeliveryResponse, FollowedEvents,
-    MessageBatch, Operation, ProgressAction, ProgressCommand, Source, Subscription,
+    MessageBatch, Operation, PARKED, ProgressAction, ProgressCommand, Source, Subscription,
     SubscriptionAction, SubscriptionCommand,
 };
 use onebox_service::delivery_rows::DeliveryRow;
@@ -105,6 +105,7 @@ impl Executor {
         log: &mut RowChanges,
     ) -> Result<DeliveryResponse, CommandError> {
         let space = &mut LoggedKeyspace { space: &mut self.state, log };
+        let service = self.service.schema().name;
         match operation {
             Some(Operation::List(())) => Ok(DeliveryResponse {
                 subscriptions: Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?,
@@ -120,9 +121,15 @@ impl Executor {
             }
             Some(Operation::Progress(ProgressCommand { action: Some(action) })) => match action {
                 ProgressAction::Delivered(delivered) => {
-                    outboxes::store_receipts(space, scope, self.service.schema().name, delivered)
+                    outboxes::store_receipts(space, scope, service, delivered)
                 }
-                ProgressAction::Skip(number) => outboxes::skip(space, scope, number),
+                ProgressAction::Skip(number) => outboxes::skip(space, scope, service, number),
+                ProgressAction::Return(last) => outboxes::give_back(space, scope, service, last),
+                ProgressAction::Retry(()) => outboxes::retry(space, scope),
+                ProgressAction::RetrySource(()) => {
+                    let row = Source::get(space, scope.tenant, &scope.name)?.unwrap_or_default();
+                    store_source(space, scope, row.position, "")
+                }
                 ProgressAction::Reset(()) => outboxes::reset(space, scope),
                 ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
             },
@@ -142,6 +149,10 @@ impl Executor {
         batch: &MessageBatch,
         log: &mut RowChanges,
     ) -> Result<DeliveryResponse, CommandError> {
+        if batch.messages.is_empty() {
+            // The sender only checks that the tenant exists.
+            return Ok(DeliveryResponse::default());
+        }
         let inbox = OpenInbox::open(&self.state, tenant, batch)?;
         let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, self.rows_used);
         let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;
@@ -284,11 +295,16 @@ impl Executor {
         };
         let info = schema.info(method);
         info.check_caller(caller).map_err(CommandError::Refused)?;
-        if self.slow_requests.reply_to(tenant_name, info.name, body).is_some() {
-            let message = format!("a request to {} did not end in time on a node", info.name);
-            return refuse(Code::Unavailable, message);
+        match self.slow_requests.reply_to(tenant_name, info.name, body) {
+            None => Ok(method),
+            Some(Reply::Refused(refusal)) => {
+                refuse(Code::Aborted, format!("{PARKED}{}", refusal.message))
+            }
+            Some(_) => {
+                let message = format!("another node still runs a request to {}", info.name);
+                refuse(Code::Unavailable, message)
+            }
         }
-        Ok(method)
     }
 
     /// Runs the feature. Returns the response if the sender needs it.

@@ -4,9 +4,10 @@
 //! previous record is therefore the growth of that tenant.
 
 use onebox_service::execute::RecordedEvents;
+use onebox_service::message::MessageSent;
 use onebox_service::migration::progress::TenantProgress;
 use onebox_service::usage::Quota;
-use onebox_service::{Fault, Refusal, TenantId};
+use onebox_service::{Event, Fault, Refusal, TenantId};
 use prost::Message;
 
 use super::{Executor, platform_record};
@@ -45,12 +46,27 @@ impl Executor {
         Ok((!self.activity.admit(name, max)).then(|| quotas::rate_exceeded(name, max)))
     }
 
-    /// Returns a refusal if the writes since the previous record enlarge a tenant beyond its quota.
-    pub(super) fn check_bytes(
+    /// Returns a refusal if a request enlarges a tenant beyond its quota.
+    pub(super) fn check_growth(
         &mut self,
         tenant: TenantId,
         name: &str,
+        recorded: &RecordedEvents,
     ) -> Result<Option<Refusal>, Fault> {
+        let sends = recorded.iter().any(|(id, _)| id == MessageSent::ID);
+        if sends && let Some(max) = self.quota(tenant)?.messages.filter(|max| *max > 0) {
+            let (waiting, rows) = quotas::waiting_messages(&self.state, tenant, max)?;
+            self.rows_used += rows;
+            if waiting > max {
+                self.activity.count_rejection(name);
+                return Ok(Some(quotas::messages_exceeded(name, max)));
+            }
+        }
+        self.check_bytes(tenant, name)
+    }
+
+    /// Checks the writes since the previous record.
+    fn check_bytes(&mut self, tenant: TenantId, name: &str) -> Result<Option<Refusal>, Fault> {
         let growth = self.state.growth() - self.open.counted;
         if growth <= 0 {
             return Ok(None);

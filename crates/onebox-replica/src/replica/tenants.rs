@@ -6,7 +6,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::usage::{
     Quota, QuotaChange, REPORTED_TENANTS_MAX, TenantUsage, UsageQuery, UsageReport,
 };
-use onebox_service::{Fault, Refusal, TenantId};
+use onebox_service::{Fault, Format, Refusal, TenantId};
 use prost::Message;
 
 use super::{Replica, STOPPED};
@@ -34,6 +34,11 @@ impl Replica {
     pub(super) fn change_quota(&mut self, clock: Clock, token: Token, change: &QuotaChange) {
         if !self.accepts_writes() {
             return self.reply(token, self.redirect());
+        }
+        if change.quota.messages.is_some()
+            && !self.admit_in_format(token, Format::V4, "a quota of messages")
+        {
+            return;
         }
         match self.write_quota(clock, change) {
             Ok((reply, true)) => self.reply_with_entry(token, reply),

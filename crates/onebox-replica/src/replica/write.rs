@@ -131,8 +131,10 @@ impl Replica {
     /// Executes the requests of timers that are due, a bounded number per turn. Timers come before
     /// other requests, which could otherwise keep them waiting for ever.
     pub(super) fn fire_timers(&mut self, clock: Clock) -> Result<(), StopReason> {
-        let is_possible =
-            self.accepts_writes() && !self.is_disk_low() && !self.executor.is_partial();
+        let is_possible = self.accepts_writes()
+            && !self.is_disk_low()
+            && !self.executor.is_partial()
+            && !self.has_started_paused();
         if !std::mem::take(&mut self.are_timers_due) || !is_possible {
             return Ok(());
         }

@@ -6,16 +6,13 @@
 use onebox_service::delivery::Subscription;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::message::Outbox;
-use onebox_service::timer::{DUE, Timer};
+use onebox_service::timer::{DUE, TIMER, Timer};
 use onebox_service::{Fault, KeyspaceMut, TenantId};
 
 use super::{Batch, decode, platform_index, prefix};
 use crate::delivery::RowChange;
 use crate::rows::{self, IdempotencyRow, index};
 use crate::tenant_rows::TenantRows;
-
-/// The index of the rows of [`Timer`].
-const TIMER: u32 = 5;
 
 /// The tenant must have a row, unless the batch is empty.
 pub(crate) fn apply(

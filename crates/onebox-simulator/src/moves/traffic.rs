@@ -133,7 +133,7 @@ impl World {
             CommittedEvent { id, sequence, name, data: event.value.clone().into(), json: "".into() }
         }));
         let next = events.last().map_or_else(|| read.after.clone(), CommittedEvent::position);
-        EventsPage { events, next, is_at_end: false }
+        EventsPage { events, next, is_at_end: false, passed: None }
     }
 
     fn call(&mut self, command: Command, then: impl FnOnce(&mut World, Response) + 'static) {

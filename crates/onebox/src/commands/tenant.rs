@@ -15,11 +15,12 @@ use super::admin_api::{self, items, text};
 use super::terminal::print;
 
 /// The option, the JSON field and the help of each limit.
-const LIMITS: [(&str, &str, &str); 4] = [
+const LIMITS: [(&str, &str, &str); 5] = [
     ("requests-per-second", "requestsPerSecond", "Reads and writes per second; 0 for no limit"),
     ("bytes", "bytes", "Bytes of rows, indexes, timers and scripts; 0 for no limit"),
     ("keys", "keys", "Retained idempotency keys; 0 for no limit"),
     ("subscriptions", "subscriptions", "Named subscriptions; 0 for no limit"),
+    ("messages", "messages", "Messages that wait for their destinations; 0 for no limit"),
 ];
 
 pub(crate) fn command() -> Command {
@@ -81,7 +82,9 @@ fn describe(tenant: &Value) -> String {
     let [partition, queued, rejected] =
         ["partition", "queued", "rejected"].map(|field| tenant[field].to_string());
     let (name, busy) = (text(&tenant["name"]), 100.0 * tenant["busyShare"].as_f64().unwrap_or(0.0));
-    let used = columns(LIMITS.map(|(_, field, _)| match &tenant["quota"][field] {
+    // The command `messages` lists the waiting messages.
+    let [listed @ .., _messages] = LIMITS;
+    let used = columns(listed.map(|(_, field, _)| match &tenant["quota"][field] {
         max if *max == 0 => tenant[field].to_string(),
         max => format!("{}/{max}", tenant[field]),
     }));
@@ -93,7 +96,8 @@ fn columns([rate, bytes, keys, subscriptions]: [String; 4]) -> String {
 }
 
 fn change_quota(settings: &Settings, arguments: &ArgMatches) -> Result<(), String> {
-    let limits = LIMITS.map(|(option, field, _)| (field, json!(arguments.get_one::<u64>(option))));
+    let given = |(option, field, _)| Some((field, *arguments.get_one::<u64>(option)?));
+    let limits = LIMITS.into_iter().filter_map(given);
     let body = json!({
         "tenant": arguments.get_one::<String>("name"),
         "quota": Value::from_iter(limits),
@@ -102,7 +106,7 @@ fn change_quota(settings: &Settings, arguments: &ArgMatches) -> Result<(), Strin
     let path = "/onebox/v1/quotas".to_owned();
     let quota = admin_api::send(settings, arguments, Method::POST, path, Some(body))?;
     let lines = LIMITS.map(|(option, field, _)| match &quota[field] {
-        max if *max == 0 => format!("{option}: no limit\n"),
+        max if *max == 0 || max.is_null() => format!("{option}: no limit\n"),
         max => format!("{option}: {max}\n"),
     });
     print(&lines.concat())

@@ -1,0 +1,99 @@
+//! Turns the result of a census into problems, each with the command that helps.
+
+use std::sync::Arc;
+
+use onebox_replica::census::{Counted, Stuck};
+use onebox_service::delivery::{Source, Subscription, is_parked};
+use onebox_service::message::Outbox;
+use onebox_service::timer::{Timer, TimerId};
+
+use super::limits::DELIVERY_PROBLEMS_MAX;
+use super::problems::Problem;
+
+/// Returns the problems of all partitions. The addresses are those for clients and for peers.
+pub(super) fn find(all: &[Arc<Stuck>], program: &str, (listen, at): (&str, &str)) -> Vec<Problem> {
+    let at = crate::admin_socket::directory(at).unwrap_or(at);
+    let outboxes =
+        examples(all, |it| &it.outboxes).map(|(of, it)| of_outbox(program, listen, of, it));
+    let sources =
+        examples(all, |it| &it.sources).map(|(of, it)| of_source(program, listen, of, it));
+    let hooks =
+        examples(all, |it| &it.webhooks).map(|(of, it)| of_webhook(program, listen, of, it));
+    let timers = examples(all, |it| &it.timers).map(|(of, it)| of_timer(program, at, of, it));
+    outboxes.chain(sources).chain(hooks).chain(timers).collect()
+}
+
+fn examples<'s, R: 's>(
+    all: &'s [Arc<Stuck>],
+    kind: fn(&Stuck) -> &Counted<R>,
+) -> impl Iterator<Item = &'s (String, R)> {
+    all.iter().flat_map(move |stuck| &kind(stuck).examples).take(DELIVERY_PROBLEMS_MAX)
+}
+
+fn of_outbox(program: &str, at: &str, tenant: &str, row: &Outbox) -> Problem {
+    let Outbox { to, error, delivered, .. } = row;
+    let (remedy, words) = if row.lacks_tenant() {
+        ("Create the tenant, or return the messages to their sender:", "return --missing".into())
+    } else if is_parked(error) {
+        ("Deploy the corrected build, and then retry:", format!("retry {to}"))
+    } else if error.starts_with("DATA_LOSS") {
+        ("Compare the data of both sides, and then continue:", format!("reset {to}"))
+    } else {
+        let remedy = "onebox retries. If you cannot correct the cause, skip the first message:";
+        (remedy, format!("skip {to} {}", delivered + 1))
+    };
+    Problem::new(
+        "outboxStuck",
+        format!("Messages of the tenant {tenant} to {to} wait: {}", row.waiting()),
+        &format!("Last error: {error}. {remedy}"),
+        &format!("{program} messages {words} --tenant {tenant} --at {at}"),
+    )
+}
+
+fn of_source(program: &str, at: &str, tenant: &str, row: &Source) -> Problem {
+    let Source { service, error, .. } = row;
+    let (remedy, words) = match is_parked(error) {
+        true => {
+            ("Deploy the corrected build, and then retry:", format!(" retry {service} --source"))
+        }
+        false => ("onebox retries. This command shows the position:", String::new()),
+    };
+    Problem::new(
+        "followerStuck",
+        format!("The tenant {tenant} cannot follow {service}"),
+        &format!("Last error: {error}. {remedy}"),
+        &format!("{program} messages{words} --tenant {tenant} --at {at}"),
+    )
+}
+
+fn of_timer(program: &str, at: &str, tenant: &str, row: &Timer) -> Problem {
+    let request = row.request.clone().unwrap_or_default();
+    let (state, remedy) = match row.due {
+        0 => ("waits for an operator", "Correct the cause, and retry, or use `timers cancel`:"),
+        _ => ("fails", "onebox retries, at most once an hour. This command retries now:"),
+    };
+    let TimerId(id) = TimerId::of(&request);
+    Problem::new(
+        "timerStuck",
+        format!("The timer {} of the tenant {tenant} {state}", request.name()),
+        &format!("Last error: {}. {remedy}", row.message),
+        &format!("{program} timers retry {id:032x} --tenant {tenant} --at {at}"),
+    )
+}
+
+fn of_webhook(program: &str, at: &str, tenant: &str, row: &Subscription) -> Problem {
+    let Subscription { name, error, parked, .. } = row;
+    let command =
+        |verb| format!("{program} subscription {verb} {name} --tenant {tenant} --at {at}");
+    let webhook = format!("The webhook {name} of the tenant {tenant}");
+    if error.is_empty() {
+        let title = format!("{webhook} has parked events: {parked}");
+        let advice = "Correct the receiver, then send the events again:";
+        return Problem::new("eventsParked", title, advice, &command("resend"));
+    }
+    let advice = format!(
+        "Last error: {error}. Repair the receiver. Its events wait, and onebox retries. This \
+         command stops the retries until `subscription resume`:"
+    );
+    Problem::new("webhookFailing", format!("{webhook} fails"), &advice, &command("pause"))
+}
