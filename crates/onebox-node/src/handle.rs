@@ -967,7 +967,7 @@ impl PartitionHandle {
         self.updated_at.store(self.uptime(), Ordering::Release);
         let previous = lock(&self.status).replace(status.clone());
         if previous.as_ref().is_none_or(|previous| previous.members != status.members)
-            || status.members.is_empty()
+            || !status.members.contains(PeerId(self.local_node))
         {
             self.update_nodes(&status.members);
         }
@@ -992,10 +992,11 @@ impl PartitionHandle {
     }
 
     /// Sets the nodes among which the client selects the target of each request: the members, or
-    /// all nodes in the peer registry if the members are not known.
+    /// all nodes in the peer registry if this node is none of them. Its members may then be those of
+    /// an old checkpoint, and lack the leader.
     fn update_nodes(&self, members: &Membership) {
         let Some(peers) = self.peers.get() else { return };
-        let nodes: Vec<u64> = if members.is_empty() {
+        let nodes: Vec<u64> = if !members.contains(PeerId(self.local_node)) {
             peers.known().into_iter().map(|peer| peer.node).collect()
         } else {
             members.peers().into_iter().map(|peer| peer.0).collect()
