@@ -36,7 +36,8 @@ fn quotas_reach_every_partition_and_survive_the_leader() {
     let run = |words: &str| tenant_command(cluster.server(follower), words);
     run("quota --all --bytes 1");
     for name in names {
-        let quota = "requests-per-second: no limit\nbytes: 1\nkeys: 7\nsubscriptions: no limit\n";
+        let quota = "requests-per-second: no limit\nbytes: 1\nkeys: 7\nsubscriptions: no limit\n\
+                     messages: no limit\n";
         assert_eq!(run(&format!("quota {name} --keys 7")), quota);
     }
     assert!(run("quota d --reset --bytes 900").contains("bytes: 900\nkeys: no limit"));
