@@ -15,11 +15,13 @@ mod calls;
 mod client;
 mod home_partition;
 mod network;
+mod node_choice;
 mod routes;
 
 pub use client::{CallId, CallResult, Client, Effect, Input, Now, Outcome};
 pub use home_partition::home_partition;
 pub use network::{NetworkClient, NetworkEffect, ReadTarget};
+pub use node_choice::NodeChoice;
 pub use routes::Routes;
 
 /// Microseconds before the first retry of a request. The backoff doubles with each retry.

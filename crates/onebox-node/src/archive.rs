@@ -19,7 +19,7 @@ use onebox_service::{Fault, FaultKind, Schema, Time, Timestamp};
 use onebox_store::LogIndex;
 use onebox_store::objects::ObjectStore;
 
-pub use self::restore::{RestoreOptions, restore, verify};
+pub use self::restore::{ArchiveRestore, RestoreOptions, restore, verify};
 use crate::client_ids::{ClientIds, Position};
 use crate::settings::Settings;
 

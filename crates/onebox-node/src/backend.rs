@@ -13,8 +13,9 @@ use onebox_gateway::{
     Access, AdminRequest, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health,
     Page, Pending, Rejection, RequestOutcome, SpecRunner,
 };
+use onebox_replica::event_search::EventPosition;
 use onebox_replica::request_ids::RequestOwner;
-use onebox_replica::tenant_move::{Location, Step};
+use onebox_replica::tenant_move::{Location, Residence, Step};
 use onebox_replica::{self as replica, EndedTimelines};
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
 use onebox_service::delivery::{
@@ -32,9 +33,9 @@ use tokio::time::Instant;
 use self::redirects::{Redirects, is_unknown_tenant};
 use crate::admin_api::AdminApi;
 use crate::authentication::{self, Authentication};
-use crate::client_ids::{ClientIds, EventPosition, Position};
+use crate::client_ids::{ClientIds, Position};
 use crate::clocks::{Clocks, micros};
-use crate::event_feed::{EventFormat, EventsRead};
+use crate::event_feed::{EventFormat, EventsRead, Found};
 use crate::gateway_node::event_reads::EventReads;
 use crate::handle::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest, refusal_of};
 use crate::metrics::NodeMetrics;
@@ -494,18 +495,16 @@ async fn read_events(
     loop {
         let mut moves = handle.events.residences.changes();
         let residence = residences::of(&handle, id).await?;
-        let (subject, last) = (tenant, residence.next.map(|_| LogIndex(residence.last_entry)));
-        let read = EventsRead { tenant: id, subject, after, last, types, limit, bytes, wait_until };
-        let page = tokio::select! {
-            page = handle.events.read(&handle, format, read) => page?,
-            _ = moves.changed(), if last.is_none() => continue,
+        let subject = tenant;
+        let read =
+            EventsRead { tenant: id, subject, after, residence, types, limit, bytes, wait_until };
+        let found = tokio::select! {
+            found = handle.events.read(&handle, format, read) => found?,
+            _ = moves.changed(), if residence.next.is_none() => continue,
         };
-        match residence.next {
-            Some(next) if page.is_at_end && page.events.is_empty() => {
-                (handle, id, after) = start_of(partitions, tenant, next).await?;
-            }
-            Some(_) => return Ok(EventsPage { is_at_end: false, ..page }),
-            None => return Ok(page),
+        match found {
+            Found::Moved(next) => (handle, id, after) = start_of(partitions, tenant, next).await?,
+            Found::Page(page) => return Ok(page),
         }
     }
 }
@@ -532,9 +531,17 @@ async fn changed(
     let event = match found {
         Ok((_, id)) => {
             let (subject, types) = (tenant, &[][..]);
-            let (limit, bytes, last) = (1, 1, None);
-            let read =
-                EventsRead { tenant: id, subject, after, last, types, limit, bytes, wait_until };
+            let (limit, bytes, residence) = (1, 1, Residence::default());
+            let read = EventsRead {
+                tenant: id,
+                subject,
+                after,
+                residence,
+                types,
+                limit,
+                bytes,
+                wait_until,
+            };
             handle.events.read(&handle, format, read).await.map(|_| ())
         }
         Err(refusal) => Err(refusal),
@@ -575,13 +582,10 @@ async fn event_position(
         return Ok((handle, of, event));
     }
     let ended = handle.ended_timelines();
-    // The position before the first event of an entry is also the end of the previous entry.
-    let reached =
-        if event.number == 0 { LogIndex(event.entry.0.saturating_sub(1)) } else { event.entry };
     if !ended.has_timeline(timeline) {
         return refuse(Code::InvalidArgument, invalid());
     }
-    if !ended.has_position(current, timeline, reached) {
+    if !ended.has_position(current, timeline, event.last_entry()) {
         let message = format!(
             "the event {id:?} is from before a restore, which did not contain it; continue after \
              the last event that the backup contained"

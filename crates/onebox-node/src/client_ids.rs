@@ -1,6 +1,7 @@
 //! Position tokens and request ids as clients see them.
 
 use onebox_replica::TimelineId;
+use onebox_replica::event_search::{EventCursor, EventPosition};
 use onebox_replica::request_ids::RequestIds;
 use onebox_service::{Signer, TenantId};
 use onebox_store::LogIndex;
@@ -22,15 +23,6 @@ pub(crate) struct Position {
     pub(crate) timeline: TimelineId,
     pub(crate) partition: u32,
     pub(crate) index: LogIndex,
-}
-
-/// The position of an event in the log of a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct EventPosition {
-    pub(crate) entry: LogIndex,
-    /// The number of the event among all events of its tenant. 0 for the position before the first
-    /// event of the entry.
-    pub(crate) number: u64,
 }
 
 impl ClientIds {
@@ -62,23 +54,16 @@ impl ClientIds {
     pub(crate) fn write_event(
         self,
         partition: u32,
-        TenantId(tenant): TenantId,
-        EventPosition { entry, number }: EventPosition,
+        tenant: TenantId,
+        position: EventPosition,
     ) -> String {
-        format!("{}-{tenant:x}-{number:x}", self.write(partition, entry))
+        EventCursor { timeline: self.timeline, partition, tenant, position }.to_string()
     }
 
     /// Parses the id of an event. Returns `None` if the id is invalid.
     pub(crate) fn read_event(id: &str) -> Option<(Position, TenantId, EventPosition)> {
-        let (rest, number) = id.rsplit_once('-')?;
-        let (token, tenant) = rest.rsplit_once('-')?;
-        let position = ClientIds::read(token)?;
-        let parse = |text| u64::from_str_radix(text, 16).ok();
-        let (tenant_id, event_number) = (parse(tenant)?, parse(number)?);
-        let event = EventPosition { entry: position.index, number: event_number };
-        // The comparison rejects other spellings of the same numbers.
-        let is_exact = format!("{tenant_id:x}-{event_number:x}") == format!("{tenant}-{number}");
-        is_exact.then_some((position, TenantId(tenant_id), event))
+        let EventCursor { timeline, partition, tenant, position } = EventCursor::parse(id)?;
+        Some((Position { timeline, partition, index: position.entry }, tenant, position))
     }
 
     /// Returns the beginning of a request's id, without its deadline and its MAC.

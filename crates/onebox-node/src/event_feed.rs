@@ -11,8 +11,12 @@ use std::time::Duration;
 
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, Record};
+use onebox_replica::event_search::{
+    EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica,
+};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
-use onebox_replica::{PeerMessage, absent_tenant, event_search, tenant, timeline};
+use onebox_replica::tenant_move::{Location, Residence};
+use onebox_replica::{PeerMessage, absent_tenant, tenant, timeline};
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
@@ -22,7 +26,8 @@ use prost::bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::client_ids::{ClientIds, EventPosition};
+use crate::client_ids::ClientIds;
+use crate::clocks::micros;
 use crate::handle::PartitionHandle;
 use crate::peers::lock;
 use crate::residences::Residences;
@@ -38,13 +43,6 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(50);
 const READ_TIME_MAX: Duration = Duration::from_secs(5);
 /// The largest size of the parts in memory, in bytes.
 const CACHED_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// The time after which a search without a result returns how far it came.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
-/// The time for which a read at the end of the log waits for this node to become ready. An election
-/// then interrupts no stream.
-const UNREADY_TIME_MAX: Duration = Duration::from_secs(2);
-/// A reader that is more entries behind first checks which of them it can skip.
-const SEARCHED_ENTRIES_MAX: u64 = 256;
 /// The number of tenants whose ids are in memory.
 pub(crate) const TENANTS_CACHED_MAX: usize = 100_000;
 /// The number of tenants whose ids one tick reads from the state. Each read may need the disk.
@@ -61,8 +59,7 @@ pub(crate) struct EventsRead<'r> {
     pub(crate) subject: &'r str,
     /// Only events after this position.
     pub(crate) after: EventPosition,
-    /// The entry at which the read ends, if the tenant has left the partition.
-    pub(crate) last: Option<LogIndex>,
+    pub(crate) residence: Residence,
     /// Only events with these full names. Empty for all.
     pub(crate) types: &'r [String],
     pub(crate) limit: usize,
@@ -70,6 +67,13 @@ pub(crate) struct EventsRead<'r> {
     pub(crate) bytes: usize,
     /// How long to wait for the first event.
     pub(crate) wait_until: Instant,
+}
+
+/// The result of a read.
+pub(crate) enum Found {
+    Page(EventsPage),
+    /// The next events are in another partition.
+    Moved(Location),
 }
 
 /// The shared reader of a partition. See the module's documentation.
@@ -212,75 +216,53 @@ impl EventFeed {
         handle: &PartitionHandle,
         format: &EventFormat,
         read: EventsRead<'_>,
-    ) -> Result<EventsPage, Refusal> {
-        let mut changes = self.changed.subscribe();
-        let start = skip_empty_entries(handle, &read).await?;
-        // The skipped entries count like events, because the next reader may have to search them.
-        let (mut next, mut passed) = (start, start.entry.0 - read.after.entry.0);
-        let first_page_until = Instant::now() + SEARCH_TIME_MAX;
-        let search_until = first_page_until.max(read.wait_until);
-        let (mut events, mut bytes) = (Vec::new(), 0);
-        let (mut committed, may_wait) = (LogIndex(0), read.wait_until > Instant::now());
+    ) -> Result<Found, Refusal> {
+        let EventsRead { tenant, subject, after, residence, types, limit, bytes, wait_until } =
+            read;
+        let (mut changes, began, mut events) =
+            (self.changed.subscribe(), Instant::now(), Vec::new());
+        // The times of the search count from its beginning. A wait that is over is 0.
+        let wait_until = micros(wait_until.saturating_duration_since(began));
+        let request = PageRequest { tenant, residence, after, limit, bytes, wait_until };
+        let mut search = PageSearch::new(0, request);
+        if search.is_far_behind(handle.published())
+            && let Some(view) = handle.published_view()
+        {
+            let skipped = tokio::task::spawn_blocking(move || search.skip(&view)).await;
+            search = skipped.map_err(|_| stopping())?.map_err(unreadable)?;
+        }
         loop {
             changes.mark_unchanged();
             if handle.is_stopping() {
                 return Err(stopping());
             }
-            handle.check_not_erased(read.subject)?;
-            // Under load, the log grows during each read. A page with events does not wait for more.
-            if events.is_empty() {
-                committed = read.last.unwrap_or_else(|| handle.published());
-            }
-            let is_at_end = next.entry > committed;
-            if is_at_end && events.is_empty() && read.last.is_none() {
-                let until = read.wait_until.min(Instant::now() + UNREADY_TIME_MAX);
-                let changed = tokio::time::timeout_at(until, changes.changed()).await;
-                let waits = until < read.wait_until && handle.health().ready;
-                if waits || matches!(changed, Ok(Ok(()))) {
+            handle.check_not_erased(subject)?;
+            let step = search.step(micros(began.elapsed()), handle)?;
+            let part = match step {
+                SearchStep::Read(from, last) => self.part(handle, format, from, last).await?,
+                SearchStep::Wait(until) => {
+                    let until = began + Duration::from_micros(until);
+                    let _ = tokio::time::timeout_at(until, changes.changed()).await;
                     continue;
                 }
-            }
-            // Without a leader, a node cannot tell a quiet log from one that continues elsewhere.
-            // No write follows a fence, but a reader that waits must change to the new cluster.
-            let is_end_unknown = is_at_end
-                && read.last.is_none()
-                && !handle.health().ready
-                && (may_wait || !is_fenced(handle));
-            if is_end_unknown && events.is_empty() {
-                await_ready(handle).await?;
+                SearchStep::Moved(next) => return Ok(Found::Moved(next)),
+                SearchStep::Page(PageEnd { next, is_at_end, passed }) => {
+                    let next = handle.client_ids.write_event(handle.partition, tenant, next);
+                    let passed = Some(passed);
+                    return Ok(Found::Page(EventsPage { events, next, is_at_end, passed }));
+                }
+            };
+            if part.is_given_up {
+                search.add_given_up(part.last)?;
                 continue;
             }
-            let until = if events.is_empty() { search_until } else { first_page_until };
-            if is_at_end || Instant::now() >= until {
-                let next = handle.client_ids.write_event(handle.partition, read.tenant, next);
-                let is_at_end = is_at_end && !is_end_unknown;
-                return Ok(EventsPage { events, next, is_at_end, passed: Some(passed) });
-            }
-            let part = self.part(handle, format, next.entry, committed).await?;
-            // The beginning is the oldest event that is left. Any other reader would miss events.
-            if part.is_given_up && (read.after.entry > LogIndex(1) || next != start) {
-                let message = format!(
-                    "the events after this position are given up, at least up to log entry {}; \
-                     read again from the beginning, which is the oldest remaining event",
-                    part.last
-                );
-                return Err(Refusal::platform(Code::OutOfRange, message));
-            }
-            let (after, found_before) = (next, events.len());
-            for event in part.events.iter().filter(|event| event.is_in(&read, after)) {
-                next = EventPosition { entry: event.entry, number: event.number };
-                let create = || event.for_subscriber(handle, read.subject, next);
-                let event = event.shared.get_or_init(create).clone();
-                bytes += event.json.len();
-                events.push(event);
-                if events.len() >= read.limit || bytes >= read.bytes {
-                    let next = handle.client_ids.write_event(handle.partition, read.tenant, next);
-                    return Ok(EventsPage { events, next, is_at_end: false, passed: Some(passed) });
-                }
-            }
-            let earlier = part.events.partition_point(|event| event.entry < after.entry);
-            passed += (part.events.len() - earlier - (events.len() - found_before)) as u64;
-            next = EventPosition { entry: part.last.next(), number: 0 };
+            search.add(part.last, &part.events, FeedEvent::place, |event| {
+                (types.is_empty() || types.contains(&event.name)).then(|| {
+                    let shared = event.shared.get_or_init(|| event.for_subscriber(handle, subject));
+                    events.push(shared.clone());
+                    shared.json.len()
+                })
+            });
         }
     }
 
@@ -395,39 +377,17 @@ impl EventFeed {
     }
 }
 
-/// Returns the position at which the search of a reader begins.
-async fn skip_empty_entries(
-    handle: &PartitionHandle,
-    read: &EventsRead<'_>,
-) -> Result<EventPosition, Refusal> {
-    let EventsRead { tenant, after, .. } = *read;
-    let is_far_behind = handle.published().0.saturating_sub(after.entry.0) > SEARCHED_ENTRIES_MAX;
-    let Some(view) = handle.published_view().filter(|_| is_far_behind) else { return Ok(after) };
-    let find = move || event_search::empty_until(&view, tenant, after.number);
-    let last = tokio::task::spawn_blocking(find).await.map_err(|_| stopping())?;
-    let entry = last.map_err(unreadable)?.next();
-    Ok(if entry > after.entry { EventPosition { entry, number: 0 } } else { after })
-}
+impl SearchedReplica for PartitionHandle {
+    fn published(&self) -> LogIndex {
+        PartitionHandle::published(self)
+    }
 
-fn is_fenced(handle: &PartitionHandle) -> bool {
-    handle.published_view().is_some_and(|view| matches!(timeline::fenced(&view), Ok(Some(_))))
-}
+    fn unreadiness(&self) -> Option<String> {
+        Some(self.health()).filter(|health| !health.ready).map(|health| health.reason)
+    }
 
-/// Waits until the partition is ready on this node, but only for the time of an election.
-async fn await_ready(handle: &PartitionHandle) -> Result<(), Refusal> {
-    let until = Instant::now() + UNREADY_TIME_MAX;
-    loop {
-        let health = handle.health();
-        if health.ready {
-            return Ok(());
-        }
-        if handle.is_stopping() || Instant::now() >= until {
-            let reason = health.reason;
-            let message =
-                format!("this node may lack the newest events ({reason}); use another node");
-            return Err(Refusal::platform(Code::Unavailable, message));
-        }
-        tokio::time::sleep(REPEAT_INTERVAL).await;
+    fn is_fenced(&self) -> bool {
+        self.published_view().is_some_and(|view| matches!(timeline::fenced(&view), Ok(Some(_))))
     }
 }
 
@@ -465,20 +425,12 @@ impl FeedEvent {
         size_of::<FeedEvent>() + self.data.len() + 2 * (self.name.len() + self.json.len())
     }
 
-    fn is_in(&self, read: &EventsRead<'_>, after: EventPosition) -> bool {
-        self.tenant == read.tenant
-            && (self.entry > after.entry
-                || (self.entry == after.entry && self.number > after.number))
-            && (read.types.is_empty() || read.types.contains(&self.name))
+    fn place(&self) -> (TenantId, EventPosition) {
+        (self.tenant, EventPosition { entry: self.entry, number: self.number })
     }
 
-    fn for_subscriber(
-        &self,
-        handle: &PartitionHandle,
-        tenant: &str,
-        at: EventPosition,
-    ) -> CommittedEvent {
-        let id = handle.client_ids.write_event(handle.partition, self.tenant, at);
+    fn for_subscriber(&self, handle: &PartitionHandle, tenant: &str) -> CommittedEvent {
+        let id = handle.client_ids.write_event(handle.partition, self.tenant, self.place().1);
         let source = handle.service().schema().name;
         let json = format!(
             "{{\"specversion\":\"1.0\",\"id\":\"{id}\",\"source\":\"/{source}\",\"subject\":{},{}",

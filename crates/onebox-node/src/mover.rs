@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use onebox_gateway::AdminRequest;
 use onebox_replica::Input;
+use onebox_replica::tenant_move::mover::{self, MoverStep};
 use onebox_replica::tenant_move::{Move, MoveCommand, Phase, Step};
 use onebox_service::{Code, Outcome, Refusal};
 use serde_json::{Value, json};
+use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::backend::{redirects, usage};
@@ -15,40 +17,42 @@ use crate::handle::PartitionHandle;
 use crate::partitions::Partitions;
 use crate::peers::wire::RequestBody;
 
-/// The interval between two searches for a move.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The deadline of a command.
-const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
+const COMMAND_TIME_MAX: Duration = Duration::from_micros(mover::COMMAND_TIME_MAX);
 
 /// Relays the commands of the moves out of a partition, while this node leads that partition.
 pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle>) {
+    let idle = || MoverStep::Wait(mover::SEARCH_INTERVAL, None);
+    let (mut step, mut tenant, mut to) = (idle(), String::new(), 0);
     while !source.is_stopping() {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(view) = source.view_of_leader() else { continue };
-        let first = match tokio::task::spawn_blocking(move || MoveCommand::first(&view)).await {
-            Ok(Ok(Some(first))) => first,
-            Ok(Err(fault)) => return source.report_fault(fault),
-            Ok(Ok(None)) | Err(_) => continue,
-        };
-        let (tenant, to) = (first.state.name.clone(), first.state.destination.partition);
-        match relay(&partitions, first).await {
-            // Another mover has overtaken this one.
-            Ok(end) if end.name.is_empty() => {}
-            Ok(end) if end.error.is_empty() => tracing::info!(tenant, to, "a tenant has moved"),
-            Ok(end) => tracing::warn!(tenant, to, reason = end.error, "a move was cancelled"),
-            Err(refusal) => {
-                tracing::warn!(tenant, to, reason = refusal.message, "a move is delayed");
-                tokio::time::sleep(10 * POLL_INTERVAL).await;
+        step = match step {
+            MoverStep::Send(partition, command) => {
+                (tenant, to) = (command.state.name.clone(), command.state.destination.partition);
+                let Some(handle) = partitions.get(partition) else { return };
+                MoverStep::after(send(handle, *command, COMMAND_TIME_MAX).await)
             }
-        }
+            MoverStep::Wait(micros, result) => {
+                result.into_iter().for_each(|result| report(&tenant, to, result));
+                tokio::time::sleep(Duration::from_micros(micros)).await;
+                match source.view_of_leader() {
+                    None => idle(),
+                    Some(view) => match spawn_blocking(move || MoverStep::search(&view)).await {
+                        Ok(Ok(step)) => step,
+                        Ok(Err(fault)) => return source.report_fault(fault),
+                        Err(_) => idle(),
+                    },
+                }
+            }
+        };
     }
 }
 
-async fn relay(partitions: &Partitions, mut command: MoveCommand) -> Outcome<Move> {
-    while let Some(handle) = command.recipient().and_then(|number| partitions.get(number)) {
-        command = send(handle, command, COMMAND_TIME_MAX).await?;
+fn report(tenant: &str, to: u32, result: Outcome<Box<Move>>) {
+    match result {
+        Ok(end) if end.error.is_empty() => tracing::info!(tenant, to, "a tenant has moved"),
+        Ok(end) => tracing::warn!(tenant, to, reason = end.error, "a move was cancelled"),
+        Err(refusal) => tracing::warn!(tenant, to, reason = refusal.message, "a move is delayed"),
     }
-    Ok(command.state)
 }
 
 /// Executes the operation `move` of the admin API.

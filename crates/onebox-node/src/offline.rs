@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use onebox_client::home_partition;
 use onebox_replica::replica::Opened;
-use onebox_replica::tenant_move::Residence;
+use onebox_replica::tenant_move::{MoveCommand, Phase, Residence};
 use onebox_replica::{Bootstrap, Replica, absent_tenant, erasure};
 use onebox_service::{Fault, Service, TenantId};
 use onebox_store::LogIndex;
@@ -44,8 +44,18 @@ pub fn read_offline<T>(
         let refusal = absent_tenant(opened.replica.view(), tenant)?;
         let placed = refusal.tenant_partition().filter(|partition| *partition < count);
         partition = placed.ok_or(StartError::Other(refusal.message))?;
+        drop(opened);
         opened = open(partition)?;
         id = onebox_replica::tenant(opened.replica.view(), tenant)?;
+    }
+    for source in 0..count {
+        if id.is_some() {
+            break;
+        }
+        // A checkpoint can be open only once.
+        drop(opened);
+        (partition, opened) = (source, open(source)?);
+        id = switched(opened.replica.view())?.filter(|it| it.0 == tenant).map(|it| it.1);
     }
     let id =
         id.ok_or_else(|| StartError::Other(format!("the tenant {tenant:?} was moving; retry")))?;
@@ -63,11 +73,13 @@ pub fn read_all_offline(
     mut read: impl FnMut(&View, &str, TenantId) -> Result<(), String>,
 ) -> Result<(), StartError> {
     let (_lock, count, open) = open_directory(service, data, settings)?;
-    // Each partition has its own moment, so a move can leave any number of copies.
+    // On a stopped node, each partition has its own moment. A move can leave any number of copies.
+    let mut departures = Vec::new();
     let (mut copies, mut erased) = (BTreeMap::<String, u32>::new(), BTreeSet::new());
     for partition in 0..count {
         let opened = open(partition)?;
         let view = opened.replica.view();
+        departures.extend(switched(view)?.map(|(name, id)| (partition, name, id)));
         for id in (TenantId::DEFAULT.0..).map(TenantId) {
             let Some((name, _)) = Residence::find(view, id)? else { break };
             let is_served = onebox_replica::tenant(view, &name)? == Some(id)
@@ -80,12 +92,25 @@ pub fn read_all_offline(
             *copies.entry(name).or_default() += u32::from(is_served);
         }
     }
+    for (partition, name, id) in departures {
+        if let Some(count @ 0) = copies.get_mut(&name).filter(|_| !erased.contains(&name)) {
+            *count = 1;
+            read(open(partition)?.replica.view(), &name, id)?;
+        }
+    }
     match copies.iter().find(|(name, count)| **count != u32::from(!erased.contains(*name))) {
         Some((name, _)) => {
             Err(format!("the tenant {name:?} was moving or being erased; retry").into())
         }
         None => Ok(()),
     }
+}
+
+/// Returns the tenant that a partition has given up in a move. Its rows are current until the
+/// destination serves it.
+fn switched(view: &View) -> Result<Option<(String, TenantId)>, Fault> {
+    let departure = MoveCommand::first(view)?.map(|next| next.state);
+    Ok(departure.filter(|it| it.phase() == Phase::Switched).map(|it| (it.name, it.source.id())))
 }
 
 type OpenResult = Result<Opened, StartError>;

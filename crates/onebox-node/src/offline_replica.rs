@@ -64,9 +64,10 @@ pub(crate) struct OfflineReplica {
 }
 
 impl OfflineReplica {
-    /// Applies the whole log.
+    /// Applies the whole log. Fires no timers.
     pub(crate) fn start(opened: Opened, disk: Arc<dyn Disk>) -> Result<OfflineReplica, String> {
-        let Opened { replica, writer, .. } = opened;
+        let Opened { mut replica, writer, .. } = opened;
+        replica.start_paused();
         let (clocks, effects) = (Clocks::start(), Effects::default());
         let mut offline = OfflineReplica { replica, writer, disk, clocks, effects };
         offline.run_until(Vec::new(), |offline| offline.replica.status().accepts_writes)?;
@@ -87,7 +88,9 @@ impl OfflineReplica {
 
     /// Reads the rows that refer to other partitions.
     pub(crate) fn ties(&self) -> Result<Ties, String> {
-        Ties::read(&self.disk.keys(), self.replica.view()).map_err(|fault| fault.to_string())
+        let view = self.replica.view();
+        Ties::read(&self.disk.keys(), view, view.position().index)
+            .map_err(|fault| fault.to_string())
     }
 
     /// Flushes everything to the checkpoint.

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use base64::Engine;
@@ -16,6 +15,7 @@ use hyper_rustls::{ConfigBuilderExt, HttpsConnector};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use onebox_client::NodeChoice;
 use onebox_gateway::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 use onebox_replica::dispatcher::Completion;
 use onebox_service::delivery::{
@@ -45,12 +45,10 @@ pub(crate) struct OutgoingHttp {
     webhook_timeout: Duration,
 }
 
-#[derive(Default)]
 struct RemoteService {
     urls: Vec<String>,
     token: Option<String>,
-    /// The position in `urls` of the node for the next request.
-    current: AtomicUsize,
+    choice: NodeChoice,
 }
 
 /// Returns a new key for the signatures of a webhook, in the format of Standard Webhooks.
@@ -62,7 +60,7 @@ impl OutgoingHttp {
     /// # Errors
     /// The setting `services` or `service_tokens` is invalid.
     pub(crate) fn new(settings: &Settings) -> Result<OutgoingHttp, String> {
-        let mut services: BTreeMap<String, RemoteService> = BTreeMap::new();
+        let mut nodes: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (name, url) in pairs(&settings.services) {
             let is_http = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https"));
             if !url.parse().is_ok_and(is_http) {
@@ -71,9 +69,11 @@ impl OutgoingHttp {
                      ledger=https://10.0.0.7:8080"
                 ));
             }
-            let urls = &mut services.entry(name.to_owned()).or_default().urls;
-            urls.push(url.trim_end_matches('/').to_owned());
+            nodes.entry(name.to_owned()).or_default().push(url.trim_end_matches('/').to_owned());
         }
+        let mut services = BTreeMap::from_iter(nodes.into_iter().map(|(name, urls)| {
+            (name, RemoteService { choice: NodeChoice::among(urls.len()), urls, token: None })
+        }));
         for (name, token) in pairs(&settings.service_tokens) {
             let service = services.get_mut(name).ok_or(
                 "the setting service_tokens must contain NAME=TOKEN, with names from the setting \
@@ -141,23 +141,24 @@ impl OutgoingHttp {
             );
             return Err(Refusal::platform(Code::Unavailable, message));
         };
-        let current = service.current.load(Ordering::Relaxed);
+        let current = service.choice.current();
         let mut request = Request::post(format!("{}{path}", service.urls[current]))
             .header(header::CONTENT_TYPE, PROTOBUF)
             .header("onebox-tenant", tenant);
         if let Some(token) = &service.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
         }
-        let error = match self.send(request, body.into(), SERVICE_TIME_MAX).await {
-            Ok((StatusCode::OK, Ok(body))) => return Ok(body),
-            Ok((status, Ok(body))) if is_temporary(status) => refusal_of(status, &body).message,
-            Ok((status, Ok(body))) => return Err(refusal_of(status, &body)),
-            Ok((_, Err(error))) | Err(error) => error,
+        let unavailable = |error| Refusal::platform(Code::Unavailable, format!("{name}: {error}"));
+        let result = match self.send(request, body.into(), SERVICE_TIME_MAX).await {
+            Ok((StatusCode::OK, Ok(body))) => Ok(body),
+            Ok((status, Ok(body))) if is_temporary(status) => {
+                Err(unavailable(refusal_of(status, &body).message))
+            }
+            Ok((status, Ok(body))) => Err(refusal_of(status, &body)),
+            Ok((_, Err(error))) | Err(error) => Err(unavailable(error)),
         };
-        // Another request may have moved on already.
-        let (next, order) = ((current + 1) % service.urls.len(), Ordering::Relaxed);
-        let _ = service.current.compare_exchange(current, next, order, order);
-        Err(Refusal::platform(Code::Unavailable, format!("{name}: {error}")))
+        service.choice.complete(current, &result);
+        result
     }
 
     /// Returns the status of the response, and its body if that is complete.

@@ -16,7 +16,7 @@ use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
     EndedTimelines, Input, Job, Membership, Notice, PeerId, PeerMessage, PersistBatch, Query,
-    Replica, SlowRequest, Status, StopReason, Token, timeline,
+    Readiness, Replica, SlowRequest, Status, StopReason, Token, timeline,
 };
 use onebox_service::FaultKind;
 use onebox_service::attempt::{Reply, RequestStatus};
@@ -45,8 +45,6 @@ fn lower_priority() {
 }
 /// Ticks between two checks of the free disk space.
 const DISK_FREE_TICKS: u64 = 4;
-/// Entries that a follower may lack and still be ready.
-const LAG_ENTRIES_MAX: u64 = 1_000;
 /// Ticks between two log messages about the progress of a node that is not ready.
 const PROGRESS_TICKS: u64 = 40;
 
@@ -358,54 +356,35 @@ impl ReplicaHost {
     }
 
     fn health(&self, status: &Status, members: &Membership) -> Health {
-        let ready = |reason: String| Health { ready: true, reason };
-        let not_ready = |reason: String| Health { ready: false, reason };
-        if let Some(micros) = status.sync_stall {
-            let seconds = micros / 1_000_000;
-            return not_ready(format!("the disk hangs: a sync of the log began {seconds} s ago"));
-        }
-        if let Ok(Some(_)) = timeline::fenced(self.replica.view()) {
-            return not_ready(timeline::FENCED.to_owned());
-        }
-        if status.accepts_writes {
-            return ready(if status.disk_low {
+        let (readiness, Status { applied, last, .. }) = (self.replica.readiness(status), status);
+        let reason = match readiness {
+            Readiness::Leading if status.disk_low => {
                 "ready for reads; writes are refused because the disk is nearly full".to_owned()
-            } else if members.voters.len() < 2 {
-                "ready".to_owned()
-            } else {
-                "ready: this node is the leader".to_owned()
-            });
-        }
-        // A new member may have an active leader before it has applied the entry that adds it.
-        let is_removed =
-            !status.has_active_leader && !status.is_joining && !members.contains(self.replica.id());
-        if is_removed {
-            let reason = "removed from its cluster: stop this node, or add it with cluster add";
-            return not_ready(reason.to_owned());
-        }
-        if status.is_rejoining && status.snapshot_progress.is_none() {
-            let reason = "rejoining after an unclean stop, which needs a majority without this \
-                          node (see docs/durability.md)";
-            return not_ready(reason.to_owned());
-        }
-        let (applied, last) = (status.applied, status.last);
-        let own = self.replica.id();
-        let followed =
-            status.leader.filter(|leader| *leader != own && members.peers().contains(leader));
-        if let Some(leader) = followed
-            && applied.0 + LAG_ENTRIES_MAX >= status.committed.0
-        {
-            return ready(format!("ready: node {leader} is the leader"));
-        }
-        not_ready(match status.snapshot_progress {
-            Some((_, 0)) => "waiting for a snapshot".to_owned(),
-            Some((rows, of)) => format!("fetching a snapshot: {rows} of {of} rows"),
-            None if status.is_joining => "waiting to be added to the cluster".to_owned(),
-            None if followed.is_none() && members.voters.len() > 1 => {
-                format!("no leader{}", self.effects.handle.unreachable_voters(&members.voters))
             }
-            None => format!("applying the log: {applied} of {last} entries"),
-        })
+            Readiness::Leading if members.voters.len() < 2 => "ready".to_owned(),
+            Readiness::Leading => "ready: this node is the leader".to_owned(),
+            Readiness::Following(leader) => format!("ready: node {leader} is the leader"),
+            Readiness::DiskHangs(micros) => {
+                format!("the disk hangs: a sync of the log began {} s ago", micros / 1_000_000)
+            }
+            Readiness::Fenced => timeline::FENCED.to_owned(),
+            Readiness::Removed => {
+                "removed from its cluster: stop this node, or add it with cluster add".to_owned()
+            }
+            Readiness::Rejoining => "rejoining after an unclean stop, which needs a majority \
+                                     without this node (see docs/durability.md)"
+                .to_owned(),
+            Readiness::NoLeader | Readiness::Behind => match status.snapshot_progress {
+                Some((_, 0)) => "waiting for a snapshot".to_owned(),
+                Some((rows, of)) => format!("fetching a snapshot: {rows} of {of} rows"),
+                None if status.is_joining => "waiting to be added to the cluster".to_owned(),
+                None if readiness == Readiness::NoLeader && members.voters.len() > 1 => {
+                    format!("no leader{}", self.effects.handle.unreachable_voters(&members.voters))
+                }
+                None => format!("applying the log: {applied} of {last} entries"),
+            },
+        };
+        Health { ready: readiness.is_ready(), reason }
     }
 }
 

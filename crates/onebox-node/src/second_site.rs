@@ -9,7 +9,7 @@ pub(crate) mod primary;
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +18,7 @@ use onebox_replica::archive::Descriptor;
 use onebox_replica::archive::follower::{Follower, convert_to_replica};
 pub use onebox_replica::archive::promotion::DataLoss;
 use onebox_replica::archive::promotion::{Takeover, take_over};
+use onebox_replica::restore::RestoredPartition;
 use onebox_replica::{
     Bootstrap, EndedTimeline, Input, Replica, ReplicaConfig, StopReason, TimelineId,
 };
@@ -32,7 +33,7 @@ use self::primary::Leaders;
 use crate::archive::{self, ClusterArchive, Progress};
 use crate::clients::{ClientPort, listen};
 use crate::clocks::Clocks;
-use crate::consistent_cut::CutPlan;
+use crate::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 use crate::directory_lock::{DirectoryLock, FOLLOWING};
 use crate::folder::Folder;
 use crate::keyring::Keyring;
@@ -160,7 +161,7 @@ pub fn promote(
     service: &Arc<dyn Service>,
     settings: &Settings,
     primary: Vec<String>,
-    loss: DataLoss,
+    (loss, inconsistency): (DataLoss, Inconsistency),
 ) -> Result<String, StartError> {
     let (data, shown) = (&settings.data, settings.data.display());
     let _lock = DirectoryLock::acquire_second_site(data, "promoting")?;
@@ -171,7 +172,8 @@ pub fn promote(
         let primary = if primary.is_empty() { site.primary.clone() } else { primary };
         let mut leaders = Leaders::new(service.schema(), "second site", settings, id, primary)?;
         let mut followers = site.open(service, settings)?;
-        let Takeover { is_ready, report } = take_over(&mut followers, &mut leaders, loss)?;
+        let Takeover { is_ready, is_complete, report } =
+            take_over(&mut followers, &mut leaders, loss)?;
         if !is_ready {
             return Err(StartError::Other(format!(
                 "cannot promote {shown} without a possible loss of acknowledged writes\n{report}\
@@ -179,13 +181,15 @@ pub fn promote(
                  add --allow-data-loss"
             )));
         }
-        site.promoted_after = followers.iter().map(|copy| copy.position().index.0).collect();
-        site.report = report;
+        let inconsistency = if is_complete { Inconsistency::Allowed } else { inconsistency };
+        let losses = site.close(service, settings, followers, inconsistency)?;
+        site.report = report + &losses;
         site.write(data)?;
     }
     let keyring = Keyring::open(service.schema(), settings)?;
     let mut ties = Vec::new();
     for (partition, last) in (0..).zip(&site.promoted_after) {
+        site.install_cut(data, partition)?;
         let (disk, config) = site.partition(settings, &keyring, partition)?;
         let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
         convert_to_replica(&disk, options)?;
@@ -196,7 +200,7 @@ pub fn promote(
         ties.push(replica.ties()?);
         replica.finish()?;
     }
-    site.report += &CutPlan::default().check(&**service, &ties)?;
+    site.report += &CutPlan::uncut(vec![cluster_of(&**service, ties.len())]).check(&ties)?;
     cluster::create_restored(data, identity::node_id(data)?)?;
     identity::set_initialized(data)?;
     let removed = fs::remove_file(data.join(FOLLOWING)).and_then(|()| File::open(data)?.sync_all());
@@ -270,6 +274,53 @@ impl Site {
         (0..self.partitions).map(open).collect()
     }
 
+    /// Selects the last entry of each partition. A partition that must give up entries is copied to
+    /// another folder, so that an interrupted promotion still has all of them. Describes the losses.
+    fn close(
+        &mut self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        followers: Vec<Follower>,
+        inconsistency: Inconsistency,
+    ) -> Result<String, StartError> {
+        let needs_cut = inconsistency == Inconsistency::Avoided && followers.len() > 1;
+        let mut copies =
+            Vec::from_iter(followers.iter().filter(|_| needs_cut).map(Follower::survivor));
+        let clusters = vec![cluster_of(&**service, followers.len())];
+        let plan = CutPlan::find(clusters, inconsistency, &mut copies, &mut |_, _, _| {})?;
+        let (keyring, mut copies) =
+            (Keyring::open(service.schema(), settings)?, copies.into_iter());
+        for (partition, follower) in (0..).zip(followers) {
+            let folder = cut_folder(&settings.data, partition);
+            remove_folder(&folder)?;
+            let last = plan.last(partition as usize).filter(|it| *it < follower.position().index);
+            let last = match copies.next().zip(last) {
+                Some((mut copy, last)) => {
+                    let node = identity::node_id(&settings.data)?;
+                    let options = LogOptions { segment_bytes: settings.segment_bytes, node };
+                    let disk = Folder::of_partition(&folder, &keyring, partition)?;
+                    copy.give_up_after(last);
+                    copy.copy_to(RestoredPartition::new(disk, options), &mut |_, _| {})?
+                }
+                None => follower.close()?,
+            };
+            self.promoted_after.push(last.0);
+        }
+        Ok(plan.losses())
+    }
+
+    /// Replaces the folder of a partition by its copy, if [`Site::close`] has made one.
+    fn install_cut(&self, data: &Path, partition: u32) -> Result<(), String> {
+        let (cut, folder) =
+            (cut_folder(data, partition), partitions::folder_of(data, partition, self.partitions));
+        if !cut.exists() {
+            return Ok(());
+        }
+        remove_folder(&folder)?;
+        let renamed = fs::rename(&cut, &folder).and_then(|()| File::open(data)?.sync_all());
+        renamed.map_err(|error| format!("cannot rename {}: {error}", cut.display()))
+    }
+
     fn partition(
         &self,
         settings: &Settings,
@@ -281,5 +332,16 @@ impl Site {
         let disk = Folder::of_partition(&folder, keyring, partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
         Ok((disk, replica_config(settings, node, Bootstrap::Single, seed, count)?))
+    }
+}
+
+fn cut_folder(data: &Path, partition: u32) -> PathBuf {
+    data.join(format!("cut-{partition}"))
+}
+
+fn remove_folder(folder: &Path) -> Result<(), String> {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(|error| format!("cannot remove {}: {error}", folder.display())),
     }
 }

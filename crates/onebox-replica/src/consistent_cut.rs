@@ -1,4 +1,4 @@
-//! Finds the latest moment of a cluster that the copies of its partitions have in common.
+//! Finds the latest moment that the copies of the partitions of one or more services have in common.
 //!
 //! The copies in a backup, in an archive or on surviving nodes end at different times. One of them
 //! may then have executed a message that another one has not sent. A *consistent cut* ends each
@@ -30,10 +30,24 @@ use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 
-pub use self::causes::Cluster;
+use self::causes::{Causes, Place};
 use self::log_scan::LogScan;
 pub use self::ties::Ties;
 use crate::archive::Progress;
+
+/// The facts about the cluster of a service that its rows do not state.
+#[derive(Debug, Clone, Copy)]
+pub struct Cluster {
+    /// The short name of the service. Messages and events of services outside of the cut need no
+    /// cause.
+    pub service: &'static str,
+    /// The number of partitions.
+    pub partitions: u32,
+    /// The oldest version of `apply` in this build.
+    pub oldest_version: u32,
+    /// Returns the home partition of a tenant among a number of partitions.
+    pub home_partition: fn(&str, u32) -> u32,
+}
 
 /// The states and entries that exist of one partition.
 pub trait PartitionCopy {
@@ -67,6 +81,8 @@ pub struct ConsistentCut {
 /// The end of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct End {
+    /// The name of the partition in reports.
+    pub partition: String,
     /// The last entry in the cut.
     pub last: LogIndex,
     /// The later entries of the copy, if it has any.
@@ -95,22 +111,31 @@ pub struct Writes {
     pub last: Time,
 }
 
-/// Returns the latest consistent cut of the copies, which are in the order of their partitions.
+/// Checks that each tenant is served once, that all outboxes fit their inboxes, and that no follower
+/// is ahead of its source. Returns a description of each exception.
+#[must_use]
+pub fn misfits(clusters: &[Cluster], all: &[Ties]) -> Vec<String> {
+    Causes { clusters, all }.misfits()
+}
+
+/// Returns the latest consistent cut of the copies, which are in the order of their clusters and
+/// partitions. `progress` receives the position of a cluster, and a partition.
 ///
 /// # Errors
 /// A copy cannot be read.
 pub fn find(
-    cluster: Cluster<'_>,
+    clusters: &[Cluster],
     copies: &mut [impl PartitionCopy],
-    progress: &mut dyn FnMut(u32, Progress),
+    progress: &mut dyn FnMut(usize, u32, Progress),
 ) -> Result<ConsistentCut, Fault> {
-    let states = copies.iter_mut().map(|copy| usable_states(cluster, copy));
+    let placed = copies.iter_mut().zip(Place::all(clusters));
+    let states = placed.map(|(copy, place)| usable_states(clusters[place.cluster], copy));
     let states = states.collect::<Result<Vec<_>, _>>()?;
     let oldest = states.iter().map(Vec::len).max().unwrap_or(1) - 1;
     let (mut age, mut first) = (0, None);
     loop {
         let starts = Vec::from_iter(states.iter().map(|states| states[age.min(states.len() - 1)]));
-        let cut = scan_from(cluster, copies, &starts, progress)?;
+        let cut = scan_from(clusters, copies, &starts, progress)?;
         // A misfit means that a state is later than the cut, unless the scan has read all entries.
         let has_read_all = starts.iter().all(|start| start.0 == 0);
         if cut.misfits.is_empty() || has_read_all || mutant("cut keeps a later checkpoint") {
@@ -127,10 +152,7 @@ pub fn find(
 }
 
 /// Returns the states of a copy, without the empty one if this build cannot apply the first entry.
-fn usable_states(
-    cluster: Cluster<'_>,
-    copy: &mut impl PartitionCopy,
-) -> Result<Vec<LogIndex>, Fault> {
+fn usable_states(cluster: Cluster, copy: &mut impl PartitionCopy) -> Result<Vec<LogIndex>, Fault> {
     let mut states = copy.states();
     if let [_, .., LogIndex(0)] = states[..]
         && cluster.oldest_version > FIRST_VERSION
@@ -143,40 +165,40 @@ fn usable_states(
 
 /// Advances all partitions from a state, until each is at its end or lacks a cause.
 fn scan_from(
-    cluster: Cluster<'_>,
+    clusters: &[Cluster],
     copies: &mut [impl PartitionCopy],
     starts: &[LogIndex],
-    progress: &mut dyn FnMut(u32, Progress),
+    progress: &mut dyn FnMut(usize, u32, Progress),
 ) -> Result<ConsistentCut, Fault> {
     let (mut ties, mut scans) = (Vec::new(), Vec::new());
-    for (partition, (copy, start)) in (0..).zip(copies.iter_mut().zip(starts)) {
+    for ((copy, start), place) in copies.iter_mut().zip(starts).zip(Place::all(clusters)) {
         ties.push(match start {
             LogIndex(0) => Ties::new(&copy.keys()),
-            _ => copy.ties(*start, &mut |step| progress(partition, step))?,
+            _ => copy.ties(*start, &mut |step| progress(place.cluster, place.partition, step))?,
         });
-        scans.push(LogScan::new(partition, copy, *start));
+        scans.push(LogScan::new(clusters, place, copy, *start));
     }
     loop {
         let mut has_advanced = false;
         for scan in &mut scans {
-            has_advanced |= scan.advance(cluster, &mut ties, progress)?;
+            has_advanced |= scan.advance(&mut ties, progress)?;
         }
         if has_advanced {
             continue;
         }
-        let ends = scans.iter_mut().map(|scan| scan.end(cluster, &ties));
+        let ends = scans.iter_mut().map(|scan| scan.end(&ties));
         if let Some(ends) = Option::from_iter(ends.collect::<Result<Vec<_>, _>>()?) {
-            return Ok(ConsistentCut { ends, misfits: cluster.misfits(&ties) });
+            return Ok(ConsistentCut { ends, misfits: misfits(clusters, &ties) });
         }
     }
 }
 
 impl fmt::Display for ConsistentCut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (partition, End { last, given_up }) in self.ends.iter().enumerate() {
+        for End { partition, last, given_up } in &self.ends {
             let Some(GivenUp { last: end, reason, writes }) = given_up else { continue };
             let (first, count) = (last.next(), writes.values().map(|it| it.count).sum::<u64>());
-            writeln!(f, "partition {partition}: entries {first} to {end} are given up: {reason}")?;
+            writeln!(f, "{partition}: entries {first} to {end} are given up: {reason}")?;
             writeln!(f, "  acknowledged writes among them: {count}")?;
             for ((tenant, method), Writes { count, first, last }) in writes {
                 let [first, last] = [first, last].map(|time| Timestamp::from(*time));

@@ -46,7 +46,7 @@ use crate::entry::{
     Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private, Record, RecordKind,
 };
 use crate::erasure::{self, Erasures};
-use crate::event_search;
+use crate::event_search::bounds;
 use crate::limits::Limits;
 use crate::migration::comparison::Comparison;
 use crate::migration::recent_events::RecentEvents;
@@ -910,9 +910,7 @@ impl Executor {
                 let name = decode_name(index, private.request)?;
                 let tenant = TenantId(decode_number(index, private.response)?);
                 requests::apply_tenant(&mut self.state, name, tenant)
-                    .and_then(|()| {
-                        event_search::note_creation(&mut self.state, tenant, private.inputs)
-                    })
+                    .and_then(|()| bounds::note_creation(&mut self.state, tenant, private.inputs))
                     .map_err(StopReason::Fault)?;
             }
             RecordKind::PlaceTenant => {
@@ -1337,8 +1335,8 @@ impl Executor {
             return Ok(refuse(Code::ResourceExhausted, message));
         };
         let response = tenant.0.to_be_bytes();
-        let inputs = event_search::creation_inputs(self.open.format, self.state.applied().index);
-        event_search::note_creation(&mut self.state, tenant, &inputs)?;
+        let inputs = bounds::creation_inputs(self.open.format, self.state.applied().index);
+        bounds::note_creation(&mut self.state, tenant, &inputs)?;
         let record = NewRecord {
             inputs: &inputs,
             method: "CreateTenant",

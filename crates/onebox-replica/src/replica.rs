@@ -25,6 +25,7 @@ mod maintenance;
 mod migration;
 mod open;
 mod read;
+mod readiness;
 mod tenant_move;
 mod tenants;
 mod write;
@@ -38,6 +39,7 @@ use onebox_store::state::View;
 use onebox_store::{LogIndex, NodeId, Term};
 
 pub use self::open::{Bootstrap, Opened, ReplicaConfig};
+pub use self::readiness::Readiness;
 pub use self::write::LEADER_MEMORY_FAILS;
 use crate::ack_policy::AckPolicy;
 use crate::archive::archiver::Archiver;

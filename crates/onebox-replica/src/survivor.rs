@@ -1,9 +1,9 @@
 //! Recovers a partition whose majority is lost for good: selects the surviving replica with the
 //! most complete log, and copies its data to a new partition.
 //!
-//! Only entries that no survivor has are lost, and their effects in other partitions. The survivor with the highest last term, and among
-//! those the one with the highest last entry, has every committed entry that any survivor has. Raft
-//! elects leaders by the same rule.
+//! Only entries that no survivor has are lost, and their effects in other partitions. The survivor
+//! with the highest last term, and among those the one with the highest last entry, has every
+//! committed entry that any survivor has. Raft elects leaders by the same rule.
 //!
 //! Entries that were never committed are kept, too. Nobody can know whether the lost replicas had
 //! acknowledged them.
@@ -18,7 +18,7 @@ use onebox_store::log::{self, LogEntry, LogOptions, LogReader};
 use onebox_store::state::{CheckpointMetadata, SnapshotSource, install_snapshot};
 use onebox_store::{Disk, LogIndex, Term};
 
-use crate::archive::Progress;
+use crate::archive::{Archive, ArchivedCopy, Moment, Progress};
 use crate::consensus::membership_after;
 use crate::consistent_cut::{PartitionCopy, Ties};
 use crate::durability::UncleanFile;
@@ -72,6 +72,8 @@ pub struct Survivor {
     members: Membership,
     is_unclean: bool,
     is_fenced: bool,
+    /// Has the older states and entries, for a cut before the checkpoint.
+    archive: Option<ArchivedCopy>,
 }
 
 impl Survivor {
@@ -94,10 +96,31 @@ impl Survivor {
         let members = recorded.and_then(|bytes| Membership::decode(&bytes)).unwrap_or_default();
         let is_unclean = UncleanFile::find(&**disk)? != UncleanFile::Absent;
         let is_fenced = rows.contains(&fence_key())?;
-        let last = log.last();
-        let mut survivor = Survivor { rows, log, committed, last, members, is_unclean, is_fenced };
+        let mut survivor =
+            Survivor { committed, members, is_unclean, is_fenced, ..Survivor::of(rows, log) };
         survivor.scan_log()?;
         Ok(survivor)
+    }
+
+    /// Returns a survivor whose entries are all committed.
+    pub(crate) fn of(rows: SnapshotSource, log: LogReader) -> Survivor {
+        let (last, members, archive) = (log.last(), Membership::default(), None);
+        let (committed, is_unclean, is_fenced) = (last, false, false);
+        Survivor { rows, log, committed, last, members, is_unclean, is_fenced, archive }
+    }
+
+    /// Lets a cut go back to the checkpoints in the archive of the survivor's timeline. An archive
+    /// that ends before the survivor's first entry is ignored.
+    ///
+    /// # Errors
+    /// The store failed, or has no checkpoint that is old enough.
+    pub fn use_archive(&mut self, mut archive: Archive) -> Result<(), Fault> {
+        if archive.end()?.index.next() >= self.first_entry() {
+            let until = Moment::Entry(LogIndex(self.checkpoint().0.saturating_sub(1)));
+            let keys = self.rows.keys().clone();
+            self.archive = Some(ArchivedCopy::open(archive, keys, until, false)?);
+        }
+        Ok(())
     }
 
     /// Applies the membership changes and fences after the checkpoint. Some may not be committed.
@@ -186,18 +209,28 @@ impl Survivor {
         mut partition: RestoredPartition,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<LogIndex, Fault> {
-        if self.last < self.checkpoint() {
-            partition.skip_rows()?;
-        } else {
+        let state = self.states().into_iter().find(|state| *state <= self.last);
+        let mut next = state.expect("a cut is not before the oldest state").next();
+        if self.last >= self.checkpoint() {
             self.copy_rows(&mut partition, progress)?;
+            // Entries before a gap of the history stay in the old data directory.
+            if let Some(gap) = self.log.history().newest_gap() {
+                partition.skip_lost_entries(gap.last, gap.hash)?;
+            }
+            next = self.first_entry();
+        } else if let (Some(archive), 2..) = (&self.archive, next.0) {
+            let mut copied = 0;
+            archive.read_rows(LogIndex(next.0 - 1), &mut |chunk| {
+                copied += chunk.rows.len() as u64;
+                progress(copied, chunk.rows_total);
+                partition.add_rows(chunk)
+            })?;
+            partition.skip_all_entries()?;
+        } else {
+            partition.skip_rows()?;
         }
-        // Entries before a gap of the history are not copied. They stay in the old data directory.
-        if let Some(gap) = self.log.history().newest_gap() {
-            partition.skip_lost_entries(gap.last, gap.hash)?;
-        }
-        let (mut next, end) = (self.first_entry(), self.last.next());
-        while next < end {
-            let entries = self.log.read(next, end, COPY_BYTES as u64)?;
+        while next <= self.last {
+            let entries = self.entries(next)?;
             next = entries.last().expect("a read returns at least one entry").index.next();
             partition.add_entries(entries)?;
         }
@@ -244,11 +277,18 @@ impl PartitionCopy for Survivor {
     }
 
     fn states(&self) -> Vec<LogIndex> {
-        let has_all_entries = self.first_entry() == LogIndex(1);
-        [self.checkpoint()].into_iter().chain(has_all_entries.then_some(LogIndex(0))).collect()
+        let mut states = vec![self.checkpoint()];
+        states.extend(self.archive.iter().flat_map(ArchivedCopy::states));
+        states.extend((self.first_entry() == LogIndex(1)).then_some(LogIndex(0)));
+        states.dedup();
+        states
     }
 
-    fn ties(&mut self, _: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
+    fn ties(&mut self, state: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
+        let is_archived = state < self.checkpoint();
+        if let Some(archive) = self.archive.as_mut().filter(|_| is_archived) {
+            return archive.ties(state, progress);
+        }
         let (mut ties, mut after, mut rows) = (Ties::new(self.rows.keys()), Bytes::new(), 0);
         loop {
             let chunk = read_chunk(&self.rows, after, COPY_BYTES)?;
@@ -263,7 +303,13 @@ impl PartitionCopy for Survivor {
     }
 
     fn entries(&mut self, from: LogIndex) -> Result<Vec<LogEntry>, Fault> {
-        self.log.read(from, self.last.next(), COPY_BYTES as u64)
+        let is_archived = from < self.first_entry();
+        let Some(archive) = self.archive.as_mut().filter(|_| is_archived) else {
+            return self.log.read(from, self.last.next(), COPY_BYTES as u64);
+        };
+        let mut entries = archive.entries(from)?;
+        entries.retain(|entry| entry.index <= self.last);
+        Ok(entries)
     }
 }
 

@@ -17,6 +17,7 @@
 pub(crate) mod destination;
 pub(crate) mod export;
 pub(crate) mod import;
+pub mod mover;
 pub(crate) mod source;
 
 use std::ops::ControlFlow;

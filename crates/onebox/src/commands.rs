@@ -21,6 +21,7 @@ pub(crate) mod explore;
 pub(crate) mod export;
 pub(crate) mod function;
 mod http_client;
+pub(crate) mod joint_backup;
 pub(crate) mod keyring;
 pub(crate) mod keys;
 mod local_node;

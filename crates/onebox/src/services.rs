@@ -9,7 +9,7 @@ use onebox_service::Schema;
 use tokio::sync::{mpsc, watch};
 
 use crate::binary::{self, Binary, exit_code};
-use crate::commands::{completions, demo};
+use crate::commands::{completions, demo, joint_backup};
 use crate::functions::{self, Compilation};
 use crate::{Scenario, logging, web};
 
@@ -46,17 +46,21 @@ impl Services {
         Services { scenario: Some(Arc::new(scenario)), ..self }
     }
 
-    /// Parses the command line. `serve` runs all services, and `NAME COMMAND` a command of one
-    /// service.
+    /// Parses the command line. `serve`, `backup`, `restore`, `pause` and `resume` apply to all
+    /// services, and `NAME COMMAND` runs a command of one service.
     pub fn run(mut self) -> ExitCode {
         crate::this_program::restore_name();
         let names = self.services.iter().map(|binary| binary.service.schema().name);
+        // A service with the name of one of these verbs keeps that name.
+        let mut joint = Vec::from(joint_backup::commands());
+        joint.retain(|verb| names.clone().all(|name| name != verb.get_name()));
         let command = Command::new(self.name)
             .about("Runs, tests and operates several services")
             .version(binary::version())
             .subcommand_required(true)
             .arg_required_else_help(true)
             .subcommand(binary::serve_command().about("Runs a node of all services"))
+            .subcommands(joint)
             .subcommands(self.scenario.is_some().then(demo::services::command))
             .subcommand(completions::command())
             .subcommands(names.map(binary::command));
@@ -72,8 +76,11 @@ impl Services {
             }
             (name, arguments) => {
                 let is_meant = |binary: &Binary| binary.service.schema().name == name;
-                let position = self.services.iter().position(is_meant);
-                let position = position.expect("clap accepts only the names of services");
+                let Some(position) = self.services.iter().position(is_meant) else {
+                    let services = Vec::from_iter(self.services.iter().map(|it| &it.service));
+                    let run = |it| joint_backup::run(self.name, &services, &it, (name, arguments));
+                    return exit_code(self.name, binary::read_settings(None).and_then(run));
+                };
                 let binary = self.services.swap_remove(position);
                 binary::run(binary, None, arguments, &|settings| {
                     of_service(settings, name, position)
@@ -164,19 +171,12 @@ async fn until_dropped(mut receiver: watch::Receiver<()>) {
 
 /// Returns the settings of one service: a folder of its own, and peer ports that follow those of
 /// the services before it.
-fn of_service(settings: Settings, name: &str, position: usize) -> Result<Settings, String> {
-    let shift = |address: &str| -> Result<String, String> {
-        if address.is_empty() {
-            return Ok(String::new());
-        }
-        let parsed = address.rsplit_once(':').and_then(|(host, port)| {
-            let port = port.parse::<u16>().ok()?;
-            // Port 0 selects any free port.
-            let own = if port == 0 { 0 } else { port.checked_add(u16::try_from(position).ok()?)? };
-            Some(format!("{host}:{own}"))
-        });
-        parsed.ok_or_else(|| format!("{address:?} is not a host and a port, like 10.0.0.7:7400"))
-    };
+pub(crate) fn of_service(
+    settings: Settings,
+    name: &str,
+    position: usize,
+) -> Result<Settings, String> {
+    let shift = |address: &str| shift_port(address, position);
     let peers = settings.peers().map(shift).collect::<Result<Vec<_>, _>>()?.join(",");
     Ok(Settings {
         data: settings.data.join(name),
@@ -185,6 +185,20 @@ fn of_service(settings: Settings, name: &str, position: usize) -> Result<Setting
         peers,
         ..settings
     })
+}
+
+/// Returns the peer address of the service at a position, from that of the first one.
+pub(crate) fn shift_port(address: &str, position: usize) -> Result<String, String> {
+    if address.is_empty() {
+        return Ok(String::new());
+    }
+    let parsed = address.rsplit_once(':').and_then(|(host, port)| {
+        let port = port.parse::<u16>().ok()?;
+        // Port 0 selects any free port.
+        let own = if port == 0 { 0 } else { port.checked_add(u16::try_from(position).ok()?)? };
+        Some(format!("{host}:{own}"))
+    });
+    parsed.ok_or_else(|| format!("{address:?} is not a host and a port, like 10.0.0.7:7400"))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use onebox_store::state::StatePosition;
 
 use super::{ClusterArchive, Target};
 use crate::backup::NewData;
-use crate::consistent_cut::{CutPlan, Inconsistency};
+use crate::consistent_cut::{CutPlan, Inconsistency, RestoredService, cluster_of};
 use crate::folder::Folder;
 use crate::identity;
 use crate::keyring::Keyring;
@@ -34,73 +34,99 @@ pub struct RestoreOptions {
     pub inconsistency: Inconsistency,
 }
 
-/// Creates the data directory of a new cluster with one node, or continues an interrupted restore
-/// with the same options. Returns the last restored entry of each partition, and the report of the
-/// consistent cut.
+/// A service whose backup is an archive.
+pub type ArchiveRestore<'a> = RestoredService<'a, ClusterArchive>;
+
+/// Creates the data directories of new clusters with one node each, as one moment. Continues an
+/// interrupted restore with the same options. Returns the last restored entry of each partition, and
+/// the report of the consistent cut. `progress` receives the position of a service, and a partition.
 ///
 /// # Errors
-/// The archive is damaged or lacks the target, the directory is not empty, or a store failed.
+/// An archive is damaged or lacks the target, a directory is not empty, or a store failed.
 pub fn restore(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    from: ClusterArchive,
-    data: &Path,
+    services: &[ArchiveRestore<'_>],
     options: RestoreOptions,
-    progress: &mut dyn FnMut(u32, Progress),
+    progress: &mut dyn FnMut(usize, u32, Progress),
 ) -> Result<(Vec<StatePosition>, String), String> {
-    let count = from.partitions.len() as u32;
-    let moments = moments(&from, options.target)?;
-    let purpose = format!("{} {options:?}", from.timeline);
-    let new = NewData::resume(service.schema(), data, settings, count, Some(&purpose))?;
-    let node = new.log_options().node;
-    let rebuild = RebuildOptions {
-        members: Some(Membership::of_voters([PeerId::of(node)])),
-        events_only: options.events_only,
-        ..rebuild_options(settings, node, count)?
+    let (mut directories, mut partitions) = (Vec::new(), Vec::new());
+    for (number, RestoredService { service, settings, from, data }) in services.iter().enumerate() {
+        let moments = moments(from, options.target)?;
+        let (count, purpose) = (moments.len() as u32, format!("{} {options:?}", from.timeline));
+        directories.push(NewData::resume(service.schema(), data, settings, count, Some(&purpose))?);
+        partitions.extend((0..).zip(moments).map(|(partition, until)| (number, partition, until)));
+    }
+    let archive = |number: usize, partition: u32| {
+        services[number].from.partitions[partition as usize].clone()
     };
-    let plan = match options.inconsistency {
-        Inconsistency::Avoided if count > 1 => {
-            let mut copies = Vec::new();
-            for (partition, (archive, until)) in (0..).zip(from.partitions.iter().zip(&moments)) {
-                let keys = new.disk(partition)?.keys();
-                let copy = ArchivedCopy::open(archive.clone(), keys, *until, options.events_only);
-                copies.push(copy.map_err(|fault| fault.to_string())?);
-            }
-            CutPlan::find(&**service, options.inconsistency, &mut copies, progress)?
+    let mut copies = Vec::new();
+    if options.inconsistency == Inconsistency::Avoided && partitions.len() > 1 {
+        for &(number, partition, until) in &partitions {
+            let keys = directories[number].disk(partition)?.keys();
+            let copy =
+                ArchivedCopy::open(archive(number, partition), keys, until, options.events_only);
+            copies.push(copy.map_err(|fault| fault.to_string())?);
         }
-        Inconsistency::Avoided | Inconsistency::Allowed => CutPlan::default(),
-    };
+    }
+    let clusters = services.iter().map(|it| cluster_of(&**it.service, it.from.partitions.len()));
+    let plan = CutPlan::find(clusters.collect(), options.inconsistency, &mut copies, progress)?;
     let (mut states, mut ties) = (Vec::new(), Vec::new());
-    for (partition, until) in (0..).zip(moments) {
-        let until = plan.last(partition).map_or(until, Moment::Entry);
-        let (archive, disk) = (from.partitions[partition as usize].clone(), new.disk(partition)?);
-        let progress = &mut |step| progress(partition, step);
-        let failed = |fault: Fault| format!("{fault}; the same command continues the restore");
-        let state = ArchivedState::open(archive, &disk, service, rebuild.clone(), until, progress);
-        let mut state = state.map_err(failed)?;
-        state.advance(until, progress).and_then(|()| state.flush()).map_err(failed)?;
-        if state.position().index.0 == 0 {
-            return Err(format!("partition {partition} has no archived entry up to this moment"));
-        }
-        ties.push(Ties::read(&disk.keys(), state.executor.state()).map_err(failed)?);
+    for &(number, partition, until) in &partitions {
+        let until = plan.last(ties.len()).map_or(until, Moment::Entry);
+        let progress = &mut |step| progress(number, partition, step);
+        let restored = (&services[number], &directories[number]);
+        let (state, its_ties) =
+            rebuild(restored, partition, (until, options.events_only), progress)?;
         states.push(state);
+        ties.push(its_ties);
     }
     if states.iter().all(|state| state.position().time == Time(0)) {
         return Err("the archive has no write up to this moment; choose a later one".to_owned());
     }
-    let report = plan.check(&**service, &ties)?;
-    new.forbid_resuming()?;
+    let report = plan.check(&ties)?;
+    directories.iter().try_for_each(NewData::forbid_resuming)?;
     let mut positions = Vec::new();
-    for (partition, state) in (0..).zip(states) {
+    for (state, (number, partition, _)) in states.into_iter().zip(partitions) {
         let id = state.archive.timeline_of(state.position().index);
         let position = state.into_snapshot().map_err(|fault| fault.to_string())?;
         if !options.is_for_reading {
             let ended = EndedTimeline { id, last: position.index };
-            new.begin_timeline(service, partition, ended)?.finish()?;
+            directories[number]
+                .begin_timeline(services[number].service, partition, ended)?
+                .finish()?;
         }
         positions.push(position);
     }
-    new.finish().map(|()| (positions, report))
+    directories.into_iter().try_for_each(NewData::finish)?;
+    Ok((positions, report))
+}
+
+/// Builds the state of one partition.
+fn rebuild(
+    (restored, new): (&ArchiveRestore<'_>, &NewData<'_>),
+    partition: u32,
+    (until, events_only): (Moment, bool),
+    progress: &mut dyn FnMut(Progress),
+) -> Result<(ArchivedState, Ties), String> {
+    let (RestoredService { service, settings, from, .. }, node) =
+        (restored, new.log_options().node);
+    let options = RebuildOptions {
+        members: Some(Membership::of_voters([PeerId::of(node)])),
+        events_only,
+        ..rebuild_options(settings, node, from.partitions.len() as u32)?
+    };
+    let (archive, disk) = (from.partitions[partition as usize].clone(), new.disk(partition)?);
+    let failed = |fault: Fault| format!("{fault}; the same command continues the restore");
+    let state = ArchivedState::open(archive, &disk, service, options, until, progress);
+    let mut state = state.map_err(failed)?;
+    state.advance(until, progress).and_then(|()| state.flush()).map_err(failed)?;
+    let (last, name) = (state.position().index, service.schema().name);
+    if last.0 == 0 {
+        return Err(format!(
+            "partition {partition} of {name} has no archived entry up to this moment"
+        ));
+    }
+    let ties = Ties::read(&disk.keys(), state.executor.state(), last).map_err(failed)?;
+    Ok((state, ties))
 }
 
 /// Returns the moment of each partition. If the target is an entry, the other partitions have the

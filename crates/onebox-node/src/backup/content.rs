@@ -65,7 +65,8 @@ pub(super) fn verify(
         progress(reader.bytes(), reader.bytes_total());
     }
     let partitions = copies.iter().map(|copy| copy.summary).collect();
-    Ok((BackupSummary::new(&reader.header, partitions, reader.bytes()), copies))
+    let Header { cluster, created_at, .. } = reader.header.clone();
+    Ok((BackupSummary { cluster, created_at, partitions, bytes: reader.bytes() }, copies))
 }
 
 fn open(schema: &Schema, from: &Path) -> Result<BackupReader, String> {

@@ -84,6 +84,17 @@ pub(crate) struct BackupWriter {
     bytes: u64,
     /// The newest format that the file may contain.
     format: Format,
+    is_finished: bool,
+}
+
+/// Removes an incomplete file.
+impl Drop for BackupWriter {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // The next backup to the same target overwrites the file.
+            let _ = fs::remove_file(&self.partial);
+        }
+    }
 }
 
 impl BackupWriter {
@@ -117,6 +128,7 @@ impl BackupWriter {
             hash: blake3::Hasher::new(),
             bytes: 0,
             format,
+            is_finished: false,
         };
         writer.file.get_ref().set_len(0).map_err(|error| writer.error(&error))?;
         writer.write(MAGIC)?;
@@ -166,13 +178,8 @@ impl BackupWriter {
         fs::rename(&self.partial, &self.target)
             .and_then(|()| File::open(folder)?.sync_all())
             .map_err(|error| format!("cannot create {}: {error}", self.target.display()))?;
+        self.is_finished = true;
         Ok(self.bytes)
-    }
-
-    /// Removes the incomplete file.
-    pub(crate) fn discard(self) {
-        // The next backup to the same target overwrites the file.
-        let _ = fs::remove_file(&self.partial);
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), String> {

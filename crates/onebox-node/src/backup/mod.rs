@@ -13,12 +13,13 @@ mod fetch;
 mod file;
 mod recover;
 mod restore;
+mod rows;
+mod session;
 
-pub use fetch::{
-    BackupProgress, MissingEvents, PartitionProgress, backup, backup_to_archive, copy_rows,
-};
+pub use fetch::{Backup, BackupProgress, MissingEvents, PartitionProgress};
 pub use recover::{PartitionPlan, RecoveryPlan, RecoveryReason};
 pub(crate) use restore::NewData;
-pub use restore::{BackupSummary, PartitionSummary, RestoreProgress, restore, verify};
+pub use restore::{BackupSummary, FileRestore, PartitionSummary, RestoreProgress, restore, verify};
+pub use rows::copy_rows;
 
-pub use crate::consistent_cut::Inconsistency;
+pub use crate::consistent_cut::{Inconsistency, RestoredService};

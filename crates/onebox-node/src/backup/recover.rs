@@ -17,8 +17,9 @@ use onebox_store::{LogIndex, Term};
 
 use super::restore::NewData;
 use crate::admin::{self, ClusterStatus};
+use crate::archive::ClusterArchive;
 use crate::client_ids::timeline_of;
-use crate::consistent_cut::{CutPlan, Inconsistency};
+use crate::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 use crate::directory_lock::DirectoryLock;
 use crate::folder::Folder;
 use crate::keyring::Keyring;
@@ -139,7 +140,18 @@ impl RecoveryPlan {
         let mut survivors =
             Vec::from_iter(selected.map(|(number, it)| stopped[it.from].partitions.remove(number)));
         survivors.reverse();
-        let cut = CutPlan::find(&**service, inconsistency, &mut survivors, &mut |_, _| {})?;
+        if survivors.len() > 1 && !settings.archive.is_empty() {
+            // The store may be lost, too. The report then warns if the cut needs it.
+            let timeline = Some(timeline_of(stopped[0].cluster));
+            let archive = ClusterArchive::open(service.schema(), &settings.archive, timeline);
+            let archives = archive.map(|archive| archive.partitions).unwrap_or_default();
+            survivors
+                .iter_mut()
+                .zip(archives)
+                .for_each(|(it, archive)| drop(it.use_archive(archive)));
+        }
+        let clusters = vec![cluster_of(&**service, survivors.len())];
+        let cut = CutPlan::find(clusters, inconsistency, &mut survivors, &mut |_, _, _| {})?;
         let earliest = partitions.iter().map(|plan| plan.complete_until).min().unwrap_or(0);
         for (number, plan) in (0..).zip(&mut partitions) {
             if let Some(LogIndex(last)) = cut.last(number).filter(|last| last.0 < plan.last) {
@@ -172,7 +184,7 @@ impl RecoveryPlan {
         let new = NewData::create(service.schema(), data, settings, partitions.len() as u32)?;
         let mut ties = Vec::new();
         for (number, mut survivor) in (0..).zip(survivors) {
-            if let Some(last) = cut.last(number) {
+            if let Some(last) = cut.last(ties.len()) {
                 survivor.give_up_after(last);
             }
             let restored = RestoredPartition::new(new.disk(number)?, new.log_options());
@@ -187,7 +199,7 @@ impl RecoveryPlan {
             ties.push(replica.ties()?);
             replica.finish()?;
         }
-        cut.check(&**service, &ties)?;
+        cut.check(&ties)?;
         if reason == RecoveryReason::LogTimeAhead {
             for (at, before) in &running {
                 let now = admin::statuses(service.schema(), settings, &admin::address(at)?)?;

@@ -16,9 +16,8 @@ use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;
 
 use super::content::{self, BackupCopy};
-use super::file::Header;
 use crate::client_ids::timeline_of;
-use crate::consistent_cut::{CutPlan, Inconsistency};
+use crate::consistent_cut::{CutPlan, Inconsistency, RestoredService, cluster_of};
 use crate::directory_lock::{DirectoryLock, Restoring};
 use crate::folder::Folder;
 use crate::keyring::Keyring;
@@ -52,17 +51,6 @@ pub struct PartitionSummary {
     pub events_from: u64,
 }
 
-impl BackupSummary {
-    pub(super) fn new(
-        header: &Header,
-        partitions: Vec<PartitionSummary>,
-        bytes: u64,
-    ) -> BackupSummary {
-        let Header { cluster, created_at, .. } = header.clone();
-        BackupSummary { cluster, created_at, partitions, bytes }
-    }
-}
-
 /// The progress of a verification or a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestoreProgress {
@@ -72,69 +60,82 @@ pub enum RestoreProgress {
     Cut(u32, u64),
 }
 
-/// Verifies a backup file completely. Also returns the report of its consistent cut.
+/// A service whose backup is a file.
+pub type FileRestore<'a> = RestoredService<'a, PathBuf>;
+/// The content of each backup, and the report of their consistent cut.
+pub(crate) type Restored = (Vec<BackupSummary>, String);
+
+/// Verifies backup files completely, and searches their consistent cut.
 ///
 /// # Errors
-/// The file cannot be read, belongs to another service, is incomplete, or was changed.
+/// A file cannot be read, belongs to another service, is incomplete, or was changed.
 pub fn verify(
-    service: &dyn Service,
-    settings: &Settings,
-    (from, inconsistency): (&Path, Inconsistency),
+    services: &[FileRestore<'_>],
+    inconsistency: Inconsistency,
     progress: &mut dyn FnMut(RestoreProgress),
-) -> Result<(BackupSummary, String), String> {
-    let (summary, _, plan) = plan(service, settings, (from, inconsistency), progress)?;
-    Ok((summary, plan.report()))
+) -> Result<Restored, String> {
+    let (summaries, _, plan) = plan(services, inconsistency, progress)?;
+    Ok((summaries, plan.report()))
 }
 
 fn plan(
-    service: &dyn Service,
-    settings: &Settings,
-    (from, inconsistency): (&Path, Inconsistency),
+    services: &[FileRestore<'_>],
+    inconsistency: Inconsistency,
     progress: &mut dyn FnMut(RestoreProgress),
-) -> Result<(BackupSummary, Vec<BackupCopy>, CutPlan), String> {
-    let schema = service.schema();
-    let keyring = Keyring::open(schema, settings)?;
-    let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
-    let (summary, mut copies) = content::verify(schema, &keyring, from, bytes)?;
-    let entries = &mut |partition, step| {
+) -> Result<(Vec<BackupSummary>, Vec<BackupCopy>, CutPlan), String> {
+    let (mut summaries, mut copies, mut clusters) = (Vec::new(), Vec::new(), Vec::new());
+    for RestoredService { service, settings, from, .. } in services {
+        let keyring = Keyring::open(service.schema(), settings)?;
+        let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
+        let (summary, partitions) = content::verify(service.schema(), &keyring, from, bytes)?;
+        clusters.push(cluster_of(&***service, partitions.len()));
+        summaries.push(summary);
+        copies.extend(partitions);
+    }
+    let entries = &mut |_, partition, step| {
         if let Progress::Entries(at) = step {
             progress(RestoreProgress::Cut(partition, at.index.0));
         }
     };
-    let plan = CutPlan::find(service, inconsistency, &mut copies, entries)?;
-    Ok((summary, copies, plan))
+    let plan = CutPlan::find(clusters, inconsistency, &mut copies, entries)?;
+    Ok((summaries, copies, plan))
 }
 
-/// Creates the data directory of a new cluster from a backup. The new cluster has one node, and
-/// begins with outgoing work paused. Also returns the report of the consistent cut.
+/// Creates the data directories of new clusters from backups, as one moment. Each cluster has one
+/// node, and begins with outgoing work paused.
 ///
 /// # Errors
-/// The backup is not valid, or the directory is not empty or cannot be written. No node starts with
-/// an incomplete directory.
+/// A backup is not valid, or a directory is not empty or cannot be written. No node starts with an
+/// incomplete directory.
 pub fn restore(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    from: (&Path, Inconsistency),
-    data: &Path,
+    services: &[FileRestore<'_>],
+    inconsistency: Inconsistency,
     progress: &mut dyn FnMut(RestoreProgress),
-) -> Result<(BackupSummary, String), String> {
-    let (summary, copies, plan) = plan(&**service, settings, from, progress)?;
-    let ended = cluster::parse_name(&summary.cluster).ok_or_else(|| {
-        format!("the backup {} is corrupt: the name of the cluster is invalid", from.0.display())
-    })?;
-    let new = NewData::create(service.schema(), data, settings, copies.len() as u32)?;
-    let mut ties = Vec::new();
-    for (partition, copy) in (0..).zip(copies) {
-        let restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
-        let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
-        let last = copy.write_to(restored, plan.last(partition), bytes)?;
-        let ended = EndedTimeline { id: timeline_of(ended), last };
-        let replica = new.begin_timeline(service, partition, ended)?;
-        ties.push(replica.ties()?);
-        replica.finish()?;
+) -> Result<Restored, String> {
+    let (summaries, copies, plan) = plan(services, inconsistency, progress)?;
+    let (mut copies, mut ties, mut directories) = (copies.into_iter(), Vec::new(), Vec::new());
+    for (RestoredService { service, settings, from, data }, summary) in
+        services.iter().zip(&summaries)
+    {
+        let ended = cluster::parse_name(&summary.cluster).ok_or_else(|| {
+            format!("the backup {} is corrupt: the name of the cluster is invalid", from.display())
+        })?;
+        let count = summary.partitions.len() as u32;
+        let new = NewData::create(service.schema(), data, settings, count)?;
+        for (partition, copy) in (0..count).zip(&mut copies) {
+            let restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
+            let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
+            let last = copy.write_to(restored, plan.last(ties.len()), bytes)?;
+            let ended = EndedTimeline { id: timeline_of(ended), last };
+            let replica = new.begin_timeline(service, partition, ended)?;
+            ties.push(replica.ties()?);
+            replica.finish()?;
+        }
+        directories.push(new);
     }
-    let report = plan.check(&**service, &ties)?;
-    new.finish().map(|()| (summary, report))
+    let report = plan.check(&ties)?;
+    directories.into_iter().try_for_each(NewData::finish)?;
+    Ok((summaries, report))
 }
 
 /// The data directory of a new cluster while it is being written.
@@ -188,12 +189,11 @@ impl NewData<'_> {
         LogOptions { segment_bytes: self.settings.segment_bytes, node: self.node }
     }
 
-    /// Applies the log of a restored partition, and begins the timeline of the new cluster.
-    pub(crate) fn begin_timeline(
+    /// Applies the log of a restored partition.
+    pub(crate) fn open(
         &self,
         service: &Arc<dyn Service>,
         partition: u32,
-        ended: EndedTimeline,
     ) -> Result<OfflineReplica, String> {
         let disk = self.disk(partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
@@ -202,8 +202,19 @@ impl NewData<'_> {
         let opened =
             Replica::open(&disk, Arc::clone(service), config).map_err(|fault| fault.to_string())?;
         let failed = |error| format!("cannot restore partition {partition}: {error}");
-        let mut replica = OfflineReplica::start(opened, disk).map_err(failed)?;
-        replica.execute(|token| Input::BeginTimeline(token, ended)).map_err(failed)?;
+        OfflineReplica::start(opened, disk).map_err(failed)
+    }
+
+    /// Applies the log of a restored partition, and begins the timeline of the new cluster.
+    pub(crate) fn begin_timeline(
+        &self,
+        service: &Arc<dyn Service>,
+        partition: u32,
+        ended: EndedTimeline,
+    ) -> Result<OfflineReplica, String> {
+        let mut replica = self.open(service, partition)?;
+        let begun = replica.execute(|token| Input::BeginTimeline(token, ended));
+        begun.map_err(|error| format!("cannot restore partition {partition}: {error}"))?;
         Ok(replica)
     }
 

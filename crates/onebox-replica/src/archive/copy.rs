@@ -9,6 +9,7 @@ use super::objects::time_of;
 use super::state::select_checkpoint;
 use super::{Archive, CheckpointName, Moment, Progress};
 use crate::consistent_cut::{PartitionCopy, Ties};
+use crate::peer::SnapshotChunk;
 
 /// The archive of one partition up to a moment.
 pub struct ArchivedCopy {
@@ -39,6 +40,18 @@ impl ArchivedCopy {
         let last = archive.end()?.index;
         Ok(ArchivedCopy { archive, keys, until, states, last })
     }
+
+    /// Passes the rows of one of the states to `each`.
+    pub(crate) fn read_rows(
+        &self,
+        state: LogIndex,
+        each: &mut dyn FnMut(SnapshotChunk) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let name = self.states.iter().flatten().find(|name| name.index == state);
+        let manifest = self.archive.manifest(*name.expect("the state is one of the list"))?;
+        let mut parts = 0..manifest.parts.len();
+        parts.try_for_each(|part| each(self.archive.rows(&self.keys, &manifest, part)?))
+    }
 }
 
 impl PartitionCopy for ArchivedCopy {
@@ -51,13 +64,13 @@ impl PartitionCopy for ArchivedCopy {
     }
 
     fn ties(&mut self, state: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
-        let name = self.states.iter().flatten().find(|name| name.index == state);
-        let manifest = self.archive.manifest(*name.expect("the state is one of the list"))?;
-        let mut ties = Ties::new(&self.keys);
-        for (number, part) in manifest.parts.iter().enumerate() {
-            progress(Progress::Rows(part.rows_before, manifest.head.rows_total));
-            ties.add_rows(&self.archive.rows(&self.keys, &manifest, number)?);
-        }
+        let (mut ties, mut rows) = (Ties::new(&self.keys), 0);
+        self.read_rows(state, &mut |chunk| {
+            ties.add_rows(&chunk);
+            rows += chunk.rows.len() as u64;
+            progress(Progress::Rows(rows, chunk.rows_total));
+            Ok(())
+        })?;
         Ok(ties)
     }
 

@@ -21,6 +21,7 @@ use super::upload::other_log;
 use super::{Archive, ArchiveConfig, ArchivedState, Moment, Progress, RebuildOptions, objects};
 use crate::disk_space::DiskSpace;
 use crate::restore::ENTRY_OVERHEAD_BYTES;
+use crate::survivor::Survivor;
 use crate::{Membership, PeerId, ReplicaConfig, TimelineId, timeline};
 
 /// The leaders of the followed cluster. Each call blocks, and returns the reason of a failure.
@@ -262,7 +263,7 @@ impl Follower {
     }
 
     /// Flushes all rows, copies all entries to the history, and removes the sealed log segments.
-    pub(super) fn shorten_log(&mut self) -> Result<(), Fault> {
+    fn shorten_log(&mut self) -> Result<(), Fault> {
         self.state.flush()?;
         let (last, reader) = (self.position().index, &mut self.log.reader);
         while reader.history().end().0 < last {
@@ -302,6 +303,24 @@ impl Follower {
             Some(hash) if hash != trim.hash => Err(other_log(&archive, trim.last)),
             Some(_) => archive.check_chunks(trim.first, trim.last).map(|()| true),
         }
+    }
+
+    /// Returns the checkpoint and the entries, for a promotion that must give up some of them. The
+    /// copy includes the archive if the store responds.
+    pub fn survivor(&self) -> Survivor {
+        let rows = self.state.executor.state.snapshot();
+        let mut survivor = Survivor::of(rows, self.log.reader.fork());
+        // Without the store, a cut can still go back to the local checkpoint.
+        let _ = open_archive(&self.config).and_then(|archive| survivor.use_archive(archive));
+        survivor
+    }
+
+    /// Prepares the files for [`convert_to_replica`]. Returns the last entry.
+    ///
+    /// # Errors
+    /// Returns the disk's fault.
+    pub fn close(mut self) -> Result<LogIndex, Fault> {
+        self.shorten_log().map(|()| self.position().index)
     }
 
     /// Returns the rows as of the last entry.
@@ -354,8 +373,9 @@ impl Follower {
 }
 
 /// Turns the files of a closed follower into those of a partition's only voter, which must then
-/// begin a timeline. Requires a successful [`take_over`](super::promotion::take_over). After a
-/// crash, the caller must repeat this call, and must not open the follower.
+/// begin a timeline. Requires a successful [`take_over`](super::promotion::take_over) and
+/// [`Follower::close`]. After a crash, the caller must repeat this call, and must not open the
+/// follower.
 ///
 /// # Errors
 /// Returns the disk's fault.

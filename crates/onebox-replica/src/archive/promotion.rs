@@ -27,8 +27,10 @@ pub enum DataLoss {
 /// The result of [`take_over`].
 #[derive(Debug)]
 pub struct Takeover {
-    /// The followers are ready for [`convert_to_replica`](super::follower::convert_to_replica).
+    /// The followers are ready for [`Follower::close`].
     pub is_ready: bool,
+    /// Each partition has all entries of the primary. Otherwise the partitions need a cut.
+    pub is_complete: bool,
     /// Describes the condition of the primary and the possible loss, for each partition.
     pub report: String,
 }
@@ -48,7 +50,7 @@ pub fn take_over(
         may_fence &= catch_up(follower, primary, &mut pauses, 1)?;
         may_fence &= follower.other_site()?.is_none();
     }
-    let mut takeover = Takeover { is_ready: true, report: String::new() };
+    let mut takeover = Takeover { is_ready: true, is_complete: true, report: String::new() };
     for follower in &mut *followers {
         // Of two concurrent promotions, only the winner of the first partition continues.
         let condition = match (may_fence && takeover.is_ready) || loss == DataLoss::Allowed {
@@ -58,6 +60,7 @@ pub fn take_over(
         let (partition, last) = (follower.partition(), follower.position().index);
         takeover.report += &format!("partition {partition}: entries up to {last}; ");
         let is_complete = follower.fenced_by()?.is_some() || mutant("promotion without the fence");
+        takeover.is_complete &= is_complete;
         let other = follower.other_site()?;
         if is_complete && other.is_none() {
             takeover.report += "the primary is fenced, and nothing is lost\n";
@@ -74,9 +77,6 @@ pub fn take_over(
                  writes, which this site lacks; stop that site permanently before this one serves\n"
             );
         }
-    }
-    if takeover.is_ready {
-        followers.iter_mut().try_for_each(Follower::shorten_log)?;
     }
     Ok(takeover)
 }

@@ -6,6 +6,7 @@
 //! | an outbox stores a receipt | the inbox has executed the message |
 //! | an inbox deletes a receipt | the outbox has stored it |
 //! | a step of a move | the previous step, in the other partition |
+//! | a tenant stores a position in a followed service | that service has the entry |
 //! | a partition serves a name | the home partition of the name leads there |
 //!
 //! Invariant: each cause is a number that only grows. A later state of the other partition
@@ -18,18 +19,25 @@ use onebox_service::message::Outbox;
 use onebox_service::mutant::mutant;
 use onebox_service::{Address, TenantId};
 
+use super::Cluster;
 use super::ties::{Change, InboxName, Ties};
+use crate::event_search::EventCursor;
 use crate::tenant_move::{Move, Phase};
 
-/// The facts about a cluster that its rows do not state.
+/// A partition among those of all clusters.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place {
+    pub(super) cluster: usize,
+    pub(super) partition: u32,
+    /// The position among all partitions.
+    pub(super) position: usize,
+}
+
+/// The ties of all partitions of all clusters.
 #[derive(Clone, Copy)]
-pub struct Cluster<'c> {
-    /// The short name of the service. Messages of other services have no cause in the cluster.
-    pub service: &'c str,
-    /// The oldest version of `apply` in this build.
-    pub oldest_version: u32,
-    /// Returns the home partition of a tenant.
-    pub home_partition: &'c dyn Fn(&str) -> u32,
+pub(super) struct Causes<'c> {
+    pub(super) clusters: &'c [Cluster],
+    pub(super) all: &'c [Ties],
 }
 
 /// The steps of one epoch of a move, in order. A move that is not cancelled omits two of them.
@@ -44,49 +52,83 @@ enum MoveStep {
     Finished,
 }
 
-impl Cluster<'_> {
-    /// Checks that each tenant is served once, and that all outboxes fit their inboxes. Returns a
-    /// description of each exception.
-    #[must_use]
-    pub fn misfits(self, all: &[Ties]) -> Vec<String> {
-        let names = BTreeSet::from_iter(all.iter().flat_map(|ties| ties.ids.keys()));
-        let mut misfits = Vec::from_iter(names.into_iter().filter_map(|it| served_once(all, it)));
-        for (partition, ties) in all.iter().enumerate() {
-            let is_current = |id| holders(all, ties.name(id)).contains(&(partition, id));
+impl Place {
+    pub(super) fn all(clusters: &[Cluster]) -> Vec<Place> {
+        let of = |cluster: usize| (0..clusters[cluster].partitions).map(move |it| (cluster, it));
+        let place = |(position, (cluster, partition))| Place { cluster, partition, position };
+        (0..clusters.len()).flat_map(of).enumerate().map(place).collect()
+    }
+
+    /// Names the partition, and its service if there are several.
+    pub(super) fn name(self, clusters: &[Cluster]) -> String {
+        match clusters {
+            [_] => format!("partition {}", self.partition),
+            _ => format!("partition {} of {}", self.partition, clusters[self.cluster].service),
+        }
+    }
+}
+
+impl<'c> Causes<'c> {
+    /// Returns the partitions of a service. The services outside of the cut have none.
+    fn of_service(self, service: &str) -> Option<&'c [Ties]> {
+        let number = self.clusters.iter().position(|cluster| cluster.service == service)?;
+        let first = self.clusters[..number].iter().map(|it| it.partitions as usize).sum();
+        Some(&self.all[first..][..self.clusters[number].partitions as usize])
+    }
+
+    fn of_place(self, place: Place) -> &'c [Ties] {
+        let first = place.position - place.partition as usize;
+        &self.all[first..][..self.clusters[place.cluster].partitions as usize]
+    }
+
+    /// See [`super::misfits`].
+    pub(super) fn misfits(self) -> Vec<String> {
+        let mut misfits = Vec::new();
+        for place in Place::all(self.clusters) {
+            let (own, ties) = (self.of_place(place), &self.all[place.position]);
+            if place.partition == 0 {
+                let names = BTreeSet::from_iter(own.iter().flat_map(|ties| ties.ids.keys()));
+                let wrong = names.into_iter().filter_map(|name| served_once(own, name));
+                misfits.extend(wrong.map(|what| match self.clusters {
+                    [_] => what,
+                    _ => format!("in {}, {what}", self.clusters[place.cluster].service),
+                }));
+            }
+            let is_current = |id: TenantId| {
+                holders(own, ties.name(id)).contains(&(place.partition as usize, id))
+            };
             let served =
                 ties.served.iter().map(|(name, id)| Change::Served(name.clone(), Some(*id)));
             let arrivals = ties.arrivals.values().cloned().map(Box::new).map(Change::Arrival);
             let outboxes = ties.outboxes.iter().filter(|((id, _), _)| is_current(*id));
             let inboxes = ties.inboxes.iter().filter(|((id, _), _)| is_current(*id));
+            let sources = ties.sources.iter().filter(|((id, _), _)| is_current(*id));
             let rows = served
                 .chain([Change::Departure(Box::new(ties.departure.clone()))])
                 .chain(arrivals)
                 .chain(outboxes.map(|((id, _), row)| Change::Outbox(*id, row.clone())))
-                .chain(inboxes.map(|((id, name), row)| Change::Inbox(*id, name.clone(), *row)));
-            let missing =
-                rows.filter_map(|row| self.missing(all, partition, &Ties::default(), &row));
-            misfits.extend(missing.map(|cause| format!("in partition {partition}, {cause}")));
+                .chain(inboxes.map(|((id, name), row)| Change::Inbox(*id, name.clone(), *row)))
+                .chain(sources.map(|((id, name), at)| Change::Source(*id, name.clone(), *at)));
+            let missing = rows.filter_map(|row| self.missing(place, &Ties::default(), &row));
+            let name = place.name(self.clusters);
+            misfits.extend(missing.map(|cause| format!("in {name}, {cause}")));
         }
         misfits
     }
 
     /// Describes the cause of a change if no partition has it. `before` has the previous row.
-    pub(super) fn missing(
-        self,
-        all: &[Ties],
-        partition: usize,
-        before: &Ties,
-        change: &Change,
-    ) -> Option<String> {
+    pub(super) fn missing(self, place: Place, before: &Ties, change: &Change) -> Option<String> {
         match change {
-            Change::Served(name, Some(_)) => self.missing_placement(all, partition, name),
-            Change::Departure(row) => missing_arrival(all, row),
-            Change::Arrival(row) => missing_departure(all, row),
+            Change::Served(name, Some(_)) => self.missing_placement(place, name),
+            Change::Departure(row) => missing_arrival(self.of_place(place), row),
+            Change::Arrival(row) => missing_departure(self.of_place(place), row),
             Change::Outbox(tenant, row) => {
                 let stored = before.outboxes.get(&(*tenant, row.to.to_string()));
                 let known = stored.map_or(0, |stored| stored.delivered).max(row.before_epoch);
-                let from = Address::new(self.service, all[partition].name(*tenant));
-                (row.delivered > known).then(|| missing_execution(all, &from, row))?
+                let sender = self.all[place.position].name(*tenant);
+                let from = Address::new(self.clusters[place.cluster].service, sender);
+                let destination = self.of_service(&row.to.service)?;
+                (row.delivered > known).then(|| missing_execution(destination, &from, row))?
             }
             Change::Inbox(tenant, name, row) => {
                 let stored = before.inboxes.get(&(*tenant, name.clone()));
@@ -95,7 +137,11 @@ impl Cluster<'_> {
                 });
                 // A restored sender can be behind the messages that were executed earlier.
                 let executed = if executes { row.executed } else { 0 };
-                self.missing_send(all, name, Inbox { executed, ..*row })
+                self.missing_send(name, Inbox { executed, ..*row })
+            }
+            Change::Source(tenant, service, cursor) => {
+                let is_new = before.sources.get(&(*tenant, service.clone())) != Some(cursor);
+                self.missing_entry(service, cursor.filter(|_| is_new)?)
             }
             Change::Named(..)
             | Change::Served(_, None)
@@ -107,40 +153,54 @@ impl Cluster<'_> {
         }
     }
 
-    fn missing_placement(self, all: &[Ties], partition: usize, name: &str) -> Option<String> {
-        let number = (self.home_partition)(name) as usize;
-        let home = all.get(number).filter(|_| number != partition)?;
+    fn missing_placement(self, place: Place, name: &str) -> Option<String> {
+        let Cluster { home_partition, partitions, .. } = self.clusters[place.cluster];
+        let number = home_partition(name, partitions);
+        let home =
+            self.of_place(place).get(number as usize).filter(|_| number != place.partition)?;
         let is_known =
             home.placed.contains(name) || home.ids.contains_key(name) || home.erased.contains(name);
         (!is_known).then(|| format!("partition {number} lacks the placement of {name:?}"))
     }
 
-    fn missing_send(self, all: &[Ties], (from, to): &InboxName, inbox: Inbox) -> Option<String> {
+    fn missing_send(self, (from, to): &InboxName, inbox: Inbox) -> Option<String> {
         let Address { service, tenant } = Address::parse(from);
+        let senders = self.of_service(&service)?;
         let lacks = |number: u64, count: fn(&Outbox) -> u64| {
-            !has_reached(all, &tenant, |ties, id| {
+            !has_reached(senders, &tenant, |ties, id| {
                 let outbox = ties.outboxes.get(&(id, to.clone()));
                 outbox.is_some_and(|outbox| (outbox.epoch, count(outbox)) >= (inbox.epoch, number))
             })
         };
         let Inbox { executed, delivered, .. } = inbox;
-        if service != self.service {
-            None
-        } else if lacks(executed, |outbox| outbox.sent) && !mutant("cut without the sends") {
-            Some(format!("{tenant:?} has not sent its message {executed} to {to}"))
+        let sender = self.tenant_name(&service, &tenant);
+        if lacks(executed, |outbox| outbox.sent) && !mutant("cut without the sends") {
+            Some(format!("{sender} has not sent its message {executed} to {to}"))
         } else if lacks(delivered, |outbox| outbox.delivered) && !mutant("cut without receipts") {
-            Some(format!("{tenant:?} lacks the receipt of its message {delivered} to {to}"))
+            Some(format!("{sender} lacks the receipt of its message {delivered} to {to}"))
         } else {
             None
         }
     }
+
+    fn missing_entry(self, service: &str, cursor: EventCursor) -> Option<String> {
+        let (partition, entry) = (cursor.partition, cursor.position.last_entry());
+        let source = self.of_service(service)?.get(partition as usize)?;
+        (source.last < entry && !mutant("cut without the followed events"))
+            .then(|| format!("partition {partition} of {service} lacks the followed entry {entry}"))
+    }
+
+    fn tenant_name(self, service: &str, tenant: &str) -> String {
+        match self.clusters {
+            [_] => format!("{tenant:?}"),
+            _ => format!("{tenant:?} of {service}"),
+        }
+    }
 }
 
+/// `all` has the partitions of the destination.
 fn missing_execution(all: &[Ties], from: &Address, outbox: &Outbox) -> Option<String> {
     let Outbox { to, epoch, delivered, skipped, .. } = outbox;
-    if to.service != from.service || mutant("cut without the executions") {
-        return None;
-    }
     let (sender, name) = (&from.tenant, (from.to_string(), to.to_string()));
     let tenant = if to.tenant.is_empty() { sender } else { &to.tenant };
     // Any partition that has erased a name confirms the skipped messages to it.
@@ -151,7 +211,8 @@ fn missing_execution(all: &[Ties], from: &Address, outbox: &Outbox) -> Option<St
         let inbox = ties.inboxes.get(&(id, name.clone()));
         inbox.is_some_and(|inbox| (inbox.epoch, inbox.executed) >= (*epoch, *delivered))
     });
-    (!is_executed).then(|| format!("{tenant:?} has not executed message {delivered} of {sender:?}"))
+    (!is_executed && !mutant("cut without the executions"))
+        .then(|| format!("{to} has not executed message {delivered} of {sender:?}"))
 }
 
 fn missing_arrival(all: &[Ties], departure: &Move) -> Option<String> {

@@ -8,6 +8,7 @@ use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::state::StatePosition;
 
+use super::causes::{Causes, Place};
 use super::ties::{Change, Ties};
 use super::{Cluster, End, GivenUp, PartitionCopy, Writes};
 use crate::archive::Progress;
@@ -15,7 +16,8 @@ use crate::encryption::decrypt_entry;
 use crate::entry::{Entry, KIND_DATA, Record, RecordKind};
 
 pub(super) struct LogScan<'c> {
-    partition: u32,
+    clusters: &'c [Cluster],
+    place: Place,
     copy: &'c mut dyn PartitionCopy,
     keys: Keys,
     /// The last entry whose changes the ties have.
@@ -38,17 +40,21 @@ struct ScannedEntry {
 }
 
 impl<'c> LogScan<'c> {
-    pub(super) fn new(partition: u32, copy: &'c mut dyn PartitionCopy, last: LogIndex) -> Self {
+    pub(super) fn new(
+        clusters: &'c [Cluster],
+        place: Place,
+        copy: &'c mut dyn PartitionCopy,
+        last: LogIndex,
+    ) -> Self {
         let (keys, waiting, restored_at) = (copy.keys(), VecDeque::new(), LogIndex(0));
-        LogScan { partition, copy, keys, last, waiting, is_at_end: false, restored_at }
+        LogScan { clusters, place, copy, keys, last, waiting, is_at_end: false, restored_at }
     }
 
     /// Applies all entries that have their causes. Returns true if there were any.
     pub(super) fn advance(
         &mut self,
-        cluster: Cluster<'_>,
         all: &mut [Ties],
-        progress: &mut dyn FnMut(u32, Progress),
+        progress: &mut dyn FnMut(usize, u32, Progress),
     ) -> Result<bool, Fault> {
         let before = self.last;
         loop {
@@ -56,36 +62,42 @@ impl<'c> LogScan<'c> {
                 self.waiting = self.read(self.last.next())?;
                 self.is_at_end = self.waiting.is_empty();
             }
-            let is_blocked = self.missing_cause(cluster, all).is_some();
+            let is_blocked = self.missing_cause(all).is_some();
             let Some(entry) = self.waiting.pop_front_if(|_| !is_blocked) else {
                 return Ok(self.last > before);
             };
-            all[self.partition as usize].extend(entry.changes);
+            all[self.place.position].extend(entry.changes);
             self.last = entry.position.index;
+            all[self.place.position].last = self.last;
             if entry.position.time > Time(0) {
-                progress(self.partition, Progress::Entries(entry.position));
+                progress(
+                    self.place.cluster,
+                    self.place.partition,
+                    Progress::Entries(entry.position),
+                );
             }
         }
     }
 
-    fn missing_cause(&self, cluster: Cluster<'_>, all: &[Ties]) -> Option<String> {
+    fn missing_cause(&self, all: &[Ties]) -> Option<String> {
         let entry = self.waiting.front().filter(|it| it.position.index > self.restored_at)?;
-        let partition = self.partition as usize;
-        entry.changes.iter().find_map(|it| cluster.missing(all, partition, &all[partition], it))
+        let (causes, before) = (Causes { clusters: self.clusters, all }, &all[self.place.position]);
+        entry.changes.iter().find_map(|change| causes.missing(self.place, before, change))
     }
 
     /// Describes the entries that lack a cause. Returns `None` if a restore follows them, so that
     /// the scan can advance again.
-    pub(super) fn end(&mut self, cluster: Cluster<'_>, all: &[Ties]) -> Result<Option<End>, Fault> {
-        let Some(reason) = self.missing_cause(cluster, all) else {
-            return Ok(Some(End { last: self.last, given_up: None }));
+    pub(super) fn end(&mut self, all: &[Ties]) -> Result<Option<End>, Fault> {
+        let partition = self.place.name(self.clusters);
+        let Some(reason) = self.missing_cause(all) else {
+            return Ok(Some(End { partition, last: self.last, given_up: None }));
         };
         let mut given_up = GivenUp { last: self.last, reason, writes: BTreeMap::new() };
-        let mut ties = all[self.partition as usize].clone();
+        let mut ties = all[self.place.position].clone();
         loop {
             let entries = self.read(given_up.last.next())?;
             if entries.is_empty() {
-                return Ok(Some(End { last: self.last, given_up: Some(given_up) }));
+                return Ok(Some(End { partition, last: self.last, given_up: Some(given_up) }));
             }
             for ScannedEntry { position, changes, writes, begins_timeline } in entries {
                 if begins_timeline {
@@ -108,7 +120,7 @@ impl<'c> LogScan<'c> {
         let entries = self.copy.entries(from)?;
         let scan = |entry: &LogEntry| {
             ScannedEntry::of(&self.keys, entry).map_err(|what| {
-                let object = format!("entry {} of partition {}", entry.index, self.partition);
+                let object = format!("entry {} of {}", entry.index, self.place.name(self.clusters));
                 Fault::new(FaultKind::Corruption, "read", object, what)
             })
         };

@@ -7,16 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use foundationdb_tuple::unpack;
-use onebox_service::delivery::Inbox;
+use onebox_service::delivery::{Inbox, Source};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::{Address, Event, Fault, Keyspace, TenantId, Time};
+use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use prost::Message;
 
 use crate::delivery::{RowChange, RowChanges};
 use crate::entry::{Record, RecordKind};
+use crate::event_search::EventCursor;
 use crate::executor::RemovalChange;
 use crate::peer::SnapshotChunk;
 use crate::rows::{self, index};
@@ -25,6 +27,8 @@ use crate::tenant_move::{Batch, Move};
 /// The tenants of a partition, their moves, and the numbers of their messages.
 #[derive(Debug, Clone, Default)]
 pub struct Ties {
+    /// The last entry that the ties reflect.
+    pub(super) last: LogIndex,
     names: BTreeMap<TenantId, String>,
     /// All ids that a name has had here.
     pub(super) ids: BTreeMap<String, Vec<TenantId>>,
@@ -39,6 +43,8 @@ pub struct Ties {
     pub(super) arrivals: BTreeMap<u32, Move>,
     pub(super) outboxes: BTreeMap<(TenantId, String), Outbox>,
     pub(super) inboxes: BTreeMap<(TenantId, InboxName), Inbox>,
+    /// The position in each followed service. `None` for its beginning.
+    pub(super) sources: BTreeMap<(TenantId, String), Option<EventCursor>>,
 }
 
 /// The address of a sender, and the name of its outbox.
@@ -56,6 +62,7 @@ pub(super) enum Change {
     Outbox(TenantId, Outbox),
     OutboxRemoved(TenantId, String),
     Inbox(TenantId, InboxName, Inbox),
+    Source(TenantId, String, Option<EventCursor>),
     Sent(TenantId, Address, Time),
     /// A row that a move has copied. Its cause is the switch.
     Imported(Box<Change>),
@@ -68,20 +75,21 @@ impl Ties {
         Ties { unreadable: keys.destroyed().collect(), ..Ties::default() }
     }
 
-    /// Reads the ties of a state.
+    /// Reads the ties of the state after the entry `last`.
     ///
     /// # Errors
     /// The fault of reading a row.
-    pub fn read(keys: &Keys, space: &dyn Keyspace) -> Result<Ties, Fault> {
+    pub fn read(keys: &Keys, space: &dyn Keyspace, last: LogIndex) -> Result<Ties, Fault> {
         use index::{ARRIVAL, DEPARTURE, ERASED_NAME, PLACEMENT, TENANT, TENANT_NAME};
-        let mut ties = Ties::new(keys);
+        let mut ties = Ties { last, ..Ties::new(keys) };
         for index in [TENANT, TENANT_NAME, PLACEMENT, ERASED_NAME, DEPARTURE, ARRIVAL] {
             ties.read_index(space, TenantId::PLATFORM, index)?;
         }
         let tenants = ties.names.keys().copied().chain([TenantId::DEFAULT]);
         for tenant in &BTreeSet::from_iter(tenants) - &ties.unreadable {
-            ties.read_index(space, tenant, Outbox::INDEX)?;
-            ties.read_index(space, tenant, Inbox::INDEX)?;
+            for index in [Outbox::INDEX, Inbox::INDEX, Source::INDEX] {
+                ties.read_index(space, tenant, index)?;
+            }
         }
         Ok(ties)
     }
@@ -100,6 +108,7 @@ impl Ties {
         if chunk.after_key.is_empty() {
             *self = Ties { unreadable: std::mem::take(&mut self.unreadable), ..Ties::default() };
         }
+        self.last = LogIndex(chunk.snapshot_index);
         self.extend(chunk.rows.iter().filter_map(|row| Change::of_row(&row.key, Some(&row.value))));
     }
 
@@ -131,6 +140,7 @@ impl Ties {
             }
             Change::OutboxRemoved(tenant, name) => drop(self.outboxes.remove(&(tenant, name))),
             Change::Inbox(tenant, name, row) => drop(self.inboxes.insert((tenant, name), row)),
+            Change::Source(tenant, name, at) => drop(self.sources.insert((tenant, name), at)),
             Change::Sent(tenant, to, Time(epoch)) => {
                 let outbox = self.outboxes.entry((tenant, to.to_string()));
                 outbox.or_insert_with(|| Outbox { to, epoch, ..Outbox::default() }).sent += 1;
@@ -209,6 +219,10 @@ impl Change {
             (false, Outbox::INDEX) => Change::Outbox(tenant, Outbox::decode(value?).ok()?),
             (false, Inbox::INDEX) => {
                 Change::Inbox(tenant, unpack(fields).ok()?, Inbox::decode(value?).ok()?)
+            }
+            (false, Source::INDEX) => {
+                let Source { position, .. } = Source::decode(value?).ok()?;
+                Change::Source(tenant, name()?, EventCursor::parse(&position))
             }
             _ => return None,
         })

@@ -220,7 +220,8 @@ impl Sites {
                 let mut followers = [sites.take_follower()?];
                 let takeover = take_over(&mut followers, &mut sites.primary, loss)?;
                 assert!(takeover.is_ready || loss == DataLoss::Refused);
-                Ok(takeover.is_ready.then(|| followers[0].position().index))
+                let [follower] = followers;
+                takeover.is_ready.then(|| follower.close()).transpose()
             })
         };
         let last = (0..100).find_map(attempt).expect("the promotion succeeds");
@@ -363,7 +364,7 @@ fn the_fence_of_another_site_in_the_log_or_in_the_archive_needs_the_flag() {
         assert!(!sites.take_over(&mut winner, DataLoss::Allowed).report.contains("WARNING"));
         sites.set_failure_percents(second.0, second.1);
         for loss in [DataLoss::Refused, DataLoss::Allowed] {
-            let Takeover { is_ready, report } = sites.take_over(&mut loser, loss);
+            let Takeover { is_ready, report, .. } = sites.take_over(&mut loser, loss);
             assert_eq!(is_ready, loss == DataLoss::Allowed, "{report}");
             assert!(report.contains("WARNING: another site (node 1)"), "{report}");
         }

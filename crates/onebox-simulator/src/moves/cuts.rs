@@ -60,8 +60,8 @@ struct LogCopy<'c> {
 
 pub(super) fn check(logs: &CommittedLogs, counts: &mut Counts) -> Result<(), Violation> {
     let service = RegisterWorkload::default().service().schema().name;
-    let (recorded, cluster) =
-        (record(logs, service), Cluster { service, oldest_version: 1, home_partition: &|_| 0 });
+    let (recorded, partitions) = (record(logs, service), logs.partitions as u32);
+    let cluster = Cluster { service, partitions, oldest_version: 1, home_partition: |_, _| 0 };
     let mut random = Random::stream(logs.seed, "cuts", 0);
     for _ in 0..CUTS_PER_RUN {
         let (moment, spread) = (random.index(logs.entries.len() + 1), random.choose(&[8, 60, 600]));
@@ -75,7 +75,7 @@ pub(super) fn check(logs: &CommittedLogs, counts: &mut Counts) -> Result<(), Vio
             states.drain(..random.index(2).min(states.len() - 1));
             LogCopy { keys: logs.keyring.keys(partition), log, states }
         }));
-        let cut = consistent_cut::find(cluster, &mut copies, &mut |_, _| {}).expect(READABLE);
+        let cut = consistent_cut::find(&[cluster], &mut copies, &mut |_, _, _| {}).expect(READABLE);
         let ends = Vec::from_iter(cut.ends.iter().map(|end| end.last.0 as usize));
         let violation = |invariant, what| {
             let copied = Vec::from_iter(copies.iter().map(|copy| copy.log.len()));
@@ -125,7 +125,7 @@ fn record(logs: &CommittedLogs, service: &str) -> Vec<Vec<Recorded>> {
             log.push(Recorded {
                 entry,
                 commit,
-                ties: Ties::read(state.keys(), state).expect(READABLE),
+                ties: Ties::read(state.keys(), state, state.applied().index).expect(READABLE),
                 served: served.collect(),
                 switched: switched.map(|it| Messages::of(state, service, it.source.id())),
                 is_erased: erasure::refusal(state, TENANT).expect(READABLE).is_some(),
@@ -150,9 +150,9 @@ impl Messages {
     }
 }
 
-fn misfits(cluster: Cluster<'_>, logs: &[&[Recorded]]) -> Vec<String> {
+fn misfits(cluster: Cluster, logs: &[&[Recorded]]) -> Vec<String> {
     let ties = |log: &&[Recorded]| log.last().map(|it| it.ties.clone()).unwrap_or_default();
-    cluster.misfits(&Vec::from_iter(logs.iter().map(ties)))
+    consistent_cut::misfits(&[cluster], &Vec::from_iter(logs.iter().map(ties)))
 }
 
 /// Checks that the tenant exists once, and that each inbox accepts the next batch of its outbox.

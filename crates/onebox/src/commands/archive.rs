@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use clap::{Arg, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
-use onebox_node::archive::{self, ClusterArchive, Progress, RestoreOptions, Target, TimelineId};
+use onebox_node::archive::{
+    self, ArchiveRestore, ClusterArchive, Progress, RestoreOptions, Target, TimelineId,
+};
+use onebox_node::backup::RestoredService;
 use onebox_service::{Fault, Schema, Service, Timestamp};
 use tempfile::TempDir;
 
@@ -179,18 +182,31 @@ pub(super) fn restore(
     data: &Path,
     options: RestoreOptions,
 ) -> Result<(), String> {
-    let mut from = open(service.schema(), settings, arguments, options.target)?;
-    let mut report = progress(&from);
-    let (restored, cut) =
-        archive::restore(service, settings, from.clone(), data, options, &mut report)?;
-    for (partition, last) in restored.iter().enumerate() {
-        let is_end = from.partitions[partition].end().is_ok_and(|end| end.index == last.index);
-        print(&format!(
-            "partition {partition}: state as of entry {} at {}{}\n",
-            last.index,
-            Timestamp::from(last.time),
-            if is_end { "; the archive ends here" } else { "" }
-        ))?;
+    let from = open(service.schema(), settings, arguments, options.target)?;
+    let (settings, data) = (settings.clone(), data.to_owned());
+    restore_all(&[RestoredService { service, settings, from, data }], options)
+}
+
+/// Like [`restore`], for the services of one process.
+pub(super) fn restore_all(
+    services: &[ArchiveRestore<'_>],
+    options: RestoreOptions,
+) -> Result<(), String> {
+    let mut reports = Vec::from_iter(services.iter().map(|it| progress(&it.from)));
+    let report = &mut |service: usize, partition, step| reports[service](partition, step);
+    let (restored, cut) = archive::restore(services, options, report)?;
+    let mut restored = restored.into_iter();
+    for RestoredService { service, from, .. } in services {
+        let of = if services.len() > 1 { &format!(" of {}", service.schema().name) } else { "" };
+        for (partition, (archive, last)) in from.partitions.iter().zip(&mut restored).enumerate() {
+            let is_end = archive.clone().end().is_ok_and(|end| end.index == last.index);
+            print(&format!(
+                "partition {partition}{of}: state as of entry {} at {}{}\n",
+                last.index,
+                Timestamp::from(last.time),
+                if is_end { "; the archive ends here" } else { "" }
+            ))?;
+        }
     }
     print(&cut)
 }

@@ -11,8 +11,8 @@ use onebox_node::Settings;
 use onebox_node::admin;
 use onebox_node::archive::{RestoreOptions, Target, is_url};
 use onebox_node::backup::{
-    self, BackupProgress, BackupSummary, Inconsistency, MissingEvents, PartitionProgress,
-    PartitionSummary, RestoreProgress,
+    self, Backup, BackupProgress, BackupSummary, FileRestore, Inconsistency, MissingEvents,
+    PartitionProgress, PartitionSummary, RestoreProgress, RestoredService,
 };
 use onebox_service::Service;
 
@@ -122,25 +122,31 @@ pub(crate) fn back_up(
 ) -> Result<ExitCode, String> {
     let to = arguments.get_one::<String>("to").expect("clap requires it");
     let at = address(settings, arguments)?;
+    let summary = begin(service, settings, arguments, (&at, to))?.finish(false)?;
+    print(&format!("wrote {to}\n{}", describe(&summary)))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Writes the rows of the node at an address to a file or a URL.
+pub(super) fn begin<'a>(
+    service: &Arc<dyn Service>,
+    settings: &'a Settings,
+    arguments: &ArgMatches,
+    at_and_to: (&str, &str),
+) -> Result<Backup<'a>, String> {
     let missing = match arguments.get_flag("allow-missing-events") {
         true => MissingEvents::Allowed,
         false => MissingEvents::Refused,
     };
     let mut report = Report::begin();
-    let progress = &mut |progress| {
+    Backup::begin(service.schema(), settings, at_and_to, missing, &mut |progress| {
         report.print(|| match progress {
             BackupProgress::Waiting { missing } => {
                 format!("waiting: the node fetches {} older events\n", grouped(missing))
             }
             BackupProgress::Partition(progress) => describe_progress(progress),
         });
-    };
-    let summary = match is_url(to) {
-        true => backup::backup_to_archive(service.schema(), settings, &at, to, missing, progress),
-        false => backup::backup(service.schema(), settings, &at, Path::new(to), missing, progress),
-    }?;
-    print(&format!("wrote {to}\n{}", describe(&summary)))?;
-    Ok(ExitCode::SUCCESS)
+    })
 }
 
 pub(crate) fn restore(
@@ -149,26 +155,54 @@ pub(crate) fn restore(
     arguments: &ArgMatches,
 ) -> Result<ExitCode, String> {
     let from = arguments.get_one::<String>("from").expect("clap requires it");
-    let target = arguments.get_one("target").copied().unwrap_or(Target::End);
-    let events_only = arguments.get_flag("events-only");
-    let inconsistency = inconsistency(arguments);
+    let (name, data) = (service.schema().name, arguments.get_one::<PathBuf>("data"));
     if is_url(from) {
-        let data = arguments.get_one::<PathBuf>("data");
-        let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
-        let options = RestoreOptions { target, events_only, is_for_reading: false, inconsistency };
+        let (data, options) = archive_options(arguments)?;
         archive::restore(service, settings, arguments, data, options)?;
-        let source = format!(
-            "{from}\nThe node needs this archive to read older events; for a test, omit the \
-             settings archive and peers\n"
-        );
-        return print_next_steps(service, data, &source);
+        return print_next_steps(name, data, &describe_archive(from));
     }
-    if target != Target::End || events_only || arguments.contains_id("timeline") {
+    let (settings, data) = (settings.clone(), data.cloned().unwrap_or_default());
+    restore_files(
+        name,
+        &[RestoredService { service, settings, from: from.into(), data }],
+        arguments,
+    )
+}
+
+/// Returns the directory and the options of a restore from an archive.
+pub(super) fn archive_options(
+    arguments: &ArgMatches,
+) -> Result<(&PathBuf, RestoreOptions), String> {
+    let data = arguments.get_one::<PathBuf>("data");
+    let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
+    let target = arguments.get_one("target").copied().unwrap_or(Target::End);
+    let (events_only, inconsistency) =
+        (arguments.get_flag("events-only"), inconsistency(arguments));
+    Ok((data, RestoreOptions { target, events_only, is_for_reading: false, inconsistency }))
+}
+
+pub(super) fn describe_archive(url: &str) -> String {
+    format!(
+        "{url}\nThe node needs this archive to read older events; for a test, omit the settings \
+         archive and peers\n"
+    )
+}
+
+/// Restores or verifies the files of the services in a program.
+pub(super) fn restore_files(
+    program: &str,
+    services: &[FileRestore<'_>],
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let from = arguments.get_one::<String>("from").expect("clap requires it");
+    if ["target", "timeline"].iter().any(|it| arguments.contains_id(it))
+        || arguments.get_flag("events-only")
+    {
         return Err(format!(
             "--at, --timeline and --events-only need the URL of an archive, not {from}"
         ));
     }
-    let (file, mut report) = ((Path::new(from), inconsistency), Report::begin());
+    let (data, mut report) = (arguments.get_one::<PathBuf>("data"), Report::begin());
     let progress = &mut |progress| {
         report.print(|| match progress {
             RestoreProgress::Bytes(at, total) => {
@@ -181,25 +215,29 @@ pub(crate) fn restore(
             }
         });
     };
-    let Some(data) = arguments.get_one::<PathBuf>("data") else {
-        let (summary, cut) = backup::verify(&**service, settings, file, progress)?;
-        print(&format!("{from} is complete and correct\n{}{cut}", describe(&summary)))?;
-        return Ok(ExitCode::SUCCESS);
-    };
-    let (summary, cut) = backup::restore(service, settings, file, data, progress)?;
-    print_next_steps(service, data, &format!("the backup of {}{cut}", describe(&summary)))
+    let run = if data.is_some() { backup::restore } else { backup::verify };
+    let (summaries, cut) = run(services, inconsistency(arguments), progress)?;
+    let content =
+        String::from_iter(services.iter().zip(&summaries).map(|(it, summary)| match services {
+            [_] => describe(summary),
+            _ => format!("{}, {}", it.service.schema().name, describe(summary)),
+        }));
+    match data {
+        Some(data) => print_next_steps(program, data, &format!("the backup of {content}{cut}")),
+        None => print(&format!("{from} is complete and correct\n{content}{cut}"))
+            .map(|()| ExitCode::SUCCESS),
+    }
 }
 
-fn print_next_steps(
-    service: &Arc<dyn Service>,
+pub(super) fn print_next_steps(
+    program: &str,
     data: &Path,
     source: &str,
 ) -> Result<ExitCode, String> {
-    let name = service.schema().name;
     let data = data.display();
     print(&format!(
         "restored {data} from {source}Start the node with its usual command line and --data \
-         {data}\nOutgoing work is paused until: {name} resume --at {data}\n"
+         {data}\nOutgoing work is paused until: {program} resume --at {data}\n"
     ))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -236,7 +274,7 @@ pub(super) fn describe_progress(progress: PartitionProgress) -> String {
 }
 
 /// Describes the content of a backup.
-fn describe(summary: &BackupSummary) -> String {
+pub(super) fn describe(summary: &BackupSummary) -> String {
     let BackupSummary { cluster, created_at, partitions, bytes } = summary;
     let age = UNIX_EPOCH
         .checked_add(Duration::from_micros(*created_at))

@@ -9,6 +9,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_node::archive::{RestoreOptions, Target};
 use onebox_node::backup::{self, Inconsistency};
+use onebox_node::mirror::LogIndex;
 use onebox_service::Service;
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
@@ -90,20 +91,20 @@ pub(crate) fn run(
             is_for_reading: true,
             inconsistency: Inconsistency::Avoided,
         };
-        archive::restore(service, settings, arguments, data, options)
+        archive::restore(service, settings, arguments, data, options).map(|()| Vec::new())
     } else {
         let (at, mut report) = (address(settings, arguments)?, Report::begin());
         backup::copy_rows(service, settings, &at, data, &mut |progress| {
             report.print(|| describe_progress(progress));
         })
     };
-    let written = copied.and_then(|()| {
+    let written = copied.and_then(|ends| {
         #[cfg(feature = "parquet")]
         if is_parquet {
             let tenant = (!arguments.get_flag("all-tenants")).then_some(&tenant[..]);
             return write_parquet(service, settings, tenant, (data, out));
         }
-        write(service, settings, tenant, (data, out))
+        write(service, settings, tenant, (data, out), &ends)
     });
     let removed = if data.exists() { std::fs::remove_dir_all(data) } else { Ok(()) };
     print(&format!("wrote {}: {}\n", out.display(), written?))?;
@@ -111,17 +112,20 @@ pub(crate) fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the rows of the tenant to the database. Returns a summary.
+/// Writes the rows of the tenant to the database. Returns a summary. `ends` has the last entry of
+/// each partition, if the directory has further ones of its own.
 fn write(
     service: &Arc<dyn Service>,
     settings: &Settings,
     tenant: &str,
     (data, out): (&Path, &Path),
+    ends: &[LogIndex],
 ) -> Result<String, String> {
     let read = onebox_node::read_offline(service, data, settings, tenant, |view, tenant| {
         Ok((view.position().index, tenant_rows(view, tenant)?))
     });
-    let (_, (entry, rows)) = read.map_err(|error| error.to_string())?;
+    let (partition, (entry, rows)) = read.map_err(|error| error.to_string())?;
+    let entry = ends.get(partition as usize).unwrap_or(&entry);
     sqlite::write(out, &sqlite::tables(&Catalogue::new(service.schema()), &rows)?)?;
     Ok(format!("{} rows as of entry {entry}, of the tenant {tenant}", grouped(rows.len() as u64)))
 }

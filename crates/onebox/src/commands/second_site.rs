@@ -29,7 +29,7 @@ pub(crate) fn promote_command() -> Command {
     Command::new("promote")
         .about("Fences the primary, and turns a stopped second site into a cluster with one node")
         .args(serve_command().get_arguments().filter(is_shared))
-        .args([primary(), loss])
+        .args([primary(), loss, super::backup::allow_inconsistent()])
 }
 
 fn primary() -> Arg {
@@ -60,7 +60,8 @@ pub(crate) fn promote(
         true => DataLoss::Allowed,
         false => DataLoss::Refused,
     };
-    let report = second_site::promote(service, settings, addresses(arguments), loss);
+    let choices = (loss, super::backup::inconsistency(arguments));
+    let report = second_site::promote(service, settings, addresses(arguments), choices);
     let report = report.map_err(|error| error.to_string())?;
     let (name, data) = (service.schema().name, settings.data.display());
     print(&format!(

@@ -1,0 +1,64 @@
+//! Decides whether a replica is fit to serve clients.
+
+use super::{Replica, Status};
+use crate::{PeerId, timeline};
+
+/// Entries that a follower may lack and still be ready.
+const LAG_ENTRIES_MAX: u64 = 1_000;
+
+/// The condition of a replica, for health checks and for readers of the newest events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Readiness {
+    /// Ready: it accepts writes.
+    Leading,
+    /// Ready: it is close behind this leader.
+    Following(PeerId),
+    /// A sync of the log began so many microseconds ago.
+    DiskHangs(u64),
+    /// A second site has replaced the cluster.
+    Fenced,
+    /// It is no member.
+    Removed,
+    /// It may have lost entries in an unclean stop.
+    Rejoining,
+    /// It knows no leader among the other members.
+    NoLeader,
+    /// It has a leader, and lacks many entries.
+    Behind,
+}
+
+impl Readiness {
+    /// Returns true if the replica is ready.
+    #[must_use]
+    pub fn is_ready(self) -> bool {
+        matches!(self, Readiness::Leading | Readiness::Following(_))
+    }
+}
+
+impl Replica {
+    /// Returns the condition for the present status.
+    pub fn readiness(&self, status: &Status) -> Readiness {
+        let (members, own) = (self.membership(), self.id());
+        if let Some(micros) = status.sync_stall {
+            return Readiness::DiskHangs(micros);
+        }
+        if let Ok(Some(_)) = timeline::fenced(self.view()) {
+            return Readiness::Fenced;
+        }
+        if status.accepts_writes {
+            return Readiness::Leading;
+        }
+        // A new member may have an active leader before it has applied the entry that adds it.
+        if !status.has_active_leader && !status.is_joining && !members.contains(own) {
+            return Readiness::Removed;
+        }
+        if status.is_rejoining && status.snapshot_progress.is_none() {
+            return Readiness::Rejoining;
+        }
+        match status.leader.filter(|leader| *leader != own && members.peers().contains(leader)) {
+            None => Readiness::NoLeader,
+            Some(_) if status.applied.0 + LAG_ENTRIES_MAX < status.committed.0 => Readiness::Behind,
+            Some(leader) => Readiness::Following(leader),
+        }
+    }
+}
