@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use onebox_replica::backup::{self, BackupFetch, Part};
 use onebox_replica::peer::EntriesChunk;
-use onebox_service::Schema;
+use onebox_service::{Format, Schema};
 use onebox_store::LogIndex;
 use tokio::runtime::Runtime;
 
@@ -81,6 +81,11 @@ impl<'a> Session<'a> {
         let address = if leader == status.node { Some(&self.at) } else { known };
         let address =
             address.ok_or_else(|| format!("the address of the leader {leader:x} is unknown"))?;
+        // The previous release ignores a confirmation from a process that is not a node.
+        if status.format < Format::V4 {
+            let status = admin::status(self.schema, self.settings, address, partition)?;
+            return Ok(LogIndex(status.committed));
+        }
         let ask = async {
             let opened =
                 ObserverConnection::open(self.schema, self.settings, address, self.purpose);

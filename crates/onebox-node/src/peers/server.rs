@@ -324,6 +324,7 @@ fn is_admin_request(request: &PeerRequest) -> bool {
                 | RequestBody::SetApiKey(_)
                 | RequestBody::ApiKeys(())
                 | RequestBody::Timers(_)
+                | RequestBody::Usage(_)
                 | RequestBody::Erasure(_)
                 | RequestBody::Migrate(_)
         )
