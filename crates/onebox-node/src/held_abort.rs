@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Safe code can make a signal handler write a byte, but nothing else. The handler therefore writes
-//! to a pipe that is full.
+//! to a pipe that is full. No thread can start while it waits.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;

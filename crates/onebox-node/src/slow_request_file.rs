@@ -12,6 +12,7 @@ use onebox_replica::limits::SLOW_REQUESTS_MAX;
 use prost::Message;
 
 use crate::clocks::Clocks;
+use crate::held_abort;
 use crate::identity::write_secret_durably;
 use crate::peers::lock;
 
@@ -83,6 +84,10 @@ impl SlowRequestFile {
                 tracing::warn!(%folder, %error, "cannot store a refused request");
             }
         };
+        // The handler of a stack overflow holds a lock of the runtime that a new thread needs.
+        if held_abort::is_aborting() {
+            return write();
+        }
         if let Err(error) = thread::Builder::new().name(FILE.to_owned()).spawn(write) {
             tracing::warn!(%error, "cannot start a thread to store a refused request");
         }
