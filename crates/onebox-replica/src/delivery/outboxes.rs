@@ -75,8 +75,10 @@ pub(crate) fn skip(
     store(space, scope, Outbox { skipped: number, error, ..outbox })
 }
 
-/// Refuses the first waiting messages up to a number in the name of their destination, and removes
-/// an outbox that is empty afterwards.
+/// Refuses the first waiting messages up to a number in the name of their destination.
+///
+/// Removes the empty outbox of a missing tenant. Any other destination may have an inbox, and a
+/// [consistent cut](crate::consistent_cut) needs the outbox as the cause of its messages.
 pub(crate) fn give_back(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
@@ -100,13 +102,16 @@ pub(crate) fn give_back(
     let receipts = (outbox.delivered + 1..=last).map(|it| Receipt::of(it, Err(refusal.clone())));
     let receipts = Vec::from_iter(receipts);
     // In a new epoch, the destination continues after the returned messages.
-    let outbox = Outbox { epoch: scope.next_epoch(outbox.epoch), before_epoch: last, ..outbox };
-    let outbox = complete(space, scope, service, outbox, &receipts)?;
-    if outbox.waiting() > 0 {
-        return Ok(response(outbox));
+    let mut outbox = Outbox { epoch: scope.next_epoch(outbox.epoch), before_epoch: last, ..outbox };
+    let is_obsolete = last == outbox.sent && outbox.lacks_tenant();
+    if last == outbox.sent || (last == number && is_parked(&outbox.error)) {
+        outbox.error.clear();
     }
-    outbox.remove(space, scope.tenant)?;
-    Ok(response(Outbox { error: String::new(), ..outbox }))
+    let outbox = complete(space, scope, service, outbox, &receipts)?;
+    if is_obsolete {
+        outbox.remove(space, scope.tenant)?;
+    }
+    Ok(response(outbox))
 }
 
 /// Lets the dispatcher try a parked outbox again.
