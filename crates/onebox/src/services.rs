@@ -9,7 +9,7 @@ use onebox_service::Schema;
 use tokio::sync::{mpsc, watch};
 
 use crate::binary::{self, Binary, exit_code};
-use crate::commands::{completions, demo, joint_backup};
+use crate::commands::{call, completions, demo, joint_backup};
 use crate::functions::{self, Compilation};
 use crate::{Scenario, logging, web};
 
@@ -63,7 +63,7 @@ impl Services {
             .subcommands(joint)
             .subcommands(self.scenario.is_some().then(demo::services::command))
             .subcommand(completions::command())
-            .subcommands(names.map(binary::command));
+            .subcommands(names.map(|name| binary::command(name).arg(call::service_argument(name))));
         let matches = command.clone().get_matches();
         match matches.subcommand().expect("clap requires a subcommand") {
             ("serve", arguments) => exit_code(self.name, self.serve(arguments)),

@@ -73,10 +73,23 @@ pub(crate) fn connection_arguments() -> [Arg; 3] {
     ]
 }
 
+const SERVICE: &str = "service-on-port";
+
 /// Returns a client for the node that `--at` or the setting `listen` names.
 pub(crate) fn client_of(settings: &Settings, arguments: &ArgMatches) -> Result<HttpClient, String> {
     let at = arguments.get_one::<String>("at").cloned().unwrap_or(settings.listen.to_string());
-    client_at(settings, &at)
+    let client = client_at(settings, &at)?;
+    // Any other host may name the service itself, and a proxy may need it.
+    let is_anonymous = at.parse::<SocketAddr>().is_ok() || at.starts_with("localhost:");
+    Ok(match arguments.try_get_one::<String>(SERVICE) {
+        Ok(Some(service)) if is_anonymous => client.of_service(service),
+        _ => client,
+    })
+}
+
+/// Returns the hidden argument with which the commands of a service select it on a shared port.
+pub(crate) fn service_argument(service: &'static str) -> Arg {
+    Arg::new(SERVICE).long(SERVICE).default_value(service).global(true).hide(true)
 }
 
 /// Returns a client for the node with this address or URL.

@@ -63,7 +63,7 @@ pub(crate) struct HttpClient {
     /// The URLs of the nodes, without a path.
     nodes: Arc<[String]>,
     /// Selects one of several services behind the same port.
-    service: Option<&'static str>,
+    service: Option<Arc<str>>,
 }
 
 /// The reason why an attempt failed.
@@ -90,8 +90,8 @@ impl HttpClient {
     }
 
     /// Returns a client for one of several services behind the same port.
-    pub(crate) fn of_service(&self, name: &'static str) -> HttpClient {
-        HttpClient { service: Some(name), ..self.clone() }
+    pub(crate) fn of_service(&self, name: &str) -> HttpClient {
+        HttpClient { service: Some(name.into()), ..self.clone() }
     }
 
     /// Sends a request, starting with `node`, until a node responds. Sets `node` to the number of
@@ -142,7 +142,7 @@ impl HttpClient {
             .method(&request.method)
             .uri(format!("{address}{}", request.path))
             .header(header::CONTENT_TYPE, request.media_type());
-        if let Some(service) = self.service {
+        if let Some(service) = &self.service {
             builder = builder.header(header::HOST, format!("{service}.localhost"));
         }
         if let Some(key) = key {
