@@ -10,21 +10,33 @@ use onebox_service::delivery::{
 };
 use onebox_service::message::Outbox;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Address, Code};
+use onebox_service::{Address, Code, Outcome};
 use prost::Message;
 
-use crate::harness::{Harness, SECOND, touch};
-use crate::service::{PANICS, REFUSED, Request};
+use crate::harness::{Harness, SECOND, call, touch};
+use crate::service::{PANICS, REFUSED, Request, SEND, WITH_CODE};
 use crate::time_reset;
+use crate::timers::{pass, schedule};
 
-fn execute(harness: &mut Harness, command: &DeliveryCommand) -> Result<DeliveryResponse, Code> {
-    let command = Command::Delivery { tenant: "default".into(), body: command.encode_to_vec() };
+pub(crate) fn execute(
+    harness: &mut Harness,
+    command: &DeliveryCommand,
+) -> Result<DeliveryResponse, Code> {
+    execute_for(harness, "default", command).map_err(|refusal| refusal.code)
+}
+
+pub(crate) fn execute_for(
+    harness: &mut Harness,
+    tenant: &str,
+    command: &DeliveryCommand,
+) -> Outcome<DeliveryResponse> {
+    let command = Command::Delivery { tenant: tenant.into(), body: command.encode_to_vec() };
     let session = harness.session();
     match harness.execute(Attempt { command, ..touch(session, 1) }) {
         Reply::Done { response, .. } | Reply::NoChange(response) => {
             Ok(DeliveryResponse::decode(&response[..]).expect("the response is valid"))
         }
-        Reply::Refused(refusal) => Err(refusal.code),
+        Reply::Refused(refusal) => Err(refusal),
         other => panic!("{other:?}"),
     }
 }
@@ -49,6 +61,13 @@ pub(crate) fn deliver(
     Ok(response.receipts.iter().map(|receipt| receipt.refusal.is_empty()).collect())
 }
 
+/// Sends a message that sets the cell `key` at the address `to`.
+pub(crate) fn send(harness: &mut Harness, to: &str, key: &str) -> Reply {
+    let request = Request { key: key.to_owned(), value: to.into(), ..Request::default() };
+    let session = harness.session();
+    harness.execute(call(session, 1, SEND, &request))
+}
+
 pub(crate) fn after(delivered: u64) -> Outbox {
     Outbox { epoch: 1, delivered, ..Outbox::default() }
 }
@@ -68,6 +87,22 @@ fn a_message_whose_feature_panics_waits_until_it_is_skipped() {
     assert_eq!(results, Ok(vec![true, false, false, true]), "the first one was executed before");
     assert_eq!(deliver(&mut harness, after(4), &[PANICS]), Err(Code::Internal));
     assert_eq!(events(&harness), 4);
+}
+
+#[test]
+fn timers_and_messages_retry_the_same_refusals() {
+    for (code, is_temporary) in
+        [(Code::Unavailable, true), (Code::Unimplemented, true), (Code::InvalidArgument, false)]
+    {
+        let harness = &mut Harness::new(Limits::default());
+        let key = format!("{WITH_CODE}{}", code.name());
+        let expected = if is_temporary { Err(code) } else { Ok(vec![false]) };
+        assert_eq!(deliver(harness, after(0), &[&key]), expected);
+        schedule(harness, &key, SECOND, 0, false);
+        pass(harness, SECOND);
+        let timer = harness.timers().remove(0);
+        assert_eq!((timer.code, timer.due > 0), (code as i32, is_temporary));
+    }
 }
 
 #[test]

@@ -1,15 +1,139 @@
-//! The backlog of one tenant does not delay the deliveries of another one.
+//! Deliveries that are stuck or idle: they delay no others, log nothing, and obey an operator.
 
 use std::sync::Arc;
 
-use onebox_replica::dispatcher::{Dispatcher, DispatcherConfig};
-use onebox_service::message::MessageSent;
-use onebox_service::{Address, TenantId, Time};
+use onebox_replica::Limits;
+use onebox_replica::census::{Census, Stuck};
+use onebox_replica::dispatcher::{Action, Completion, Dispatcher, DispatcherConfig};
+use onebox_replica::limits::{CENSUS_ROWS_PER_STEP_MAX, RETURNED_MESSAGES_MAX};
+use onebox_service::delivery::{
+    CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, Operation, ProgressAction,
+    Subscription, SubscriptionAction, is_parked,
+};
+use onebox_service::message::{MessageSent, Outbox};
+use onebox_service::{Address, Code, Refusal, TenantId, Time};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{Chain, State, StateOptions, View};
 use onebox_store::{NodeId, Term};
+use prost::Message;
 
-use crate::service::{Cells, Replay};
+use crate::deliveries::{self, act, execute, execute_for};
+use crate::harness::{Harness, SECOND, call, create_tenant};
+use crate::service::{Cells, PANICS, REFUSED, Replay, Request, SCHEDULE};
+use crate::slow_requests::{REFUSAL_TIME, refuse_last_request};
+use crate::timers::{pass, schedule};
+
+/// A replica with a dispatcher. Other services are unavailable, and webhooks reject the cell
+/// [`REFUSED`].
+pub(crate) struct Courier {
+    pub(crate) harness: Harness,
+    dispatcher: Dispatcher,
+    /// The cells in the events of every service. A position is the number of the previous event.
+    events: Vec<&'static str>,
+    /// The number of the events at the beginning that are given up.
+    given_up: usize,
+    /// The number of other events that each read passes.
+    passed: u64,
+    /// The sequences that webhooks have accepted.
+    posted: Vec<u64>,
+    /// The sizes of all batches of messages.
+    batches: Vec<usize>,
+}
+
+impl Courier {
+    pub(crate) fn new() -> Courier {
+        Courier {
+            harness: Harness::new(Limits::default()),
+            dispatcher: Dispatcher::new(&Cells(Replay::Correct), DispatcherConfig::default(), true),
+            events: Vec::new(),
+            given_up: 0,
+            passed: 0,
+            posted: Vec::new(),
+            batches: Vec::new(),
+        }
+    }
+
+    /// Polls once a minute, and performs the actions.
+    pub(crate) fn run(&mut self, minutes: u64) {
+        for _ in 0..minutes {
+            pass(&mut self.harness, 60 * SECOND);
+            let (now, mut actions) = (self.harness.clock.uptime, Vec::new());
+            let perform = &mut |task, action| actions.push((task, action));
+            self.dispatcher.poll(now, self.harness.replica.view(), perform).unwrap();
+            for (task, action) in actions {
+                let completion = self.perform(action).unwrap_or_else(Completion::from);
+                self.dispatcher.complete(now, task, completion);
+            }
+        }
+    }
+
+    fn perform(&mut self, action: Action) -> Result<Completion, Refusal> {
+        match action {
+            Action::Execute(to, command) => {
+                if let Some(Operation::Receive(batch)) = &command.operation {
+                    self.batches.push(batch.messages.len());
+                }
+                if to.service != "cells" {
+                    return Err(Refusal::platform(Code::Unavailable, "no response"));
+                }
+                execute_for(&mut self.harness, &to.tenant, &command).map(Completion::Executed)
+            }
+            Action::Read(_, read) => self.read(&read.after).map(Completion::Read),
+            Action::Post { event, .. } if self.events[event.sequence as usize - 1] == REFUSED => {
+                Ok(Completion::Rejected("422".to_owned()))
+            }
+            Action::Post { event, .. } => {
+                self.posted.push(event.sequence);
+                Ok(Completion::Posted)
+            }
+        }
+    }
+
+    fn read(&self, after: &str) -> Result<EventsPage, Refusal> {
+        let after = after.split('@').next().and_then(|it| it.parse().ok()).unwrap_or(self.given_up);
+        if after < self.given_up {
+            return Err(Refusal::platform(Code::OutOfRange, "the events are given up"));
+        }
+        let event = |(sequence, key): (u64, &&str)| CommittedEvent {
+            id: sequence.to_string().into(),
+            sequence,
+            name: "Request".into(),
+            data: Request { key: (*key).to_owned(), ..Request::default() }.encode_to_vec().into(),
+            ..CommittedEvent::default()
+        };
+        let events = (1..).zip(&self.events).skip(after).map(event).collect();
+        // As in a real log, each entry moves the position of the end.
+        let next = format!("{}@{}", self.events.len(), self.harness.replica.status().last);
+        Ok(EventsPage { events, next, is_at_end: true, passed: Some(self.passed) })
+    }
+
+    fn send(&mut self, to: &str, key: &str) {
+        deliveries::send(&mut self.harness, to, key);
+    }
+
+    fn add_webhook(&mut self) {
+        let row = Subscription { url: "mock".to_owned(), park_after: 1, ..Subscription::default() };
+        act(&mut self.harness, "hook", SubscriptionAction::Create(row)).unwrap();
+    }
+
+    fn operate(&mut self, name: &str, action: ProgressAction) -> Result<(), Code> {
+        execute(&mut self.harness, &DeliveryCommand::progress(name, action)).map(drop)
+    }
+
+    fn list(&mut self) -> DeliveryResponse {
+        execute(&mut self.harness, &DeliveryCommand::new("", Operation::List(()))).unwrap()
+    }
+
+    fn outbox(&mut self) -> Outbox {
+        self.list().outboxes.remove(0)
+    }
+
+    fn census(&self) -> Stuck {
+        let mut census = Census::default();
+        let found = (0..100).find_map(|_| census.step(self.harness.replica.view()).unwrap());
+        found.expect("the census ends")
+    }
+}
 
 /// Commits an entry with one message to each of these many destinations.
 fn send(state: &mut State, tenant: TenantId, destinations: usize) -> View {
@@ -28,7 +152,7 @@ fn a_message_leaves_in_the_next_poll_although_ten_thousand_others_hang() {
     let options = StateOptions { cache_bytes, hash_seed: 1, flush_bytes_target, node: NodeId(1) };
     let (mut state, _) = State::open(Arc::new(MemoryDisk::new()), options).unwrap();
     let mut dispatcher =
-        Dispatcher::new(&Cells(Replay::Correct), DispatcherConfig::default(), true);
+        Dispatcher::new(&Cells(Replay::Correct), DispatcherConfig::default(), false);
     let mut poll = |view: &View| {
         let mut tenants = Vec::new();
         dispatcher.poll(0, view, &mut |task, _| tenants.push(task.tenant.0)).unwrap();
@@ -38,4 +162,139 @@ fn a_message_leaves_in_the_next_poll_although_ten_thousand_others_hang() {
     assert!(!poll(&view).is_empty());
     (0..3).for_each(|_| assert_eq!(poll(&view), [0; 0], "no action has ended"));
     assert_eq!(poll(&send(&mut state, TenantId(3), 1)), [3]);
+}
+
+#[test]
+fn returning_all_messages_of_a_missing_tenant_removes_their_outbox() {
+    let (mut courier, to, last) = (Courier::new(), "cells/typo", RETURNED_MESSAGES_MAX + 1);
+    (0..last).for_each(|_| courier.send(to, "returned"));
+    assert_eq!(courier.operate(to, ProgressAction::Return(1)), Err(Code::FailedPrecondition));
+    courier.run(4);
+    assert_eq!(courier.batches[1..], [0, 0], "no message is on its way after the first refusal");
+    assert_eq!(courier.operate(to, ProgressAction::Return(last + 1)), Err(Code::OutOfRange));
+    courier.operate(to, ProgressAction::Return(last)).unwrap();
+    assert_eq!(courier.outbox().waiting(), 1);
+    courier.operate(to, ProgressAction::Skip(last)).unwrap();
+    assert_eq!(courier.list().outboxes, []);
+    courier.harness.restarted(Limits::default());
+}
+
+#[test]
+fn a_tenant_that_is_created_late_gets_only_the_messages_that_were_not_returned() {
+    let (mut courier, to) = (Courier::new(), "cells/late");
+    ["returned", "kept"].into_iter().for_each(|key| courier.send(to, key));
+    courier.run(2);
+    courier.operate(to, ProgressAction::Return(1)).unwrap();
+    let session = courier.harness.session();
+    courier.harness.execute(create_tenant(session, 1, "late"));
+    courier.run(4);
+    let Outbox { delivered, error, .. } = courier.outbox();
+    assert_eq!((delivered, &error[..], courier.harness.event_counts()[&TenantId(2)]), (2, "", 1));
+}
+
+#[test]
+fn a_destination_that_may_have_executed_messages_keeps_its_outbox() {
+    let mut courier = Courier::new();
+    courier.send("cells", PANICS);
+    courier.send("gone", "a");
+    courier.run(2);
+    assert_eq!(courier.operate("cells", ProgressAction::Return(1)), Err(Code::FailedPrecondition));
+    let before = courier.list().outboxes.remove(1);
+    courier.operate("gone", ProgressAction::Return(1)).unwrap();
+    // A consistent cut compares the inbox of the destination with this row.
+    let after = courier.list().outboxes.remove(1);
+    assert!(after.epoch > before.epoch, "{after:?}");
+    assert_eq!((after.waiting(), &after.error[..]), (0, ""));
+}
+
+#[test]
+fn a_message_whose_request_does_not_end_waits_for_a_retry_or_a_skip() {
+    for action in [ProgressAction::Retry(()), ProgressAction::Skip(2)] {
+        let mut courier = Courier::new();
+        courier.send("cells", "endless");
+        courier.run(2);
+        refuse_last_request(&mut courier.harness);
+        ["endless", "next"].into_iter().for_each(|key| courier.send("cells", key));
+        courier.run(2 * REFUSAL_TIME / (60 * SECOND));
+        let outbox = courier.outbox();
+        assert!(is_parked(&outbox.error) && outbox.waiting() == 2, "{outbox:?}");
+        let before = courier.harness.event_counts()[&TenantId::DEFAULT];
+        courier.operate("cells", action).unwrap();
+        courier.run(2);
+        assert_eq!(courier.outbox().waiting(), 0);
+        assert_eq!(courier.harness.event_counts()[&TenantId::DEFAULT], before + 2);
+    }
+}
+
+#[test]
+fn a_followed_event_whose_request_does_not_end_waits_for_a_retry() {
+    let mut courier = Courier::new();
+    courier.events.push("endless");
+    courier.run(2);
+    refuse_last_request(&mut courier.harness);
+    courier.events.extend(["endless", "next"]);
+    courier.run(2 * REFUSAL_TIME / (60 * SECOND));
+    assert!(is_parked(&courier.list().sources[0].error));
+    assert_eq!(courier.census().sources.count, 1);
+    assert_eq!(courier.harness.event_counts()[&TenantId::DEFAULT], 1);
+    courier.operate("source", ProgressAction::RetrySource(())).unwrap();
+    courier.run(2);
+    assert_eq!(courier.harness.event_counts()[&TenantId::DEFAULT], 3);
+    assert_eq!(courier.census(), Stuck::default());
+}
+
+#[test]
+fn idle_webhooks_and_followers_store_their_positions_only_after_many_other_events() {
+    let mut courier = Courier::new();
+    courier.add_webhook();
+    courier.run(3);
+    let mut rows_after = |minutes, passed| {
+        courier.passed = passed;
+        courier.run(minutes);
+        let DeliveryResponse { mut subscriptions, mut sources, .. } = courier.list();
+        (subscriptions.remove(0), sources.pop())
+    };
+    let idle = rows_after(0, 0);
+    assert_eq!(rows_after(180, 0), idle);
+    let busy = rows_after(2, 10_000);
+    assert!(busy.0 != idle.0 && busy.1 != idle.1, "{busy:?}");
+}
+
+#[test]
+fn a_parked_event_that_is_given_up_does_not_block_its_webhook() {
+    let mut courier = Courier::new();
+    courier.events = vec!["a", REFUSED, REFUSED];
+    courier.add_webhook();
+    courier.run(15);
+    assert_eq!(courier.census().webhooks.examples[0].1.parked, 2);
+    (courier.events, courier.given_up) = (vec!["a", "b", "c", "d"], 2);
+    let resend = |courier: &mut Courier| {
+        act(&mut courier.harness, "hook", SubscriptionAction::Resend(())).unwrap();
+        courier.run(15);
+        let get = DeliveryCommand::subscription("hook", SubscriptionAction::Get(()));
+        execute(&mut courier.harness, &get).unwrap().parked
+    };
+    let parked = resend(&mut courier);
+    assert_eq!(courier.posted, [1, 3, 4]);
+    assert!(matches!(&parked[..], [it] if it.error.contains("is given up")), "{parked:?}");
+    assert_eq!(resend(&mut courier), []);
+}
+
+#[test]
+fn a_census_counts_each_row_once_although_it_needs_several_steps() {
+    let (mut courier, timers) = (Courier::new(), CENSUS_ROWS_PER_STEP_MAX + 1);
+    let session = courier.harness.session();
+    for number in 0..timers {
+        let value = number.to_be_bytes().to_vec();
+        let timer = Request { key: REFUSED.to_owned(), value, ..Request::default() };
+        let sequence = courier.harness.next();
+        courier.harness.send(call(session, sequence, SCHEDULE, &timer));
+    }
+    // A refusal does not stop a repeating timer.
+    schedule(&mut courier.harness, REFUSED, SECOND, SECOND, false);
+    ["gone", "gone", "cells/typo", "cells"].into_iter().for_each(|to| courier.send(to, "a"));
+    courier.run(3);
+    let Stuck { timers: found, outboxes, waiting_messages, .. } = courier.census();
+    assert_eq!((found.count, outboxes.count, waiting_messages), (timers as u64, 2, 3));
+    assert_eq!((found.examples.len(), &found.examples[0].0[..]), (1, "default"));
 }

@@ -5,6 +5,7 @@ mod at_most_once;
 mod budgets;
 mod deliveries;
 mod dispatcher;
+mod event_search;
 mod failures;
 mod fairness;
 mod formats;

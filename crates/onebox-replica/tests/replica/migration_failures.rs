@@ -7,6 +7,7 @@ use std::sync::Arc;
 use onebox_replica::migration::{Listing, MigrationCommand, TenantReplay, Verb};
 use onebox_replica::{Input, Limits};
 use onebox_service::attempt::Reply;
+use onebox_service::function::registry::{self, FunctionCommand};
 use onebox_service::migration::progress::{EventPosition, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{PastEvent, Replay};
 use onebox_service::migration::{Conversion, Origin, Source};
@@ -39,10 +40,12 @@ const REPLACED: usize = 0;
 const CONVERTED: usize = 1;
 const SHARED: usize = 2;
 const REBUILT: usize = 3;
+/// A table that the rebuild replaces.
+const RETIRED: usize = 4;
 
 impl<const ROLE: usize> Row for Cell<ROLE> {
-    const TABLE: u32 = [1, 2, 1, 2][ROLE];
-    const NAME: &'static str = ["cells", "converted", "cells", "rebuilt"][ROLE];
+    const TABLE: u32 = [1, 2, 1, 2, 3][ROLE];
+    const NAME: &'static str = ["cells", "converted", "cells", "rebuilt", "retired"][ROLE];
     const INDEXED: bool = false;
     const LIFETIME: Lifetime = match ROLE {
         REPLACED => Lifetime {
@@ -55,6 +58,7 @@ impl<const ROLE: usize> Row for Cell<ROLE> {
             ..Lifetime::UNLIMITED
         },
         REBUILT => Lifetime { origin: Origin::Rebuilt(2), ..Lifetime::UNLIMITED },
+        RETIRED => Lifetime { replaced_in: Some(2), ..Lifetime::UNLIMITED },
         _ => Lifetime::UNLIMITED,
     };
     fn pack_key(&self, out: &mut Vec<u8>) {
@@ -127,8 +131,10 @@ const fn table<R: Row>() -> TableInfo {
 
 static CONVERTING: Schema =
     Schema { tables: &[table::<Cell<REPLACED>>(), table::<Cell<CONVERTED>>()], ..SCHEMA };
-static REBUILDING: Schema =
-    Schema { tables: &[table::<Cell<SHARED>>(), table::<Cell<REBUILT>>()], ..SCHEMA };
+static REBUILDING: Schema = Schema {
+    tables: &[table::<Cell<SHARED>>(), table::<Cell<REBUILT>>(), table::<Cell<RETIRED>>()],
+    ..SCHEMA
+};
 
 /// The next build of `Cells`. Its only feature writes a cell, and returns the previous value.
 struct Next<const REBUILDS: bool>;
@@ -353,4 +359,24 @@ fn a_tenant_can_try_a_failed_rebuild_again() {
     migrating.replay(&[("a", b"1")]);
     migrating.check(Phase::Switched, "none");
     assert_eq!(migrating.restarted().swap("a", b"2"), b"1");
+}
+
+#[test]
+fn a_rebuild_switches_beside_an_active_function_only_with_force() {
+    let mut migrating = Migrating::start(Next::<true>, &[]);
+    let store = FunctionCommand::store("module", vec!["Panic".to_owned()], b"code".to_vec());
+    let activate = FunctionCommand::change(registry::Verb::Activate, store.module.id(), 0);
+    for command in [store, activate] {
+        let token = migrating.harness.token();
+        migrating.harness.inputs.push(Input::Function(token, Box::new(command)));
+        migrating.harness.run_until_idle();
+    }
+    let words = "the functions of Panic fail after the switch if they read retired";
+    for tenant in [0, TenantId::DEFAULT.0] {
+        let reply = migrating.send(MigrationCommand { tenant, ..Verb::Switch.into() });
+        assert_refused(&reply, Code::FailedPrecondition, words);
+    }
+    migrating.check(Phase::Ready, "none");
+    migrating.run(MigrationCommand { accepts_functions: true, ..Verb::Switch.into() });
+    migrating.check(Phase::Switched, "none");
 }

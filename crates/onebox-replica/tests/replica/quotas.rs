@@ -10,7 +10,8 @@ use onebox_service::usage::{
 };
 use prost::Message;
 
-use crate::deliveries::act;
+use crate::deliveries::{act, send};
+use crate::dispatcher::Courier;
 use crate::harness::{
     Harness, SECOND, assert_refused, create_tenant, index, of_tenant, set, was_repeated, with_key,
 };
@@ -104,6 +105,23 @@ fn keys_and_subscriptions_are_limited() {
     }
     let used = &usage(&mut harness, None)[0];
     assert_eq!((used.keys, used.subscriptions), (1, 1));
+}
+
+#[test]
+fn the_waiting_messages_of_all_outboxes_are_limited() {
+    let mut courier = Courier::new();
+    let harness = &mut courier.harness;
+    limit(harness, None, Quota { messages: Some(3), ..Quota::default() });
+    for to in ["cells/nobody", "cells/nobody", "cells"] {
+        assert_eq!(was_repeated(&send(harness, to, "a")), Ok(false));
+    }
+    let message = "quota of 3 waiting messages";
+    assert_refused(&send(harness, "cells/other", "a"), Code::ResourceExhausted, message);
+    let session = harness.session();
+    harness.set(session, "a request without a message", b"");
+    courier.run(5);
+    let results = [(); 2].map(|()| was_repeated(&send(&mut courier.harness, "cells", "a")));
+    assert_eq!(results, [Ok(false), Err(Code::ResourceExhausted)], "one message has left");
 }
 
 #[test]

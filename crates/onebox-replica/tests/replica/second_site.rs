@@ -427,3 +427,34 @@ fn a_site_reports_a_damaged_chunk_and_keeps_its_entries() {
     let fault = sites.take_follower().unwrap().lag().trim_error.clone();
     assert_eq!(fault.map(|fault| fault.kind), Some(FaultKind::Corruption));
 }
+
+#[test]
+fn a_site_passes_an_entry_with_other_rows_once_a_checkpoint_contains_it() {
+    let mut sites = Sites::new(1);
+    pass(&mut sites.primary.harness, 3);
+    // This build computes another hash for each write of a cell.
+    let (store, disk) = (Arc::clone(&sites.store), Arc::new(MemoryDisk::new()));
+    let build: Arc<dyn Service> = Arc::new(Cells(Replay::OtherValues));
+    let open =
+        || Follower::open(archive(&store, OLD), disk.clone(), &build, &config(), &mut |_| {});
+    let mut site = open().unwrap();
+    sites.primary.write();
+    let fault = site.step(Time(0), &mut sites.primary).unwrap_err().to_string();
+    assert!(fault.contains("run `backup --to URL` at the primary"), "{fault}");
+    drop(site);
+    assert!(open().is_err(), "no checkpoint contains the entry");
+
+    let primary = &mut sites.primary.harness;
+    let written = primary.replica.status().applied;
+    let checkpoints = || archive(&store, OLD).open().unwrap().unwrap().checkpoints().unwrap();
+    while checkpoints()[0].index < written {
+        primary.session();
+        pass(primary, 1);
+    }
+    primary.session();
+    let mut site = open().unwrap();
+    // Without a session, the client writes no further cells.
+    sites.primary.session = u64::MAX;
+    while site.step(Time(0), &mut sites.primary).unwrap() {}
+    assert_eq!(site.position().index, sites.primary.harness.replica.status().applied);
+}

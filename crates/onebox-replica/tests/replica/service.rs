@@ -6,10 +6,11 @@
 
 use std::borrow::Cow;
 
+use onebox_service::message::MessageSent;
 use onebox_service::timer::{AnyRequest, TimerSet};
 use onebox_service::{
-    Apply, BadRequest, Code, Event, EventId, EventInfo, MethodId, MethodInfo, Outcome, Read,
-    Reader, Refusal, Row, Rows, Schema, Service, Table, Time, Tx, refuse,
+    Address, Apply, BadRequest, Code, Event, EventId, EventInfo, MethodId, MethodInfo, Outcome,
+    Read, Reader, Refusal, Row, Rows, Schema, Service, Table, Time, Tx, refuse,
 };
 use prost::Message;
 
@@ -21,9 +22,13 @@ pub(crate) const PANIC: MethodId = MethodId(4);
 pub(crate) const NEW_ID: MethodId = MethodId(5);
 pub(crate) const READ_ROWS: MethodId = MethodId(6);
 pub(crate) const SCHEDULE: MethodId = MethodId(7);
+/// Sends a `Set` of the key to the address in the value.
+pub(crate) const SEND: MethodId = MethodId(8);
 
 /// `Set` refuses requests with this key.
 pub(crate) const REFUSED: &str = "refused";
+/// `Set` refuses a key with this beginning like the platform, with the code whose name follows.
+pub(crate) const WITH_CODE: &str = "code ";
 /// `Set` panics at requests with this key.
 pub(crate) const PANICS: &str = "panics";
 /// `Set` records another value for this key with [`Replay::DecidesWrongly`].
@@ -168,6 +173,10 @@ impl Service for Cells {
         &SCHEMA
     }
 
+    fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+        &[("source", "Request")]
+    }
+
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         let request = Request::decode(request).expect("requests decode");
         let mut response = Response { value: vec![7; request.response_bytes as usize], number: 0 };
@@ -210,6 +219,12 @@ impl Service for Cells {
                     every_micros: request.events,
                     catches_up: request.flag,
                 });
+            }
+            SEND => {
+                let to = Address::parse(&String::from_utf8_lossy(&request.value));
+                let set = Request { key: request.key, ..Request::default() }.encode_to_vec();
+                let request = AnyRequest::new("Request", set);
+                tx.record(MessageSent { to, request, ..MessageSent::default() });
             }
             PANIC => {
                 tx.record(Written { key: request.key, value: request.value });
@@ -301,6 +316,10 @@ fn set(tx: &mut Tx<'_>, request: Request) -> Outcome<()> {
             ..Refusal::platform(Code::FailedPrecondition, "not allowed")
         });
     }
+    let name = request.key.strip_prefix(WITH_CODE);
+    if let Some(code) = Code::ALL.into_iter().find(|code| name == Some(code.name())) {
+        return refuse(Refusal::platform(code, "as requested"));
+    }
     assert_ne!(request.key, PANICS, "panic in a timer");
     tx.record(Written { key: request.key, value: request.value });
     Ok(())
@@ -343,6 +362,7 @@ pub(crate) static SCHEMA: Schema = Schema {
         method("NewId", false),
         method("ReadRows", true),
         method("Schedule", false),
+        method("Send", false),
     ],
     events: &[
         EventInfo { id: EventId(1), name: "Written" },

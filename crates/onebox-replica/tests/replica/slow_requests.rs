@@ -5,6 +5,15 @@ use onebox_service::Code;
 
 use crate::harness::{Harness, SECOND, assert_refused, set, was_repeated};
 
+pub(crate) const REFUSAL_TIME: u64 = 600 * SECOND;
+
+/// Reports that the request which this replica executed last does not end on another node.
+pub(crate) fn refuse_last_request(harness: &mut Harness) {
+    let last = harness.replica.running_request().describe();
+    harness.inputs.push(Input::SlowRequest(SlowRequest { refused_micros: REFUSAL_TIME, ..last }));
+    harness.run_until_idle();
+}
+
 #[test]
 fn a_reported_request_is_refused_unless_it_took_effect() {
     let mut harness = Harness::new(Limits::default());

@@ -8,7 +8,8 @@ use onebox_service::timer::TimerId;
 use prost::Message;
 
 use crate::harness::{Harness, SECOND, START, assert_refused, call, was_repeated};
-use crate::service::{PANICS, REFUSED, Request, SCHEDULE};
+use crate::service::{PANICS, REFUSED, Replay, Request, SCHEDULE};
+use crate::slow_requests::{REFUSAL_TIME, refuse_last_request};
 use crate::time_reset;
 
 /// A request that sets the cell `key` after `delay`, and then again after each interval.
@@ -92,6 +93,49 @@ fn timers_wait_while_outgoing_work_is_paused() {
     harness.run_until_idle();
     pass(&mut harness, 0);
     assert_eq!((events(&harness), harness.timers().len()), (3, 0));
+}
+
+#[test]
+fn a_replica_that_starts_paused_waits_for_the_next_resume() {
+    let resume = |harness: &mut Harness| {
+        let token = harness.token();
+        harness.inputs.push(Input::ResumeOutgoing(token));
+        harness.run_until_idle();
+    };
+    let mut harness = Harness::new(Limits::default());
+    // The start applies this entry again, and it must not end the pause.
+    resume(&mut harness);
+    schedule(&mut harness, "cell", SECOND, 0, false);
+    harness.advance_clock(10 * SECOND);
+    let mut harness = harness.reopened(Limits::default(), Replay::Correct);
+    harness.replica.start_paused();
+    (0..3).for_each(|_| pass(&mut harness, SECOND));
+    assert!(harness.replica.status().accepts_writes);
+    assert_eq!(harness.timers().len(), 1);
+    resume(&mut harness);
+    pass(&mut harness, 0);
+    assert_eq!((events(&harness), harness.timers().len()), (3, 0));
+}
+
+#[test]
+fn a_timer_whose_request_does_not_end_waits_for_an_operator() {
+    let mut harness = Harness::new(Limits::default());
+    schedule(&mut harness, "cell", SECOND, 10 * SECOND, false);
+    pass(&mut harness, SECOND);
+    refuse_last_request(&mut harness);
+    pass(&mut harness, 10 * SECOND);
+    let mut harness = harness.restarted(Limits::default());
+    pass(&mut harness, 2 * REFUSAL_TIME);
+    let timer = harness.timers().remove(0);
+    assert_eq!((timer.due, timer.failures), (0, 1));
+    assert!(timer.message.starts_with("parked until `timers retry`"), "{timer:?}");
+
+    let id = TimerId::of(&timer.request.expect("timers have a request")).0.to_be_bytes().to_vec();
+    let retry = TimerCommand { action: TimerAction::Retry as i32, id, ..TimerCommand::default() };
+    command(&mut harness, retry);
+    pass(&mut harness, 0);
+    let timer = harness.timers().remove(0);
+    assert!(timer.failures == 0 && timer.due > harness.clock.wall.0, "it repeats: {timer:?}");
 }
 
 #[test]
