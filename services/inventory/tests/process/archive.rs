@@ -149,4 +149,16 @@ fn writes_continue_while_the_store_fails_and_a_new_node_starts_from_the_archive(
     second.await_voter();
     assert!(!second.log().contains("fetching a snapshot"), "{}", second.log());
     assert_eq!(stock_events(&second).len(), 1);
+
+    // The only member in the archived checkpoint leaves.
+    let members = status();
+    let line = members.lines().find(|line| line.contains(&format!(" {peer} ")));
+    let name = line.and_then(|line| line.split(' ').next()).expect("the status has the node");
+    let peer = second.peer_address().to_string();
+    run(&["cluster", "remove", name, "--at", &peer]).unwrap();
+    first.kill();
+    let joining = [&common[..], &[("ONEBOX_PEERS", &peer)]].concat();
+    let third = Server::start_node(&folder.join("third"), &joining);
+    third.await_line("fetched the state from the archive");
+    third.await_voter();
 }

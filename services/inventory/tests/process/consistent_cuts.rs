@@ -1,5 +1,5 @@
 //! A ledger of four partitions on three nodes sends money between tenants that move. Each backup,
-//! each restore from the archive and a recovery must have balanced books.
+//! each restore from the archive, a recovery and a forced promotion must have balanced books.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -12,7 +12,7 @@ use crate::backup::shown;
 use crate::client::{Connection, Request, number};
 use crate::cluster::SetOnDrop;
 use crate::server::{Server, await_condition, command_of};
-use crate::test_folder::TestFolder;
+use crate::test_folder::{TestFolder, file_names};
 use crate::{number_from, turn};
 
 const TENANTS: [&str; 4] = ["t0", "t1", "t2", "t3"];
@@ -225,4 +225,59 @@ fn a_recovery_gives_up_the_effects_of_lost_entries() {
     assert!(report.contains(" SendTransfer of \"t2\": "), "{report}");
     assert!(!report.contains("WARNING") && !report.contains("partition 3: entries"), "{report}");
     ledger.check_books("recovered", before);
+}
+
+#[test]
+fn a_forced_promotion_gives_up_the_effects_of_lost_entries() {
+    let (_turn, mut ledger, sent) = (turn(), Ledger::start("cut-promotion", true), Sent::default());
+    let back_up = format!("backup --to @archive --at {}", ledger.nodes[0].peer_address());
+    let timelines = file_names(&ledger.folder.join("archive"));
+    let lagging = ledger.folder.join(&format!("archive/{}/3", timelines[0]));
+    let objects = || {
+        let folders = ["entries", "checkpoints"].map(|name| lagging.join(name));
+        Vec::from_iter(folders.iter().flat_map(|it| file_names(it).into_iter().map(|n| it.join(n))))
+    };
+    let (mut before, mut kept) = ([0; 4], Vec::new());
+    ledger.under_load(&sent, || {
+        before = sent.each_ref().map(|count| count.load(SeqCst));
+        ledger.run(&back_up);
+        kept = objects();
+        await_transfers(&sent);
+        // The site begins with these checkpoints, so the cut needs older ones from the archive.
+        ledger.run(&back_up);
+    });
+    ledger.nodes.clear();
+    // The later uploads of one partition are lost.
+    let mut lost = objects().into_iter().filter(|object| !kept.contains(object));
+    lost.try_for_each(fs::remove_file).expect("the disk works");
+
+    let follow = ledger.command("serve --data site --listen 127.0.0.1:0 --follow @archive");
+    let site = Server::run_until_it_listens(follow);
+    await_condition("the site is ready", || site.is_ready());
+    site.stop();
+    let report = ledger.run("promote --data site --allow-data-loss");
+    assert!(
+        report.contains(" SendTransfer of \"t2\": ") && !report.contains("WARNING"),
+        "{report}"
+    );
+    ledger.check_books("site", before);
+}
+
+#[test]
+fn an_export_during_moves_has_each_tenant_once_with_its_acknowledged_transfers() {
+    let (_turn, ledger, sent) = (turn(), Ledger::start("cut-export", false), Sent::default());
+    ledger.under_load(&sent, || {
+        for round in 0..3 {
+            let at = ledger.nodes[round].peer_address();
+            let all =
+                ledger.run(&format!("export --parquet --all-tenants --out {round} --at {at}"));
+            assert!(all.contains("rows of 5 tenants"), "{all}");
+            let (tenant, before) = (TENANTS[round % 2], sent[round % 2].load(SeqCst));
+            ledger.run(&format!("export --tenant {tenant} --out {round}.db --at {at}"));
+            let rows = rusqlite::Connection::open(ledger.folder.join(&format!("{round}.db")));
+            let sql = "SELECT count(*) FROM sent_transfers";
+            let count: i64 = rows.unwrap().query_row(sql, [], |row| row.get(0)).unwrap();
+            assert!(count as u64 >= before, "{tenant} has {count} of {before} transfers");
+        }
+    });
 }

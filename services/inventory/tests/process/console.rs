@@ -24,10 +24,25 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().expect("it is a list")
 }
 
-fn await_problem(server: &Server, kind: &str) {
+/// Waits for a problem. Returns the words of its command between the program and `--at`.
+pub(crate) fn await_problem(server: &Server, kind: &str) -> String {
+    let mut found = None;
     await_condition(kind, || {
         let cluster = server.connect().succeed(&get("cluster"));
-        items(&cluster["problems"]).iter().any(|problem| problem["kind"] == kind)
+        found = items(&cluster["problems"]).iter().find(|problem| problem["kind"] == kind).cloned();
+        found.is_some()
+    });
+    let problem = found.expect("the condition holds");
+    let words = text(&problem["command"]).split(' ').skip(1).take_while(|word| *word != "--at");
+    Vec::from_iter(words).join(" ")
+}
+
+/// Waits until a gauge of the first partition has a value.
+pub(crate) fn await_gauge(server: &Server, name: &str, value: u64) {
+    let line = format!("\nonebox_{name}{{partition=\"0\"}} {value}\n");
+    await_condition(&line, || {
+        String::from_utf8_lossy(&server.connect().request(&Request::get("/metrics")).body)
+            .contains(&line)
     });
 }
 

@@ -6,7 +6,10 @@ use std::process::Command;
 
 use serde_json::json;
 
+use crate::backup::run;
 use crate::client::{Connection, Request};
+use crate::console::{await_gauge, await_problem};
+use crate::messages::operate;
 use crate::server::{Server, await_condition, command_of};
 use crate::test_folder::TestFolder;
 use crate::turn;
@@ -32,6 +35,8 @@ fn start(data: &Path, settings: &[(&str, &str)]) -> Server {
 
 fn start_binary(binary: &str, data: &Path, settings: &[(&str, &str)]) -> Server {
     let mut command = command_of(&[], binary, settings);
+    // An abort may leave a core file.
+    command.current_dir(data.parent().expect("the data is in the folder of a test"));
     command.arg("serve").arg("--data").arg(data).args(["--listen", "127.0.0.1:0"]);
     Server::run(command)
 }
@@ -70,10 +75,8 @@ fn a_single_node_restarts_once_because_of_an_endless_request() {
     server.connect().succeed(&add_product("chair"));
 }
 
-#[test]
-fn other_nodes_refuse_a_request_that_does_not_end_on_the_leader() {
-    let _turn = turn();
-    let folder = TestFolder::new("endless-cluster");
+/// Returns the leader and the followers of a new cluster with the tenant.
+fn start_cluster(folder: &TestFolder) -> (Server, [Server; 2]) {
     let settings = |peers| [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", peers)];
     let leader = start(&folder.join("leader"), &settings(""));
     leader.create_cluster(&[]);
@@ -84,7 +87,13 @@ fn other_nodes_refuse_a_request_that_does_not_end_on_the_leader() {
         await_condition("the follower is ready", || follower.is_ready());
     }
     create_tenant(&mut leader.connect());
+    (leader, followers)
+}
 
+#[test]
+fn other_nodes_refuse_a_request_that_does_not_end_on_the_leader() {
+    let (_turn, folder) = (turn(), TestFolder::new("endless-cluster"));
+    let (leader, followers) = start_cluster(&folder);
     let reply = followers[0].connect().request(&add_product("endless"));
     assert!(reply.to_string().contains(REFUSED), "{reply}");
     followers[1].connect().succeed(&add_product("chair"));
@@ -98,4 +107,47 @@ fn other_nodes_refuse_a_request_that_does_not_end_on_the_leader() {
     for follower in followers {
         assert!(!follower.log().contains("restarting this process"), "{}", follower.log());
     }
+}
+
+#[test]
+fn a_timer_that_overflows_the_stack_ends_one_node_and_is_parked() {
+    let (_turn, folder) = (turn(), TestFolder::new("endless-timer"));
+    let (leader, followers) = start_cluster(&folder);
+    // The timer may end the leader before the response.
+    followers[0].connect().request(&add_product("timer:recursive"));
+    let (code, log) = leader.exit();
+    assert!(code.is_none() && log.contains("has overflowed its stack"), "{log}");
+    await_gauge(&followers[1], "timers_stuck", 1);
+    let at = followers[0].peer_address().to_string();
+    let timers = || run(&["timers", "--tenant", "acme", "--at", &at]).unwrap();
+    await_condition("the timer is parked", || timers().contains("parked until `timers retry`"));
+    let (parked, command) = (timers(), await_problem(&followers[1], "timerStuck"));
+    assert_eq!(command, format!("timers retry {} --tenant acme", &parked[..32]));
+    followers[1].connect().succeed(&add_product("chair"));
+}
+
+#[test]
+fn a_message_that_overflows_the_stack_of_a_single_node_is_parked_after_the_restart() {
+    let (_turn, folder) = (turn(), TestFolder::new("endless-message"));
+    let start = |binary| {
+        let server = start_binary(binary, &folder.join("data"), &[]);
+        await_condition("it is ready", || server.await_address().is_some() && server.is_ready());
+        server
+    };
+    let server = start(ENDLESS_SERVICE);
+    create_tenant(&mut server.connect());
+    let _ = server.connect().send(&add_product("message:recursive"));
+    assert_eq!(server.exit().0, None);
+    let server = start(ENDLESS_SERVICE);
+    let command = await_problem(&server, "outboxStuck");
+    assert_eq!(command, "messages retry inventory --tenant acme");
+    server.stop();
+
+    // Without the file, the refusal ends now instead of after ten minutes.
+    fs::remove_file(folder.join("data/slow-requests")).expect("the node has stored the refusal");
+    let corrected = start(env!("CARGO_BIN_EXE_inventory"));
+    let messages = || operate(&corrected, "messages --tenant acme");
+    assert!(messages().contains("1 waiting\n    error: ABORTED: parked"), "{}", messages());
+    operate(&corrected, &command);
+    await_condition("it is delivered", || messages() == "to inventory: 1 delivered, 0 waiting\n");
 }

@@ -1,7 +1,9 @@
-//! The binary `inventory-endless`, for tests: the service with two bugs. A write that contains the
-//! word `endless` never ends, and neither does a query for the location 2^64 - 1. The check of
-//! its workload fails. The variable `PLANTED_CHANGE` adds a change of behavior, for `replay.rs`
-//! and `compaction.rs`.
+//! The binary `inventory-endless`, for tests: the service with bugs. A write that contains the word
+//! `endless` never ends, and neither does a query for the location 2^64 - 1. A write with the word
+//! `recursive` overflows the stack. The products `timer:SKU` and `message:SKU` add SKU later.
+//!
+//! The check of its workload fails. The variable `PLANTED_CHANGE` adds a change of behavior, for
+//! `replay.rs` and `compaction.rs`.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -12,7 +14,8 @@ use inventory::*;
 use onebox::Compact;
 use onebox::private::prost::Message;
 use onebox::{
-    BadRequest, Event, EventId, Method, MethodId, Outcome, Reader, Rows, Schema, Service, Spec, Tx,
+    BadRequest, Event, EventId, Method, MethodId, Outcome, Read, Reader, Rows, Schema, Service,
+    Spec, Tx,
 };
 
 #[allow(clippy::disallowed_methods, reason = "one binary stands for several builds")]
@@ -43,16 +46,44 @@ impl onebox::Workload for NoProducts {
 /// A service, and the name of the planted change.
 struct WithEndlessRequests<S>(S, String);
 
+fn contains(request: &[u8], bytes: &[u8]) -> bool {
+    request.windows(bytes.len()).any(|part| part == bytes)
+}
+
 /// Never returns if the encoded request contains these bytes.
 fn loop_if_it_contains(request: &[u8], bytes: &[u8]) {
-    while request.windows(bytes.len()).any(|part| part == bytes) {
+    while contains(request, bytes) {
         std::hint::spin_loop();
     }
 }
 
+fn recurse_if_it_contains(request: &[u8], bytes: &[u8]) {
+    if contains(request, bytes) {
+        recurse_if_it_contains(request, bytes);
+        std::hint::black_box([0_u8; 1_024]);
+    }
+}
+
+/// Returns `Some` if the request has become a timer or a message.
+fn defer(tx: &mut Tx<'_>, request: &[u8]) -> Option<()> {
+    let request = AddProductsRequest::decode(request).ok()?;
+    let (kind, sku) = request.skus.first()?.split_once(':')?;
+    let later = AddProductsRequest { skus: vec![sku.to_owned()] };
+    match kind {
+        "timer" => tx.schedule(tx.now(), &later),
+        "message" => tx.send(onebox::To::SameTenant, &later),
+        _ => return None,
+    }
+    Some(())
+}
+
 impl<S: Service> Service for WithEndlessRequests<S> {
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+        if method == AddProducts::ID && defer(tx, request).is_some() {
+            return Ok(Vec::new());
+        }
         loop_if_it_contains(request, b"endless");
+        recurse_if_it_contains(request, b"recursive");
         let outcome = self.0.execute(method, tx, request);
         match &self.1[..] {
             // The last byte encodes the change 7.

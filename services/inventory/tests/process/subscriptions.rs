@@ -14,6 +14,7 @@ use standardwebhooks::Webhook;
 
 use crate::client::{Connection, Request, number, text};
 use crate::cluster::{Cluster, SetOnDrop, WEBHOOK_TIMEOUT};
+use crate::console::{await_gauge, await_problem};
 use crate::server::{Server, await_condition, command};
 use crate::test_folder::TestFolder;
 use crate::{number_from, turn};
@@ -193,6 +194,8 @@ fn a_rejected_event_is_parked_and_sent_again() {
     });
     assert_eq!(receiver.accepted(), [2, 4], "without a failure, there are no duplicates");
     assert!(subscription(&server, "parked hook").contains("422"));
+    await_gauge(&server, "webhooks_stuck", 1);
+    assert_eq!(await_problem(&server, "eventsParked"), "subscription resend hook --tenant default");
 
     rejected.store(0, Ordering::Relaxed);
     subscription(&server, "resend hook");
