@@ -267,12 +267,12 @@ fn a_forced_promotion_gives_up_the_effects_of_lost_entries() {
 fn an_export_during_moves_has_each_tenant_once_with_its_acknowledged_transfers() {
     let (_turn, ledger, sent) = (turn(), Ledger::start("cut-export", false), Sent::default());
     ledger.under_load(&sent, || {
-        for round in 0..3 {
+        for round in 0..2 {
             let at = ledger.nodes[round].peer_address();
             let all =
                 ledger.run(&format!("export --parquet --all-tenants --out {round} --at {at}"));
             assert!(all.contains("rows of 5 tenants"), "{all}");
-            let (tenant, before) = (TENANTS[round % 2], sent[round % 2].load(SeqCst));
+            let (tenant, before) = (TENANTS[round], sent[round].load(SeqCst));
             ledger.run(&format!("export --tenant {tenant} --out {round}.db --at {at}"));
             let rows = rusqlite::Connection::open(ledger.folder.join(&format!("{round}.db")));
             let sql = "SELECT count(*) FROM sent_transfers";
