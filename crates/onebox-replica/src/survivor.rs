@@ -116,7 +116,7 @@ impl Survivor {
     /// The store failed, or has no checkpoint that is old enough.
     pub fn use_archive(&mut self, mut archive: Archive) -> Result<(), Fault> {
         if archive.end()?.index.next() >= self.first_entry() {
-            let until = Moment::Entry(LogIndex(self.checkpoint().0.saturating_sub(1)));
+            let until = Moment::Entry(self.checkpoint());
             let keys = self.rows.keys().clone();
             self.archive = Some(ArchivedCopy::open(archive, keys, until, false)?);
         }
