@@ -198,7 +198,10 @@ impl Executor {
     }
 
     /// Like [`Executor::new`], for a state that may have erased tenants.
-    pub(crate) fn open(
+    ///
+    /// # Errors
+    /// The state has rows whose key is destroyed, or cannot be read.
+    pub fn open(
         service: Arc<dyn Service>,
         limits: Limits,
         state: State,

@@ -15,8 +15,7 @@ use crate::machine::ReplicaId;
 use crate::object_store::MemoryStore;
 use crate::partition::Partition;
 use crate::random::Random;
-use crate::recovery::OLD_TIMELINE;
-use crate::simulation::Simulation;
+use crate::simulation::{FIRST_TIMELINE, Simulation};
 
 const KEPT: &str = "committed entries are on the disk or in the archive";
 const CATCHES_UP: &str = "the archive catches up";
@@ -90,7 +89,7 @@ impl fmt::Display for ArchivePath {
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterArchive {
     pub(crate) store: MemoryStore,
-    timeline: TimelineId,
+    pub(crate) timeline: TimelineId,
     partitions: u32,
     interval_ticks: u64,
     chunk_bytes: usize,
@@ -103,7 +102,7 @@ impl ClusterArchive {
         let mut random = Random::stream(seed, "archive settings", 0);
         ClusterArchive {
             store: MemoryStore::new(seed),
-            timeline: OLD_TIMELINE,
+            timeline: FIRST_TIMELINE,
             partitions: partitions as u32,
             interval_ticks: random.choose(&[2, 8, 20]),
             chunk_bytes: random.choose(&[1 << 10, 4 << 10, 64 << 10]),
@@ -181,11 +180,10 @@ impl Simulation {
         }
     }
 
-    /// Sets the goals of [`Simulation::check_archive_caught_up`], after the last fault.
+    /// Makes the subscriber read the first entry again, after the last fault.
     pub(crate) fn begin_archive_catch_up(&mut self) {
         if self.archive.is_some() {
             for partition in &mut self.partitions {
-                partition.archive_goal = partition.checker.entries.last();
                 partition.next_read = LogIndex(1);
             }
         }
@@ -196,11 +194,11 @@ impl Simulation {
     pub(crate) fn check_archive_caught_up(&mut self) -> Result<(), Violation> {
         let Some(archive) = &self.archive else { return Ok(()) };
         for (number, partition) in self.partitions.iter().enumerate() {
-            let Partition { archived, archive_goal, next_read, .. } = partition;
+            let Partition { archived, goal, next_read, .. } = partition;
             let (last, checkpoint) = (archived.last(), archived.newest_checkpoint());
-            if last < *archive_goal || checkpoint == LogIndex(0) || *next_read == LogIndex(1) {
+            if last < *goal || checkpoint == LogIndex(0) || *next_read == LogIndex(1) {
                 let what = format!(
-                    "partition {number} has archived {last} of {archive_goal} entries and the \
+                    "partition {number} has archived {last} of {goal} entries and the \
                      checkpoint of entry {checkpoint}; the subscriber waits for entry {next_read}"
                 );
                 return Err((CATCHES_UP, what));

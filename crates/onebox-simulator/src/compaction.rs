@@ -4,13 +4,10 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::Bootstrap;
-use onebox_replica::archive::event_replay::events_of;
 use onebox_replica::archive::{
-    Compacted, CompactedStream, Compaction, CompactionError, CompactionOptions, CompactionProgress,
-    Moment,
+    CheckpointName, Compacted, CompactedStream, Compaction, CompactionError, CompactionOptions,
+    CompactionProgress, Moment,
 };
-use onebox_replica::encryption::decrypt_entry;
-use onebox_replica::entry::KIND_DATA;
 use onebox_service::{Fault, TenantId};
 use onebox_store::LogIndex;
 
@@ -20,7 +17,7 @@ use crate::invariants::Violation;
 use crate::keyring::Keyring;
 use crate::machine::Machine;
 use crate::random::Random;
-use crate::recovery::{NEW_TIMELINE, NODE, OLD_TIMELINE};
+use crate::recovery::{NEW_TIMELINE, NODE};
 use crate::restore::{open, upload_all};
 use crate::simulation::Simulation;
 
@@ -45,12 +42,21 @@ impl Simulation {
     pub(crate) fn check_compaction(&self, partition: usize) -> Result<(), Violation> {
         let Some(archive) = &self.archive else { return Ok(()) };
         let random = &mut Random::stream(self.options.seed, "compaction", partition as u64);
-        let (archive, keyring) = (archive.copy(OLD_TIMELINE), self.erasures.keyring.original());
+        let (archive, keyring) = (archive.copy(self.timeline), self.erasures.keyring.original());
         let mut rehearsal = Rehearsal { simulation: self, archive, partition, keyring };
-        let checkpoints = open(&rehearsal.archive, partition).and_then(|it| it.checkpoints());
+        let checkpoints = open(&rehearsal.archive, partition).and_then(|archive| {
+            let is_own = |name: &CheckpointName| name.index.0 >= archive.descriptor().first;
+            Ok(Vec::from_iter(archive.checkpoints()?.into_iter().filter(is_own)))
+        });
         let mut checkpoints = checkpoints.map_err(|fault| (COMPLETE, fault.to_string()))?;
         checkpoints.retain(|it| !self.partitions[partition].checker.is_migrating_at(it.index));
         let Some(newest) = checkpoints.first() else { return Ok(()) };
+        if self.is_partial(partition, self.partitions[partition].archived.last()) {
+            // The command refuses this, too.
+            self.tally
+                .skip("the compaction", "the archive ends before the erasure of a destroyed key");
+            return Ok(());
+        }
         // The first compaction still has the keys of the tenants that are erased later.
         let first = checkpoints[random.index(checkpoints.len())].index;
         rehearsal.compact(first, random)?;
@@ -149,34 +155,27 @@ impl Rehearsal<'_> {
                 return Err(("erased tenants are gone", format!("{} is readable", batch.tenant())));
             }
         }
-        let mut expected = self.last_events(index).map_err(|what| (COMPLETE, what))?;
+        let mut expected = self.events_until(index);
         for (id, tenant) in stream.tenants() {
-            if (tenant.first_event, Some(tenant.last_event)) != (1, expected.remove(id)) {
+            if Some((tenant.first_event, tenant.last_event)) != expected.remove(id) {
                 return Err((COMPLETE, format!("the stream has {tenant:?}")));
             }
         }
-        // Only an erasure removes a tenant here, and the default tenant is never erased.
+        // The default tenant is never erased, and never moves.
         match expected.get(&TenantId::DEFAULT) {
-            Some(last) => Err((COMPLETE, format!("the stream lacks {last} events"))),
+            Some((_, last)) => Err((COMPLETE, format!("the stream lacks {last} events"))),
             None => Ok(()),
         }
     }
 
-    /// Returns the number of the last event of each tenant, from the archive of the cluster.
-    fn last_events(&self, last: LogIndex) -> Result<BTreeMap<TenantId, u64>, String> {
-        let original = self.simulation.archive.as_ref().expect("the run has an archive");
-        let archive = original.reliable(self.partition).open().map_err(|it| it.to_string())?;
-        let mut archive = archive.expect("the archive has a checkpoint");
-        let (keys, mut counts) = (self.keyring.keys(self.partition), BTreeMap::new());
-        for index in 1..=last.0 {
-            let entry = archive.entries(LogIndex(index), 0).map_err(|it| it.to_string())?.remove(0);
-            if entry.kind == KIND_DATA && !entry.data.is_empty() {
-                for record in events_of(&decrypt_entry(&keys, &entry.data)?)? {
-                    *counts.entry(record.tenant).or_default() += record.events.len() as u64;
-                }
-            }
+    /// Returns the numbers of the first and the last event of each id, up to an entry.
+    fn events_until(&self, last: LogIndex) -> BTreeMap<TenantId, (u64, u64)> {
+        let mut numbers = BTreeMap::new();
+        let events = self.simulation.partitions[self.partition].checker.events.iter();
+        for (id, position) in events.take_while(|(_, position)| position.entry <= last) {
+            numbers.entry(*id).or_insert((position.number, 0)).1 = position.number;
         }
-        Ok(counts)
+        numbers
     }
 
     /// Gives up the originals. The last attempt may be one that a fault interrupts.

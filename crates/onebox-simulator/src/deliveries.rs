@@ -10,27 +10,29 @@ use onebox_service::Address;
 use onebox_service::attempt::Command;
 use onebox_service::delivery::{
     CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, MessageBatch, Operation,
-    ReadEvents, Subscription, SubscriptionAction,
+    ProgressAction, ReadEvents, Subscription, SubscriptionAction,
 };
 use onebox_service::message::Receipt;
 use onebox_service::timer::AnyRequest;
 use prost::Message;
 
-use crate::invariants::erased_tenants_are_gone::FIRST_SHORT_LIVED;
-use crate::invariants::messages_execute_once::{self, position_of, route};
-use crate::invariants::{Violation, webhooks_get_all_events};
+use crate::capabilities::Capability;
+use crate::event_feed::Reader;
+use crate::invariants::{Violation, messages_execute_once};
 use crate::machine::ReplicaId;
-use crate::partition::Partition;
 use crate::simulation::{Event, Phase, Simulation};
-use crate::workload::{SentMessage, TENANTS};
+use crate::tenants::{Role, Tenant, Told};
+use crate::workload::SentMessage;
 
+/// The name of each webhook.
+const WEBHOOK: &str = "hook";
 /// Microseconds until an action reaches its destination.
 const ACTION_DELAY: u64 = 300;
 /// One of this many actions times out, and takes effect up to `LATE_MAX` microseconds later.
 const LATE_ONE_IN: u64 = 24;
 const LATE_MAX: u64 = 2_000_000;
 /// Microseconds until a read without events returns.
-const IDLE_READ: u64 = 300_000;
+const IDLE_READ: u64 = 500_000;
 /// While faults are injected, the receiver rejects events whose number is a multiple of this one.
 const REJECTED: u64 = 37;
 
@@ -71,7 +73,8 @@ impl Simulation {
         }
     }
 
-    fn fails_one_in(&mut self, times: u64) -> bool {
+    /// Returns true once in `times` calls, while faults are injected.
+    pub(crate) fn fails_one_in(&mut self, times: u64) -> bool {
         self.phase == Phase::Faults
             && !self.options.is_without_faults()
             && self.random.one_in(times)
@@ -79,10 +82,7 @@ impl Simulation {
 
     /// Performs an action that has reached its destination.
     pub(crate) fn perform_action(&mut self, origin: Origin, action: Action) {
-        if origin.task.tenant >= FIRST_SHORT_LIVED {
-            return self.deliver_for_short_lived(origin.replica.partition, origin, action);
-        }
-        let sender = (origin.replica.partition, position_of(origin.task.tenant));
+        let sender = self.partitions[origin.replica.partition].checker.ids[&origin.task.tenant];
         let service = self.service.schema().name;
         let completion = match action {
             _ if self.fails_one_in(LATE_ONE_IN) => Completion::Failed("no connection".to_owned()),
@@ -91,13 +91,15 @@ impl Simulation {
                 DeliveryCommand { operation: Some(Operation::Receive(batch)), .. },
             ) if to.service != service => self.respond_as_service(sender, batch),
             Action::Execute(Address { tenant, .. }, command) => {
-                let (partition, _) =
-                    route(sender, &tenant, self.partitions.len()).unwrap_or(sender);
                 let command = Command::Delivery { tenant, body: command.encode_to_vec() };
-                return self.send_command(partition, command, Some(origin));
+                return self.send_command(command, Some(origin));
             }
-            Action::Read(from, read) => self.read_events(sender, from.service, &read),
-            Action::Post { event, .. } => self.receive_post(sender.0, event.sequence),
+            Action::Read(from, read) if from.service == service => {
+                let machine = origin.replica.machine;
+                return self.begin_search(Reader::Webhook(origin), machine, &from.tenant, read);
+            }
+            Action::Read(from, read) => self.read_source(sender, &from.service, &read),
+            Action::Post { event, .. } => self.receive_post(sender, event.sequence),
         };
         self.schedule_completion(origin, completion);
     }
@@ -123,105 +125,123 @@ impl Simulation {
         }
     }
 
-    /// Returns events of this service or of a followed one. Their ids are their numbers.
-    fn read_events(
-        &self,
-        (partition, tenant): (usize, usize),
-        service: String,
-        read: &ReadEvents,
-    ) -> Completion {
-        let checker = &self.partitions[partition].checker;
-        let is_own = service == self.service.schema().name;
-        let source =
-            checker.messages.sources.get(&(tenant, service)).map_or(&[][..], Vec::as_slice);
-        let count = if is_own { checker.webhook.events } else { source.len() as u64 };
-        let after: u64 = read.after.parse().unwrap_or(0);
+    /// Returns events of a service that the workload stands in for. Their ids are their numbers.
+    fn read_source(&self, tenant: usize, service: &str, read: &ReadEvents) -> Completion {
+        let source = self.tenants.all[tenant].sources.get(service).map_or(&[][..], Vec::as_slice);
+        let (count, after) = (source.len() as u64, read.after.parse().unwrap_or(0));
         let last = count.min(after + u64::from(read.limit));
         let events = (after + 1..=last).map(|sequence| {
-            let event = source.get(sequence as usize - 1).cloned().unwrap_or_default();
+            let event = source[sequence as usize - 1].clone();
             let (id, name) = (sequence.to_string().into(), event.name().to_owned().into());
             CommittedEvent { id, sequence, name, data: event.value.into(), json: "{}".into() }
         });
         let (events, next) = (events.collect(), last.to_string());
-        Completion::Read(EventsPage { events, next, is_at_end: last == count, passed: None })
+        Completion::Read(EventsPage { events, next, is_at_end: last == count, passed: Some(0) })
     }
 
-    fn receive_post(&mut self, partition: usize, sequence: u64) -> Completion {
-        let webhook = &self.partitions[partition].checker.webhook;
-        if let Err((invariant, message)) = webhook.check_finished(sequence - 1) {
-            self.violated(invariant, message);
-        }
+    fn receive_post(&mut self, tenant: usize, sequence: u64) -> Completion {
+        let Tenant { history, accepted, .. } = &self.tenants.all[tenant];
+        self.require(history.webhook.check_finished(sequence - 1, accepted));
         if sequence.is_multiple_of(REJECTED) && self.fails_one_in(1) {
             return Completion::Rejected("the event is invalid".to_owned());
         }
-        self.partitions[partition].checker.webhook.accepted.insert(sequence);
+        self.tally.meet(Capability::Webhooks);
+        self.tenants.all[tenant].accepted.insert(sequence);
         Completion::Posted
     }
 
     /// Lets the workload respond to the messages for another service, once to each.
     fn respond_as_service(
         &mut self,
-        (partition, tenant): (usize, usize),
+        tenant: usize,
         MessageBatch { outbox, messages, .. }: MessageBatch,
     ) -> Completion {
-        let Partition { workloads, foreign_receipts, .. } = &mut self.partitions[partition];
+        let Tenant { workload, receipts, journal, .. } = &mut self.tenants.all[tenant];
         let receipts = (outbox.delivered + 1..).zip(messages).map(|(number, message)| {
-            let message = SentMessage(message.request);
-            let respond =
-                || Receipt::of(number, workloads[tenant].respond(&message, &mut self.random));
-            foreign_receipts
-                .entry((tenant, outbox.to.clone(), number))
-                .or_insert_with(respond)
-                .clone()
+            let respond = |key: &(Address, u64)| {
+                let (message, random) = (SentMessage(message.request), self.random.clone());
+                let response = workload.respond(&message, &mut self.random);
+                journal.push((self.now, Told::Respond(key.clone(), message, random)));
+                Receipt::of(number, response)
+            };
+            receipts.entry((outbox.to.clone(), number)).or_insert_with_key(respond).clone()
         });
         let receipts = receipts.collect();
         Completion::Executed(DeliveryResponse { receipts, ..DeliveryResponse::default() })
     }
 
-    /// Sometimes adds events to the services that a tenant of the partition follows.
-    pub(crate) fn add_followed_events(&mut self, partition: usize) {
+    /// Sometimes adds events to the services that a tenant follows.
+    pub(crate) fn add_followed_events(&mut self) {
         let followed = self.service.followed_events();
-        if followed.is_empty() || self.phase != Phase::Faults || !self.random.one_in(4) {
+        if followed.is_empty() || self.phase != Phase::Faults || !self.random.one_in(3) {
             return;
         }
-        let Partition { workloads, checker, .. } = &mut self.partitions[partition];
-        let tenant = self.random.index(TENANTS.len());
+        let tenant = self.tenants.draw(&mut self.random);
+        let Tenant { workload, sources, .. } = &mut self.tenants.all[tenant];
         for _ in 0..self.random.between(1, 4) {
-            let Some(call) = workloads[tenant].followed_event(&mut self.random) else { return };
+            let Some(call) = workload.followed_event(&mut self.random) else { return };
             let name = self.service.schema().info(call.method).request;
             let source = followed.iter().find(|(_, event)| *event == name);
             let (source, _) = source.expect("`followed_event` returns an event of another service");
-            let events = checker.messages.sources.entry((tenant, (*source).to_owned()));
-            events.or_default().push(AnyRequest::new(name, call.body));
+            sources.entry((*source).to_owned()).or_default().push(AnyRequest::new(name, call.body));
         }
     }
 
-    /// Creates, pauses and resumes the subscription of a partition, and resends its parked events.
-    pub(crate) fn operate_webhook(&mut self, partition: usize) {
-        if !self.plan.has_webhooks || !self.random.one_in(4) {
+    /// Creates, pauses and resumes the subscriptions of some tenants, and resends their parked events.
+    pub(crate) fn operate_webhooks(&mut self) {
+        if !self.plan.has(Capability::Webhooks) || !self.random.one_in(4) {
             return;
         }
-        let pauses = self.fails_one_in(8);
-        let action = match &self.partitions[partition].checker.webhook.row {
-            None => SubscriptionAction::Create(Subscription {
-                url: "receiver".to_owned(),
-                park_after: self.random.choose(&[0, 1, 2, 2]),
-                ..Subscription::default()
-            }),
-            Some(row) if row.is_paused || pauses => SubscriptionAction::SetPaused(pauses),
-            Some(row) if row.parked > 0 && row.resend_from == 0 => SubscriptionAction::Resend(()),
-            Some(_) => return,
-        };
-        let body = DeliveryCommand::subscription(webhooks_get_all_events::NAME, action);
-        let command = Command::Delivery { tenant: TENANTS[1].into(), body: body.encode_to_vec() };
-        self.send_command(partition, command, None);
+        for tenant in [Role::Other, Role::ShortLived].map(|it| self.tenants.serving(it)).concat() {
+            let pauses = self.fails_one_in(8);
+            let action = match &self.tenants.all[tenant].history.webhook.row {
+                None => SubscriptionAction::Create(Subscription {
+                    url: "receiver".to_owned(),
+                    park_after: self.random.choose(&[0, 1, 2, 2]),
+                    ..Subscription::default()
+                }),
+                Some(row) if row.is_paused || pauses => SubscriptionAction::SetPaused(pauses),
+                Some(row) if row.parked > 0 && row.resend_from == 0 => {
+                    SubscriptionAction::Resend(())
+                }
+                Some(_) => continue,
+            };
+            self.command_deliveries(tenant, &DeliveryCommand::subscription(WEBHOOK, action));
+        }
+    }
+
+    /// Sometimes returns the messages to tenants that will never exist.
+    pub(crate) fn return_messages(&mut self) {
+        if !self.random.one_in(4) {
+            return;
+        }
+        let mut commands = Vec::new();
+        for (number, tenant) in
+            self.tenants.all.iter().enumerate().filter(|(_, it)| it.is_serving())
+        {
+            for (to, outbox) in tenant.history.outboxes.iter().filter(|(_, it)| it.lacks_tenant()) {
+                let action = ProgressAction::Return(outbox.sent);
+                let command = DeliveryCommand::progress(&to.to_string(), action);
+                commands
+                    .extend(self.tenants.named(&to.tenant).is_none().then_some((number, command)));
+            }
+        }
+        for (tenant, command) in commands {
+            self.tally.reach("messages: returns");
+            self.command_deliveries(tenant, &command);
+        }
+    }
+
+    fn command_deliveries(&mut self, tenant: usize, command: &DeliveryCommand) {
+        let (tenant, body) = (self.tenants.all[tenant].name.clone(), command.encode_to_vec());
+        self.send_command(Command::Delivery { tenant, body }, None);
     }
 
     /// Checks that everything is delivered, at the end of a run.
     pub(crate) fn check_deliveries(&self) -> Result<(), Violation> {
-        let checkers = self.partitions.iter().map(|partition| &partition.checker);
-        checkers.clone().try_for_each(|checker| checker.webhook.check_complete())?;
-        let messages: Vec<_> = checkers.map(|checker| &checker.messages).collect();
-        messages_execute_once::check(&messages, self.service.schema())
+        for Tenant { history, accepted, .. } in self.tenants.all.iter().filter(|it| !it.is_doomed) {
+            history.webhook.check_complete(accepted.len(), history.events.len())?;
+        }
+        messages_execute_once::check(&self.tenants, self.service.schema())
     }
 }

@@ -4,7 +4,7 @@
 //! turn instead. The simulation then discards the effects of the turn, and the replica runs no
 //! further turn until its process ends.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
 use onebox_replica::{Input, SlowRequest};
@@ -14,19 +14,32 @@ use onebox_service::attempt::{RequestId, Sequence, SessionId};
 use crate::machine::{Machine, ReplicaId};
 use crate::simulation::{Event, Packet, Simulation};
 use crate::trace::TraceEventKind;
-use crate::workload::TENANTS;
 
-type EndlessCall = (MethodId, Vec<u8>);
+/// The method, the request, and whether a timer has sent it.
+type EndlessCall = (MethodId, Vec<u8>, bool);
 
 thread_local! {
     /// The first call of the current turn that never returned.
     static ENDLESS: RefCell<Option<EndlessCall>> = const { RefCell::new(None) };
+    static IS_ALLOWED: Cell<bool> = const { Cell::new(true) };
+}
+
+/// Decides whether the request of a timer may still run for ever.
+pub(crate) fn allow(is_allowed: bool) {
+    IS_ALLOWED.set(is_allowed);
+}
+
+/// Like [`never_return`], but only while faults are injected. Nobody withdraws the request of a timer.
+pub(crate) fn never_return_during_faults(method: MethodId, request: &[u8]) {
+    if IS_ALLOWED.get() {
+        ENDLESS.with_borrow_mut(|call| _ = call.get_or_insert((method, request.to_owned(), true)));
+    }
 }
 
 /// Simulates that the calling feature never returns. Its result is ignored.
 pub fn never_return(method: MethodId, request: &[u8]) {
     ENDLESS.with_borrow_mut(|call| {
-        call.get_or_insert_with(|| (method, request.to_owned()));
+        call.get_or_insert_with(|| (method, request.to_owned(), false));
     });
 }
 
@@ -78,7 +91,8 @@ impl Machine {
 
 impl Simulation {
     /// Stops the turns of a replica that runs a call which never returns.
-    pub(crate) fn begin_endless_turn(&mut self, replica: ReplicaId, (method, body): EndlessCall) {
+    pub(crate) fn begin_endless_turn(&mut self, replica: ReplicaId, call: EndlessCall) {
+        let (method, body, is_timer) = call;
         let id = RequestId {
             session: SessionId(1),
             sequence: Sequence(1),
@@ -89,7 +103,11 @@ impl Simulation {
             running: RunningRequest::default(),
             watchdog: Watchdog::new(self.plan.tick),
         };
-        turn.running.begin(TENANTS[0], method, &body, Some(id));
+        let tenant = &self.tenants.all[self.tenants.residents[replica.partition]];
+        match is_timer {
+            true => turn.running.begin(&tenant.history.ids[0].1.to_string(), method, &body, None),
+            false => turn.running.begin(&tenant.name, method, &body, Some(id)),
+        }
         let note = TraceEventKind::Note(format!("a call of {method} never returns"));
         self.trace.add(self.now, self.location(replica), note);
         let machine = &mut self.machines[replica.machine];

@@ -8,6 +8,7 @@ use onebox_service::function::{self, ModuleId};
 use onebox_service::{MethodId, Schema};
 use prost::Message;
 
+use crate::capabilities::Capability;
 use crate::faults::Fault;
 use crate::machine::{PendingCaller, ReplicaId};
 use crate::simulation::{Event, Phase, Simulation};
@@ -27,7 +28,7 @@ impl Simulation {
     /// Queries the registry. The operator acts on the response.
     pub(crate) fn operate_functions(&mut self, partition: usize) {
         if self.phase == Phase::Faults
-            && !self.partitions[partition].workloads[0].modules().is_empty()
+            && self.plan.has(Capability::Functions)
             && let Some(leader) = self.leader(partition)
         {
             self.command_functions(leader, Box::default());
@@ -58,7 +59,7 @@ impl Simulation {
         if !acts {
             return;
         }
-        for command in self.next_function_commands(leader.partition, &registry) {
+        for command in self.next_function_commands(&registry) {
             // Schedules the command, because the replica is still in the turn of this reply.
             self.at(self.now, Event::Function(leader, Box::new(command.clone())));
             if self.random.one_in(4) {
@@ -68,13 +69,8 @@ impl Simulation {
         }
     }
 
-    fn next_function_commands(
-        &mut self,
-        partition: usize,
-        registry: &Registry,
-    ) -> Vec<FunctionCommand> {
-        let (schema, modules) =
-            (self.service.schema(), self.partitions[partition].workloads[0].modules());
+    fn next_function_commands(&mut self, registry: &Registry) -> Vec<FunctionCommand> {
+        let (schema, modules) = (self.service.schema(), self.tenants.all[0].workload.modules());
         let is_stored = |id| registry.modules.iter().any(|module| module.id() == id);
         let store = |code: &&[u8]| {
             let methods = methods_of(schema, code).into_iter();

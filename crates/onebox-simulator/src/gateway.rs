@@ -1,17 +1,16 @@
-//! A gateway with its clients. It sends the workload's calls through the real client library and
-//! records the results.
+//! A gateway. It sends requests through the real client of each partition, and follows the redirects
+//! of tenants that have moved.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use onebox_client::{CallId, NetworkClient, NetworkEffect, Now, Outcome, ReadTarget};
+use onebox_client::{
+    CallId, NetworkClient, NetworkEffect, Now, Outcome, ReadTarget, home_partition,
+};
 use onebox_replica::Consistency;
-use onebox_replica::dispatcher;
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId};
-use onebox_service::delivery::DeliveryResponse;
-use onebox_service::{ANONYMOUS, Caller, Code, Service, Time};
+use onebox_service::{Code, Refusal, Service, Time};
 use onebox_store::LogIndex;
-use prost::Message;
 
 use crate::deliveries::Origin;
 use crate::machine::START;
@@ -19,42 +18,70 @@ use crate::plan::Plan;
 use crate::prepared_calls::PreparedCalls;
 use crate::random::Random;
 use crate::simulation::ReplicaReply;
-use crate::workload::{Call, CallResult, Operation, TENANTS};
+use crate::workload::{Call, CallResult};
 
-/// The operation index of the request that creates the second tenant.
-const CREATE_TENANT: usize = usize::MAX;
-
-/// The names of the callers of each tenant.
-pub(crate) const CALLERS: [&str; 2] = ["", "ada"];
-
-/// Returns the name of an operation's caller. A repetition has the same caller.
-pub(crate) fn caller_of(operation: usize) -> &'static str {
-    CALLERS[operation % CALLERS.len()]
-}
+type Client = NetworkClient<ReadRequest>;
 
 pub(crate) struct Gateway {
-    /// The partition to which this gateway sends requests.
-    pub(crate) partition: usize,
-    client: NetworkClient<ReadRequest>,
+    clients: Vec<Client>,
+    nodes: Vec<u64>,
     prepared: PreparedCalls,
     pub(crate) random: Random,
-    /// Decides the consistency of reads, and whether this gateway is notified of new leaders.
-    reads_random: Random,
-    /// For each pending request of the client: the index of its operation, and the position that
-    /// the response must have reached.
-    operations: BTreeMap<u64, (usize, LogIndex)>,
-    /// The pending commands of dispatchers and of the operator.
-    commands: BTreeMap<u64, Option<Origin>>,
-    /// The highest position of any response that this gateway received.
-    pub(crate) last_seen: LogIndex,
+    /// The tenants that are not in their home partitions.
+    placements: BTreeMap<String, usize>,
+    pending: BTreeMap<u64, Pending>,
+    /// The requests that the next tick sends again.
+    redirected: Vec<u64>,
+    /// For each partition, the highest position of any response that this gateway received.
+    last_seen: Vec<LogIndex>,
     /// The position of the most recent response.
     response_position: LogIndex,
     last_request: u64,
+    /// Microseconds that the wall clock has skipped.
+    pub(crate) skipped: u64,
     pub(crate) next_operation_at: u64,
     pub(crate) next_tick_at: u64,
 }
 
-/// An action that the simulation performs for a gateway.
+struct Pending {
+    purpose: Purpose,
+    tenant: String,
+    request: Request,
+    deadline: u64,
+    is_redirected: bool,
+}
+
+#[derive(Clone)]
+pub(crate) enum Request {
+    Write(Command),
+    Read(ReadRequest),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct ReadRequest {
+    pub(crate) tenant: String,
+    pub(crate) call: Call,
+    pub(crate) consistency: Consistency,
+}
+
+/// The recipient of a result.
+pub(crate) enum Purpose {
+    Operation(SentOperation),
+    Action(Origin),
+    /// The operator, who sees the effect in the log.
+    Operator,
+}
+
+/// An operation, and what its client knew when it sent it.
+pub(crate) struct SentOperation {
+    pub(crate) number: usize,
+    /// For each partition, the lowest log index that the state behind the response may have.
+    pub(crate) required: Vec<LogIndex>,
+    /// The log time that the tenant had reached.
+    pub(crate) began: Time,
+}
+
+/// An action that the simulation performs for a gateway, in one partition.
 pub(crate) enum GatewayAction {
     SendAttempt {
         to: u64,
@@ -65,30 +92,22 @@ pub(crate) enum GatewayAction {
         number: u64,
         read: ReadRequest,
     },
-    Complete(Completion),
-    CompleteAction(Origin, dispatcher::Completion),
-    /// The second tenant exists.
-    TenantCreated,
+    Complete(Purpose, Completion),
+    /// The partition has refused a request, because it does not serve the tenant.
+    Redirected(RequestId),
 }
 
-/// The end of an operation.
+/// The actions of a gateway with their partitions.
+pub(crate) type GatewayActions = Vec<(usize, GatewayAction)>;
+
+/// The end of a request.
 pub(crate) struct Completion {
-    pub(crate) operation: usize,
     pub(crate) id: Option<RequestId>,
     pub(crate) result: CallResult,
     /// The response after the step `finish`. The log has the response in `result`.
     pub(crate) finished: Option<Vec<u8>>,
-    /// The lowest log index that the state behind the response may have.
-    pub(crate) required: LogIndex,
     /// The log index of the state behind the response.
     pub(crate) position: LogIndex,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct ReadRequest {
-    pub(crate) tenant: &'static str,
-    pub(crate) call: Call,
-    pub(crate) consistency: Consistency,
 }
 
 impl Gateway {
@@ -98,19 +117,20 @@ impl Gateway {
         plan: &Plan,
         service: &Arc<dyn Service>,
     ) -> Gateway {
-        let nodes =
-            (0..plan.machines).map(|machine| ((machine + number) % plan.machines) as u64).collect();
+        let nodes = (0..plan.machines).map(|machine| ((machine + number) % plan.machines) as u64);
+        let nodes = Vec::from_iter(nodes);
         Gateway {
-            partition: number % plan.partitions,
-            client: NetworkClient::new(nodes),
+            clients: (0..plan.partitions).map(|_| Client::new(nodes.clone())).collect(),
+            nodes,
             prepared: PreparedCalls::new(service, Random::stream(seed, "entropy", number as u64)),
             random: Random::stream(seed, "gateway", number as u64),
-            reads_random: Random::stream(seed, "reads", number as u64),
-            operations: BTreeMap::new(),
-            commands: BTreeMap::new(),
-            last_seen: LogIndex(0),
+            placements: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            redirected: Vec::new(),
+            last_seen: vec![LogIndex(0); plan.partitions],
             response_position: LogIndex(0),
             last_request: 0,
+            skipped: 0,
             next_operation_at: 0,
             next_tick_at: 0,
         }
@@ -118,244 +138,177 @@ impl Gateway {
 
     /// Returns the number of pending requests.
     pub(crate) fn pending(&self) -> usize {
-        self.client.pending()
+        self.pending.len()
     }
 
-    /// Restarts an idle gateway. Its old session stays in the state until it expires.
-    pub(crate) fn abandon_session(&mut self, machines: usize) {
-        if self.pending() == 0 {
-            self.client = NetworkClient::new((0..machines as u64).collect());
-        }
+    /// Forgets all requests and positions. The old sessions stay in the state until they expire.
+    pub(crate) fn restart(&mut self) {
+        self.clients.fill_with(|| Client::new(self.nodes.clone()));
+        self.last_seen.fill(LogIndex(0));
+        (self.placements, self.pending, self.redirected) = Default::default();
+    }
+
+    pub(crate) fn partition_of(&self, tenant: &str) -> usize {
+        let home = || home_partition(tenant, self.clients.len() as u32) as usize;
+        self.placements.get(tenant).copied().unwrap_or_else(home)
     }
 
     /// Draws the consistency of the next read: half of the reads are linearizable, the others see
     /// at least what this gateway has seen, or any state.
-    pub(crate) fn draw_consistency(&mut self) -> Consistency {
-        match self.reads_random.below(4) {
+    pub(crate) fn draw_consistency(&mut self, tenant: &str) -> Consistency {
+        match self.random.below(4) {
             0 => Consistency::AtLeast(LogIndex(0)),
-            1 => Consistency::AtLeast(self.last_seen),
+            1 => Consistency::AtLeast(self.last_seen[self.partition_of(tenant)]),
             _ => Consistency::Linearizable,
         }
     }
 
-    /// Sends an operation. Its response must have reached the position `required`.
+    /// Begins a request.
     pub(crate) fn send(
         &mut self,
-        now: u64,
-        index: usize,
-        operation: &Operation,
-        required: LogIndex,
-        timeout: u64,
-    ) -> Vec<GatewayAction> {
+        (now, deadline): (u64, u64),
+        (tenant, mut request): (String, Request),
+        purpose: Purpose,
+    ) -> GatewayActions {
         self.last_request += 1;
-        self.operations.insert(self.last_request, (index, required));
-        let (call, key) = (operation.call.clone(), operation.key.clone());
-        let tenant = TENANTS[operation.tenant];
-        let effects = if call.read_only {
-            let consistency = operation.consistency;
-            let target = if consistency == Consistency::Linearizable {
-                ReadTarget::Leader
-            } else {
-                ReadTarget::Nearest
-            };
-            self.client.read(
-                client_time(now),
-                self.last_request,
-                ReadRequest { tenant, call, consistency },
-                target,
-                now + timeout,
-            )
-        } else {
-            let command = Command::Call {
-                tenant: tenant.to_owned(),
-                method: call.method,
-                body: call.body,
-                key,
-                caller: Caller { name: caller_of(index).to_owned(), ..ANONYMOUS.clone() },
-            };
-            let (number, deadline) = (self.last_request, now + timeout);
-            match self.prepared.begin(number, &command, deadline) {
-                Some(call) => {
-                    let read = ReadRequest { tenant, call, consistency: Consistency::Linearizable };
-                    self.client.read(client_time(now), number, read, ReadTarget::Leader, deadline)
-                }
-                None => self.client.call(client_time(now), CallId(number), command, deadline),
-            }
-        };
-        self.actions(effects)
-    }
-
-    /// Creates the second tenant, unless a request to create it is pending.
-    pub(crate) fn create_tenant(&mut self, now: u64, timeout: u64) -> Vec<GatewayAction> {
-        if self.operations.values().any(|(index, _)| *index == CREATE_TENANT) {
-            return Vec::new();
+        if let Request::Write(command) = &request
+            && let Some(call) = self.prepared.begin(self.last_request, command)
+        {
+            let (tenant, consistency) = (tenant.clone(), Consistency::Linearizable);
+            request = Request::Read(ReadRequest { tenant, call, consistency });
         }
-        self.last_request += 1;
-        self.operations.insert(self.last_request, (CREATE_TENANT, LogIndex(0)));
-        let command = Command::CreateTenant { name: TENANTS[1].to_owned() };
-        let call = CallId(self.last_request);
-        let effects = self.client.call(client_time(now), call, command, now + timeout);
-        self.actions(effects)
+        let pending = Pending { purpose, tenant, request, deadline, is_redirected: false };
+        self.pending.insert(self.last_request, pending);
+        self.attempt(now, self.last_request)
     }
 
-    /// Sends a command. Only a dispatcher, which `origin` names, receives the result.
-    pub(crate) fn send_command(
-        &mut self,
-        now: u64,
-        command: Command,
-        origin: Option<Origin>,
-        timeout: u64,
-    ) -> Vec<GatewayAction> {
-        self.last_request += 1;
-        self.commands.insert(self.last_request, origin);
-        let call = CallId(self.last_request);
-        let effects = self.client.call(client_time(now), call, command, now + timeout);
-        self.actions(effects)
-    }
-
-    pub(crate) fn tick(&mut self, now: u64) -> Vec<GatewayAction> {
-        let effects = self.client.tick(client_time(now));
-        self.actions(effects)
-    }
-
-    /// Receives the reply of a machine to an attempt.
-    pub(crate) fn reply(
-        &mut self,
-        now: u64,
-        from: u64,
-        id: RequestId,
-        reply: ReplicaReply,
-    ) -> Vec<GatewayAction> {
-        let reply = self.receive(reply);
-        let effects = self.client.reply(client_time(now), from, id, reply);
-        self.actions(effects)
-    }
-
-    /// Receives the reply of a machine to a read.
-    pub(crate) fn read_reply(
-        &mut self,
-        now: u64,
-        from: u64,
-        number: u64,
-        reply: ReplicaReply,
-    ) -> Vec<GatewayAction> {
-        let reply = self.receive(reply);
-        let mut effects = Vec::new();
-        for effect in self.client.read_reply(client_time(now), from, number, reply) {
-            if let NetworkEffect::CompleteRead(number, Some(Reply::Done { response, .. })) = &effect
-                && let Some((command, deadline)) = self.prepared.prepare(*number, response)
-            {
-                effects.extend(self.client.call(
-                    client_time(now),
-                    CallId(*number),
-                    command,
-                    deadline,
-                ));
-            } else {
-                effects.push(effect);
+    fn attempt(&mut self, now: u64, number: u64) -> GatewayActions {
+        let Pending { ref tenant, ref request, deadline, .. } = self.pending[&number];
+        let (partition, request) = (self.partition_of(tenant), request.clone());
+        self.step(now, partition, |client, time| match request {
+            Request::Write(command) => client.call(time, CallId(number), command, deadline),
+            Request::Read(read) if read.consistency == Consistency::Linearizable => {
+                client.read(time, number, read, ReadTarget::Leader, deadline)
             }
+            Request::Read(read) => client.read(time, number, read, ReadTarget::Nearest, deadline),
+        })
+    }
+
+    pub(crate) fn tick(&mut self, now: u64) -> GatewayActions {
+        let mut actions = Vec::new();
+        for partition in 0..self.clients.len() {
+            actions.extend(self.step(now, partition, Client::tick));
         }
-        self.actions(effects)
+        for number in std::mem::take(&mut self.redirected) {
+            actions.extend(self.attempt(now, number));
+        }
+        actions
     }
 
-    /// Receives the notice that a machine has become the leader.
-    pub(crate) fn new_leader(&mut self, now: u64, machine: u64) -> Vec<GatewayAction> {
-        let effects = self.client.leader_changed(client_time(now), machine);
-        self.actions(effects)
-    }
-
-    /// Draws whether this gateway is notified of a new leader. On a real cluster, only the gateway
-    /// on the leader's node is notified.
-    pub(crate) fn is_notified_of_leader(&mut self) -> bool {
-        self.reads_random.one_in(2)
-    }
-
-    /// Replies carry the partition's log time, which may be ahead of this gateway's clock.
-    fn receive(&mut self, ReplicaReply { reply, position, time }: ReplicaReply) -> Reply {
-        self.client.observe_log_time(time);
+    /// Passes the reply of a replica to a client.
+    pub(crate) fn receive(
+        &mut self,
+        now: u64,
+        ReplicaReply { partition, reply, position, time }: ReplicaReply,
+        pass: impl FnOnce(&mut Client, Now, Reply) -> Vec<NetworkEffect<ReadRequest>>,
+    ) -> GatewayActions {
+        // The partition's log time may be ahead of this gateway's clock.
+        self.clients[partition].observe_log_time(time);
         self.response_position = position;
-        reply
+        self.step(now, partition, |client, time| pass(client, time, reply))
     }
 
-    fn actions(&mut self, effects: Vec<NetworkEffect<ReadRequest>>) -> Vec<GatewayAction> {
-        effects.into_iter().filter_map(|effect| self.action(effect)).collect()
-    }
-
-    fn action(&mut self, effect: NetworkEffect<ReadRequest>) -> Option<GatewayAction> {
-        match effect {
-            NetworkEffect::SendAttempt { to, attempt } => {
-                Some(GatewayAction::SendAttempt { to, attempt })
-            }
-            NetworkEffect::SendRead { to, number, read } => {
-                Some(GatewayAction::SendRead { to, number, read })
-            }
-            NetworkEffect::CompleteRead(number, reply) => {
-                let result = match reply {
-                    Some(Reply::Done { response, .. }) => CallResult::Done(response),
-                    Some(Reply::Refused(refusal)) => CallResult::Refused(refusal),
-                    Some(_) | None => CallResult::Unknown,
-                };
-                self.complete(number, None, result)
-            }
-            NetworkEffect::Complete(CallId(number), answer) => {
-                let result = match answer.outcome {
-                    Outcome::Done { response, .. } => CallResult::Done(response),
-                    Outcome::Refused(refusal) if may_have_taken_effect(refusal.code) => {
-                        CallResult::Unknown
-                    }
-                    Outcome::Refused(refusal) => CallResult::Refused(refusal),
-                    Outcome::Overloaded => CallResult::Refused(onebox_service::Refusal::platform(
-                        Code::ResourceExhausted,
-                        "too many pending requests",
-                    )),
-                };
-                self.complete(number, answer.id, result)
-            }
+    /// Passes an input to the client of a partition.
+    pub(crate) fn step(
+        &mut self,
+        now: u64,
+        partition: usize,
+        input: impl FnOnce(&mut Client, Now) -> Vec<NetworkEffect<ReadRequest>>,
+    ) -> GatewayActions {
+        let (time, mut actions) =
+            (Now { uptime: now, log: Time(START + self.skipped + now) }, vec![]);
+        for effect in input(&mut self.clients[partition], time) {
+            let (number, id, result) = match effect {
+                NetworkEffect::SendAttempt { to, attempt } => {
+                    actions.push((partition, GatewayAction::SendAttempt { to, attempt }));
+                    continue;
+                }
+                NetworkEffect::SendRead { to, number, read } => {
+                    actions.push((partition, GatewayAction::SendRead { to, number, read }));
+                    continue;
+                }
+                NetworkEffect::CompleteRead(number, reply) => (number, None, result_of_read(reply)),
+                NetworkEffect::Complete(CallId(number), answer) => {
+                    (number, answer.id, result_of_write(answer.outcome))
+                }
+            };
+            actions.extend(self.complete((now, partition), (number, id), result));
         }
+        actions
     }
 
     fn complete(
         &mut self,
-        number: u64,
-        id: Option<RequestId>,
+        (now, partition): (u64, usize),
+        (number, id): (u64, Option<RequestId>),
         result: CallResult,
-    ) -> Option<GatewayAction> {
-        if let Some(origin) = self.commands.remove(&number) {
-            let origin = origin?;
-            let completion = match result {
-                CallResult::Done(response) => dispatcher::Completion::Executed(
-                    DeliveryResponse::decode(&response[..]).expect("the response is valid"),
-                ),
-                CallResult::Refused(refusal) => refusal.into(),
-                CallResult::Unknown => dispatcher::Completion::Failed("timeout".to_owned()),
-            };
-            return Some(GatewayAction::CompleteAction(origin, completion));
+    ) -> GatewayActions {
+        let pending = self.pending.get_mut(&number).expect("a request is completed once");
+        if let CallResult::Refused(refusal) = &result
+            && let Some(next) = refusal.tenant_partition().filter(|_| now < pending.deadline)
+        {
+            self.placements.insert(pending.tenant.clone(), next as usize);
+            let mut actions =
+                Vec::from_iter(id.map(|id| (partition, GatewayAction::Redirected(id))));
+            // A position is valid only in its own partition.
+            if let Request::Read(read) = &mut pending.request {
+                read.consistency = Consistency::Linearizable;
+            }
+            match std::mem::replace(&mut pending.is_redirected, true) {
+                true => self.redirected.push(number),
+                false => actions.extend(self.attempt(now, number)),
+            }
+            return actions;
         }
-        let (operation, required) =
-            self.operations.remove(&number).expect("a request is completed once");
-        if operation == CREATE_TENANT {
-            let exists = match result {
-                CallResult::Done(_) => true,
-                CallResult::Refused(refusal) => refusal.code == Code::AlreadyExists,
-                CallResult::Unknown => false,
-            };
-            return exists.then_some(GatewayAction::TenantCreated);
+        if let (Request::Read(_), CallResult::Done(input)) = (&pending.request, &result)
+            && let Some(command) = self.prepared.prepare(number, input)
+        {
+            pending.request = Request::Write(command);
+            return self.attempt(now, number);
         }
-        if matches!(result, CallResult::Done(_)) {
-            self.last_seen = self.last_seen.max(self.response_position);
-        }
+        let is_redirect =
+            matches!(&result, CallResult::Refused(it) if it.tenant_partition().is_some());
+        let result =
+            if is_redirect { CallResult::Refused(Code::Unavailable.into()) } else { result };
         let position = self.response_position;
+        if matches!(result, CallResult::Done(_)) {
+            self.last_seen[partition] = self.last_seen[partition].max(position);
+        }
         let finished = self.prepared.finish(number, &result);
-        let completion = Completion { operation, id, result, finished, required, position };
-        Some(GatewayAction::Complete(completion))
+        let Pending { purpose, .. } = self.pending.remove(&number).expect("it was found above");
+        let completion = Completion { id, result, finished, position };
+        vec![(partition, GatewayAction::Complete(purpose, completion))]
     }
 }
 
-fn client_time(now: u64) -> Now {
-    Now { uptime: now, log: Time(START + now) }
+fn result_of_read(reply: Option<Reply>) -> CallResult {
+    match reply {
+        Some(Reply::Done { response, .. }) => CallResult::Done(response),
+        Some(Reply::Refused(refusal)) => CallResult::Refused(refusal),
+        Some(_) | None => CallResult::Unknown,
+    }
 }
 
-/// Returns true if a refusal of the platform with this code leaves the outcome unknown.
-fn may_have_taken_effect(code: Code) -> bool {
-    matches!(code, Code::Unknown | Code::DeadlineExceeded | Code::DataLoss)
+fn result_of_write(outcome: Outcome) -> CallResult {
+    match outcome {
+        Outcome::Done { response, .. } => CallResult::Done(response),
+        Outcome::Refused(Refusal {
+            code: Code::Unknown | Code::DeadlineExceeded | Code::DataLoss,
+            ..
+        }) => CallResult::Unknown,
+        Outcome::Refused(refusal) => CallResult::Refused(refusal),
+        Outcome::Overloaded => {
+            CallResult::Refused(Refusal::platform(Code::ResourceExhausted, "too many requests"))
+        }
+    }
 }

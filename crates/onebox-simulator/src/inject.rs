@@ -11,6 +11,7 @@ use onebox_store::memory::MemoryDisk;
 use crate::faults::{CONDITIONAL, Fault, Injection};
 use crate::machine::{Build, Machine, Process, ReplicaId, RunningReplica};
 use crate::network::Disturbance;
+use crate::operations::Ineffective;
 use crate::partition::Partition;
 use crate::plan::Plan;
 use crate::random::Random;
@@ -288,7 +289,13 @@ impl Simulation {
             .process
             .as_ref()
             .is_some_and(|process| process.replicas.iter().all(RunningReplica::has_all_events));
-        has_all_events && !damaged.corrupted && !buggify::happened(LEADER_MEMORY_FAILS)
+        // A restored node may have its old rows only in the archive of the lost cluster.
+        let has_own_state =
+            |it: &Partition| !it.checker.is_before_timeline(it.archived.newest_checkpoint());
+        has_all_events
+            && (self.archive.is_none() || self.partitions.iter().all(has_own_state))
+            && !damaged.corrupted
+            && !buggify::happened(LEADER_MEMORY_FAILS)
     }
 
     /// Makes a sector of a checkpoint unreadable.
@@ -376,15 +383,11 @@ impl Simulation {
             return false;
         };
         let mut random = Random::stream(injection.random, "stale leader", 0);
-        if self.partitions[partition].workloads[0].ineffective_call(&mut random).is_none() {
+        let resident = &mut self.tenants.all[self.tenants.residents[partition]];
+        if !resident.is_serving() || resident.workload.ineffective_call(&mut random).is_none() {
             return false;
         }
-        let gateways = (partition..self.gateways.len()).step_by(self.partitions.len()).count();
-        if gateways == 1 {
-            // Nobody could write to the new leader.
-            return false;
-        }
-        let gateway = partition + self.partitions.len() * random.index(gateways);
+        let gateway = random.index(self.gateways.len());
         let inside = [leader.machine, self.machines.len() + gateway];
         let cut = Disturbance { cut: true, ..Disturbance::default() };
         for outside in (0..self.endpoint_count()).filter(|other| !inside.contains(other)) {
@@ -393,7 +396,7 @@ impl Simulation {
                 self.network.disturb(outside, inside, index, cut);
             }
         }
-        self.ineffective_until = (gateway, self.now + injection.lasts);
+        self.ineffective = Ineffective { gateway, partition, until: self.now + injection.lasts };
         // The client is silent until there may be a new leader. The first request then reaches a
         // leader that has not asked the others for a while whether it still leads.
         let timeout = self.plan.election_timeout();
@@ -471,7 +474,8 @@ impl Simulation {
         if let Some(store) = self.store() {
             store.end_all_faults();
         }
-        self.ineffective_until = (0, 0);
+        self.ineffective = Ineffective::default();
+        crate::endless::allow(false);
         self.leaders_fail_until = 0;
         let now = self.now;
         for number in 0..self.machines.len() {
@@ -681,15 +685,16 @@ impl Simulation {
         });
         // The value of an index entry is part of the key of its row. A row with another key would
         // seem to be missing.
-        let contains =
-            |key: &Vec<u8>, value: &[u8]| key.windows(value.len()).any(|part| part == value);
-        values.retain(|value| !keys.iter().any(|key| contains(key, value)));
+        let is_in_key = |value: &Bytes| {
+            keys.iter().any(|key| key.windows(value.len()).any(|part| *part == value[..]))
+        };
+        let mut random = Random::stream(random, "corrupt row", self.now);
+        let value = values.get(random.index(values.len().max(1)));
+        let Some(value) = value.filter(|value| !is_in_key(value)) else { return false };
         let file = format!("{}checkpoint.redb", self.plan.folder(partition));
         let (Ok(()), Some(bytes)) = (read, self.machines[machine].disk.read_file(&file)) else {
             return false;
         };
-        let mut random = Random::stream(random, "corrupt row", self.now);
-        let Some(value) = values.get(random.index(values.len().max(1))) else { return false };
         let byte = random.index(value.len());
         let offsets: Vec<usize> = (0..bytes.len())
             .filter(|at| bytes[*at] == value[0] && bytes[*at..].starts_with(value))

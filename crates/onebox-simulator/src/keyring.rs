@@ -14,6 +14,8 @@ pub(crate) struct Keyring(Option<Trees>);
 
 #[derive(Debug, Clone)]
 struct Trees {
+    /// The keys at the beginning of the timeline.
+    first: KeyTree,
     own: Arc<Mutex<KeyTree>>,
     /// Lacks each key that any machine of the cluster has destroyed.
     newest: Arc<Mutex<KeyTree>>,
@@ -23,18 +25,24 @@ impl Keyring {
     /// Creates the keyring of a new cluster.
     pub(crate) fn create(is_encrypted: bool) -> Keyring {
         let tree = || shared(KeyTree::new(ROOT));
-        Keyring(is_encrypted.then(|| Trees { own: tree(), newest: tree() }))
+        Keyring(is_encrypted.then(|| Trees {
+            first: KeyTree::new(ROOT),
+            own: tree(),
+            newest: tree(),
+        }))
     }
 
-    /// Returns a copy with all keys, for a machine of the same cluster.
+    /// Returns a copy with all keys of the timeline, for a machine of the same cluster.
     pub(crate) fn original(&self) -> Keyring {
-        Keyring(self.0.clone().map(|trees| Trees { own: shared(KeyTree::new(ROOT)), ..trees }))
+        Keyring(self.0.clone().map(|trees| Trees { own: shared(trees.first.clone()), ..trees }))
     }
 
-    /// Returns a copy without the destroyed keys, for a rehearsal. It does not affect the cluster.
+    /// Returns a copy without the destroyed keys, for a restore. It does not affect the cluster.
     pub(crate) fn newest(&self) -> Keyring {
-        let copy = |trees: &Trees| shared(lock(&trees.newest).clone());
-        Keyring(self.0.as_ref().map(|trees| Trees { own: copy(trees), newest: copy(trees) }))
+        Keyring(self.0.as_ref().map(|trees| {
+            let first = lock(&trees.newest).clone();
+            Trees { own: shared(first.clone()), newest: shared(first.clone()), first }
+        }))
     }
 
     /// Returns true if another machine has destroyed a key that this keyring has.
@@ -44,7 +52,7 @@ impl Keyring {
 
     /// Removes the keys that other machines have destroyed.
     pub(crate) fn update(&self) {
-        if let Some(Trees { own, newest }) = &self.0 {
+        if let Some(Trees { own, newest, .. }) = &self.0 {
             lock(own).clone_from(&lock(newest));
         }
     }

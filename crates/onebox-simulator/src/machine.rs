@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use onebox_client::home_partition;
 use onebox_replica::archive::fetch_missing_state;
-use onebox_replica::dispatcher::{Dispatcher, DispatcherConfig};
+use onebox_replica::dispatcher::Dispatcher;
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
 use onebox_replica::{
@@ -23,9 +24,11 @@ use crate::folder::FolderDisk;
 use crate::invariants::Violation;
 use crate::invariants::promises_are_kept::Promises;
 use crate::keyring::Keyring;
+use crate::moves::Mover;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::turn_effects::TurnEffects;
+use crate::workload::TENANTS;
 
 /// The real time at which a run begins: a day in November 2023.
 pub(crate) const START: u64 = 1_700_000_000_000_000;
@@ -86,6 +89,8 @@ pub(crate) struct Machine {
     pub(crate) power_fails_at: Option<u64>,
     /// Microseconds by which the machine's wall clock is ahead.
     pub(crate) clock_ahead: i64,
+    /// Microseconds that all clocks have skipped.
+    pub(crate) skipped: u64,
     /// Microseconds that the machine's wall clock gains per second since `drift_from`.
     pub(crate) drift: i64,
     pub(crate) drift_from: u64,
@@ -112,6 +117,8 @@ pub(crate) struct Machine {
 
 pub(crate) struct Process {
     pub(crate) started: u64,
+    /// Microseconds that the clocks had skipped before the start.
+    skipped: u64,
     pub(crate) build: Build,
     pub(crate) format_max: Format,
     pub(crate) ticks: u64,
@@ -130,6 +137,8 @@ pub(crate) struct ReplicaId {
 pub(crate) struct RunningReplica {
     pub(crate) replica: Replica,
     pub(crate) dispatcher: Dispatcher,
+    /// The time until which the mover waits.
+    pub(crate) mover_due: u64,
     /// In a mutex, because the disk calls [`Log::write`] during a job.
     log: Arc<Mutex<Log>>,
     pub(crate) disk: Arc<dyn Disk>,
@@ -151,11 +160,13 @@ impl RunningReplica {
         disk: &Arc<dyn Disk>,
         service: &Arc<dyn Service>,
         config: replica::ReplicaConfig,
-        dispatcher: DispatcherConfig,
+        (plan, partition): (&Plan, usize),
     ) -> Result<RunningReplica, Fault> {
         let Opened { replica, writer, torn_write: _ } =
             Replica::open(disk, Arc::clone(service), config)?;
+        let has_default = home_partition(TENANTS[0], plan.partitions as u32) as usize == partition;
         Ok(RunningReplica {
+            mover_due: 0,
             replica,
             log: Arc::new(Mutex::new(Log { writer, frame: None, written: None })),
             disk: Arc::clone(disk),
@@ -166,7 +177,7 @@ impl RunningReplica {
             callers: BTreeMap::new(),
             drained: false,
             endless_turn: None,
-            dispatcher: Dispatcher::new(&**service, dispatcher, true),
+            dispatcher: Dispatcher::new(&**service, plan.dispatcher, has_default),
         })
     }
 }
@@ -227,18 +238,30 @@ impl RunningReplica {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PendingCaller {
     /// A gateway that sent an attempt.
-    Attempt { gateway: usize, id: RequestId },
+    Attempt {
+        gateway: usize,
+        id: RequestId,
+    },
     /// A gateway that sent the read with this number.
-    Read { gateway: usize, number: u64 },
+    Read {
+        gateway: usize,
+        number: u64,
+    },
     /// The simulation, which queries the status of a request.
     RequestStatus(RequestId),
-    /// The operator, who queries the status of an erasure.
-    ErasureStatus,
+    /// The operator, who queries the status of the erasure of this tenant.
+    ErasureStatus(usize),
+    Mover(Mover),
+    /// The confirmation of a backup that began at this time.
+    Backup(u64),
     /// The operator, who queries the progress of a migration.
     MigrationProgress,
     /// The operator, who changes functions. With `acts`, the response leads to the next command.
     /// `revision` was committed when the command was sent.
-    Functions { acts: bool, revision: u64 },
+    Functions {
+        acts: bool,
+        revision: u64,
+    },
     /// The operator.
     Operator,
 }
@@ -271,6 +294,7 @@ impl Machine {
             disk_shared_until: 0,
             has_installed_snapshot: false,
             clock_ahead: 0,
+            skipped: 0,
             drift: 0,
             drift_from: 0,
             corrupted: false,
@@ -290,7 +314,7 @@ impl Machine {
     /// Returns the time of its wall clock.
     pub(crate) fn wall_time(&self, now: u64) -> u64 {
         let drifted = (now - self.drift_from) as i64 * self.drift / 1_000_000;
-        (START as i64 + now as i64 + self.clock_ahead + drifted) as u64
+        ((START + now + self.skipped) as i64 + self.clock_ahead + drifted) as u64
     }
 
     /// Changes the speed of its wall clock, and keeps the time that it shows now.
@@ -338,7 +362,14 @@ impl Machine {
             replicas.iter().map(|running| running.replica.status().committed).collect();
         self.promises.resize_with(plan.partitions, Promises::default);
         let (build, format_max) = (self.build, self.format_max);
-        self.process = Some(Process { started: now, build, format_max, ticks: 0, replicas });
+        self.process = Some(Process {
+            started: now,
+            skipped: self.skipped,
+            build,
+            format_max,
+            ticks: 0,
+            replicas,
+        });
         Ok(())
     }
 
@@ -370,14 +401,14 @@ impl Machine {
         let config = self.replica_config(plan);
         let disk = self.disk_of(partition, plan)?;
         let Some(cluster) = &self.archive else {
-            return RunningReplica::open(&disk, service, config, plan.dispatcher);
+            return RunningReplica::open(&disk, service, config, (plan, partition));
         };
         let archive = cluster.config(partition);
         // After a failure, a node starts without a state from the archive.
         if let Ok(Some(_)) = fetch_missing_state(&archive, &disk, service, &config, &mut |_| {}) {
             cluster.store.count(ArchivePath::FetchedState);
         }
-        let mut running = RunningReplica::open(&disk, service, config, plan.dispatcher)?;
+        let mut running = RunningReplica::open(&disk, service, config, (plan, partition))?;
         running.replica.set_archive(archive);
         Ok(running)
     }
@@ -470,6 +501,18 @@ impl Machine {
         self.bootstrap = Bootstrap::Join;
     }
 
+    /// Replaces the whole machine by one with the newest build and the same keyring.
+    pub(crate) fn replace(&mut self) {
+        self.kill();
+        self.disk.erase();
+        let node =
+            NodeId(u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64()));
+        let new = Machine::new(self.random.next_u64(), 0, node, Bootstrap::Join);
+        let (keyring, incarnation, skipped) =
+            (self.keyring.clone(), self.incarnation, self.skipped);
+        *self = Machine { keyring, incarnation, skipped, ..new };
+    }
+
     /// Returns true if the power failed during the disk operations that were just executed.
     pub(crate) fn has_lost_power(&self) -> bool {
         self.power_fails_at.is_some_and(|at| self.disk.operations() > at)
@@ -486,9 +529,8 @@ impl Machine {
         now: u64,
         effects: &mut TurnEffects,
     ) -> Result<bool, Violation> {
-        let wall = Time(self.wall_time(now));
+        let clock = Clock { wall: Time(self.wall_time(now)), uptime: self.uptime(now) };
         let process = self.process.as_mut().expect("only a running process takes turns");
-        let clock = Clock { wall, uptime: now - process.started };
         let running = &mut process.replicas[partition];
         running.turn_scheduled = false;
         let peer_messages = running.inbox.iter().filter_map(|input| match input {
@@ -526,7 +568,9 @@ impl Machine {
 
     /// Returns the microseconds since the process started.
     pub(crate) fn uptime(&self, now: u64) -> u64 {
-        self.process.as_ref().map_or(0, |process| now - process.started)
+        self.process
+            .as_ref()
+            .map_or(0, |process| now - process.started + self.skipped - process.skipped)
     }
 
     /// Runs a job. Until `disk_shared_until`, a pending log frame is written between two disk

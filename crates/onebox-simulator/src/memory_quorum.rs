@@ -1,7 +1,7 @@
 //! Runs with a quorum in memory. All safety invariants apply, with any number of crashes.
 //!
 //! The cluster may stay unavailable in one case: without its rejoining replicas, a partition has no
-//! majority. The run then ends with a rehearsal of `cluster recover`.
+//! majority. The run then continues after `cluster recover`.
 
 use onebox_replica::peer::PeerBody;
 use onebox_replica::survivor::have_quorum;
@@ -9,11 +9,14 @@ use onebox_replica::{Durability, PeerId};
 use onebox_store::log::LogEntry;
 use onebox_store::{LogIndex, Term};
 
+use crate::disaster::Way;
 use crate::faults::{Fault, OF_STORE};
 use crate::invariants::Violation;
 use crate::machine::{Machine, ReplicaId};
 use crate::random::Random;
 use crate::simulation::{Phase, Simulation};
+use crate::tally::UNFINISHED;
+use crate::tenants::NewWorkload;
 use crate::trace::{Location, TraceEventKind};
 use crate::turn_effects::TurnEffects;
 
@@ -93,26 +96,32 @@ impl Simulation {
         Ok(())
     }
 
-    /// Ends the run if too few replicas can vote when the time limit for recovery is over.
-    pub(crate) fn end_if_majority_is_lost(&mut self) {
+    /// Recovers the cluster if too few replicas can vote when the time limit for recovery is over.
+    pub(crate) fn recover_if_majority_is_lost(&mut self, new_workload: &mut NewWorkload<'_>) {
         let since = match self.phase {
             Phase::Degraded { since }
             | Phase::Recovering { since }
             | Phase::CatchingUp { since } => since,
             Phase::Faults | Phase::Done => return,
         };
-        if self.now <= since + self.recovery_limit()
+        if self.plan.durability == Durability::Disk
+            || self.now <= since + self.recovery_limit()
             || !(0..self.partitions.len()).any(|partition| self.has_lost_majority(partition))
         {
             return;
         }
-        (self.phase, self.needs_recovery) = (Phase::Done, true);
+        self.needs_recovery = true;
         let note = TraceEventKind::Note("too few replicas can vote after unclean stops".to_owned());
         self.trace.add(self.now, Location::Cluster, note);
         self.rehearse_recovery_now(&mut Random::stream(self.options.seed, "recovery", self.now));
-        if self.verdict.is_none() {
-            self.check_whole_run();
+        self.end_all_faults();
+        if self.lose_cluster(Way::Survivors(self.machines.len()), new_workload) {
+            self.phase = Phase::Recovering { since: self.now };
+            return self.wake_gateways(self.now);
         }
+        (self.phase, self.is_unfinished) = (Phase::Done, true);
+        self.tally.skip("the completion of timers, deliveries and moves", UNFINISHED);
+        self.check_whole_run();
     }
 
     fn has_lost_majority(&self, partition: usize) -> bool {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::Input;
+use onebox_replica::entry::KIND_DATA;
 use onebox_replica::migration::{Added, Feeder, Listing, MigrationCommand, Verb};
 use onebox_service::attempt::Reply;
 use onebox_service::migration::progress::{Phase as TenantPhase, Stage};
@@ -13,6 +14,7 @@ use prost::Message;
 
 use crate::faults::Fault;
 use crate::machine::{PendingCaller, ReplicaId};
+use crate::partition::Partition;
 use crate::simulation::{Event, Phase, Simulation};
 use crate::trace::TraceEventKind;
 
@@ -52,8 +54,10 @@ impl Simulation {
             return self.violated(INVARIANT, problem.describe(self.service.schema()));
         }
         let mut commands = Vec::new();
+        self.listed.resize(self.partitions.len(), Vec::new());
+        self.listed[leader.partition].clone_from(&listing.tenants);
         if listing.partition.stage() == Stage::Running && migration.kind == Kind::Rebuild {
-            commands = self.replay_commands(leader.partition, &listing);
+            commands = self.replay_commands(leader.partition);
         }
         commands.extend(self.next_migration_command(&listing, migration));
         // The turn that has sent the reply is still being performed.
@@ -114,25 +118,35 @@ impl Simulation {
             Stage::Running if is_fast => Verb::Switch.into(),
             Stage::Running | Stage::Cancelling => start,
         };
-        Some(command)
+        let accepts_functions = !is_random || random.one_in(2);
+        Some(MigrationCommand { accepts_functions, ..command })
     }
 
     /// Runs a new feeder. During faults, it sends only its first commands, and some of them twice.
-    fn replay_commands(&mut self, partition: usize, listing: &Listing) -> Vec<MigrationCommand> {
+    fn replay_commands(&mut self, partition: usize) -> Vec<MigrationCommand> {
         let is_random = self.phase == Phase::Faults;
         let commands_max = if is_random { 1 + self.random.index(16) } else { 64 };
         let events_max = self.random.choose(&[8, 64, 64]);
-        let mut feeder = Feeder::new(std::slice::from_ref(&listing.tenants), events_max);
-        let (checker, mut commands) = (&self.partitions[partition].checker, Vec::new());
-        for data in checker.history.iter().flatten() {
+        let mut listed = self.listed.clone();
+        // Earlier events of the partition's tenants may be in the logs of the others.
+        let others = listed.iter_mut().enumerate().filter(|(number, _)| *number != partition);
+        others.flat_map(|(_, tenants)| tenants).for_each(|tenant| tenant.progress = None);
+        let (mut feeder, mut commands, mut entries) =
+            (Feeder::new(&listed, events_max), vec![], vec![]);
+        for Partition { checker, .. } in self.partitions.iter().filter(|_| !feeder.is_empty()) {
+            let log =
+                checker.log.iter().filter(|(it, _)| it.kind == KIND_DATA && !it.data.is_empty());
+            entries.extend(log.map(|(entry, at)| (*at, checker, &entry.data)));
+        }
+        entries.sort_by_key(|(at, ..)| *at);
+        for (_, checker, data) in entries {
             if feeder.is_empty() || commands.len() >= commands_max {
                 break;
             }
-            assert_eq!(
-                feeder.add_entry(0, &checker.keys, data),
-                Ok(Added::All),
-                "no event is missing"
-            );
+            // The listing of another partition may lack a former id of a tenant.
+            if feeder.add_entry(checker.partition as u32, &checker.keys, data) != Ok(Added::All) {
+                break;
+            }
             commands.extend(std::iter::from_fn(|| feeder.next_command()));
         }
         feeder.flush();

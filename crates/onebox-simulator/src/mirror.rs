@@ -1,248 +1,238 @@
-//! Simulates a SQL mirror, with crashes, lost replies, gaps and a second mirror.
-//!
-//! The simulation of moves provides the logs, with moves, erasures and upgrades. The logs of
-//! a second seed stand for a restored cluster. After each commit, the rows in the database must be
-//! those at its positions.
+//! A SQL mirror of the simulated cluster, with crashes, lost replies, gaps and a second mirror. After
+//! each commit, the rows in the database must be those at its positions.
 
-pub(crate) mod cluster;
 mod database;
-
-use std::sync::Arc;
+mod source;
 
 use onebox_replica::mirror::{self, Mirror, Stop};
-use onebox_replica::{Limits, ReplicaConfig};
-use onebox_service::{Fault, FaultKind, Time};
-use onebox_store::Disk;
-use onebox_store::memory::{CrashKind, MemoryDisk};
+use onebox_replica::{Bootstrap, Limits, ReplicaConfig};
+use onebox_service::{Fault, FaultKind, Time, buggify};
+use onebox_store::state::SnapshotSource;
+use onebox_store::{LogIndex, NodeId};
 
-use self::cluster::{Cluster, RecordedCluster};
 use self::database::Database;
-use crate::folder::FolderDisk;
-use crate::invariants::{FailedInvariant, Verdict, Violation};
-use crate::keyring::Keyring;
-use crate::moves::{self, Counts};
-use crate::panics::{InRun, catch};
+use self::source::{Cluster, Expected};
+use crate::capabilities::Capability;
+use crate::invariants::Violation;
+use crate::leaders::Leaders;
+use crate::machine::Machine;
 use crate::random::Random;
+use crate::reference::Reference;
+use crate::simulation::{Phase, Simulation};
+use crate::workload::TENANTS;
 
-/// The mirrors that run on the logs of one seed, one after the other.
-const ROUNDS: u64 = 4;
-/// The steps within which a mirror must be current, once the faults have ended.
-const RECOVERY_STEPS_MAX: usize = 2_000;
 const CATCHES_UP: &str = "a mirror catches up";
+/// The steps of a mirror at each check of the operator.
+const STEPS_MAX: usize = 8;
 
-/// The process of a mirror and its machine.
-struct Machine {
-    disk: MemoryDisk,
-    keyring: Keyring,
-    process: Option<Mirror>,
+/// The database, and the mirrors that write to it.
+pub(crate) struct Mirrors {
+    database: Database,
+    /// The last one has started last.
+    processes: Vec<Process>,
+    expected: Vec<Reference>,
+    snapshots: Vec<(Reference, Option<SnapshotSource>)>,
+    trimmed: Vec<LogIndex>,
+    /// A mirror has had a reason to copy a tenant again.
+    has_gaps: bool,
+    random: Random,
+}
+
+struct Process {
+    machine: Machine,
+    mirror: Option<Mirror>,
     last_fault: Option<Fault>,
 }
 
-struct World<'w> {
-    now: u64,
-    random: Random,
-    cluster: Cluster<'w>,
-    database: Database,
-    /// The last machine has the mirror that started last.
-    machines: Vec<Machine>,
-    counts: &'w mut Counts,
-}
-
-/// Executes a seed, and adds the paths that it has reached to `counts`.
-pub fn run(seed: u64, counts: &mut Counts) -> Verdict {
-    let logs = [seed, !seed].map(moves::committed_logs);
-    *counts.entry("seeds".to_owned()).or_default() += 1;
-    let (_in_run, mut at) = (InRun::begin(), 0);
-    let result = catch(|| {
-        let recorded = Vec::from_iter(logs.into_iter().map(RecordedCluster::new));
-        (0..ROUNDS).try_for_each(|round| {
-            let [first, second] = [round, round + 1].map(|it| &recorded[it as usize % 2]);
-            let mut world = World::new(Random::stream(seed, "mirror", round), first, counts);
-            world.run((round > 0).then_some(second)).inspect_err(|_| at = world.now)
-        })
-    });
-    match result.unwrap_or_else(|message| Err(("nothing panics", message))) {
-        Ok(()) => Verdict::Passed,
-        Err((invariant, message)) => Verdict::Violated(FailedInvariant { invariant, message, at }),
-    }
-}
-
-impl<'w> World<'w> {
-    fn new(mut random: Random, recorded: &'w RecordedCluster, counts: &'w mut Counts) -> Self {
-        let cluster = Cluster::new(recorded, &mut random);
-        let database = Database::new(Random::stream(random.next_u64(), "database", 0));
-        let machines = vec![Machine::new(&cluster)];
-        World { now: 0, random, cluster, database, machines, counts }
+impl Mirrors {
+    pub(crate) fn new(seed: u64) -> Mirrors {
+        let mut random = Random::stream(seed, "mirror", 0);
+        let (processes, expected, snapshots, trimmed) = Default::default();
+        let (database, has_gaps) =
+            (Database::new(Random::stream(seed, "database", 0)), random.one_in(2));
+        Mirrors { database, processes, expected, snapshots, trimmed, has_gaps, random }
     }
 
-    /// `restored` may take the place of the cluster. A run without it has no gap of any kind.
-    fn run(&mut self, mut restored: Option<&'w RecordedCluster>) -> Result<(), Violation> {
-        let has_gaps = restored.is_some();
-        while self.cluster.commit_entries(self.random.below(12)) {
-            self.inject_fault(has_gaps);
-            if let Some(restored) = restored.take_if(|_| self.random.one_in(100)) {
-                self.count("new timelines");
-                self.cluster = Cluster::new(restored, &mut self.random);
-                self.machines.drain(..self.machines.len() - 1);
-                self.machines[0].restart_with(self.cluster.keyring());
-            }
-            for machine in (0..self.machines.len()).rev() {
-                self.step(machine)?;
-            }
-        }
-        (self.cluster.has_faults, self.database.has_faults) = (false, false);
-        self.machines.drain(..self.machines.len() - 1);
-        self.machines[0].disk.restart_process();
-        for _ in 0..RECOVERY_STEPS_MAX {
-            self.step(0)?;
-            if self.database.is_at(&self.cluster) {
-                return self.finish(has_gaps);
-            }
-        }
-        let Machine { process, last_fault, .. } = &self.machines[0];
-        let lags = Vec::from_iter(process.iter().flat_map(Mirror::lags));
-        let positions = self.database.positions();
-        Err((CATCHES_UP, format!("it stays at {positions:?}; {lags:?}; last {last_fault:?}")))
+    /// Restarts the mirror for a restored cluster.
+    pub(crate) fn end_timeline(&mut self) {
+        self.processes.drain(..self.processes.len().saturating_sub(1));
+        self.processes.iter_mut().for_each(Process::lose_power);
+        (self.expected, self.snapshots, self.trimmed) = Default::default();
+        self.has_gaps = true;
     }
 
-    fn finish(&mut self, has_gaps: bool) -> Result<(), Violation> {
-        for (path, count) in std::mem::take(&mut self.database.counts) {
-            *self.counts.entry(path).or_default() += count;
+    fn tick(&mut self, simulation: &Simulation) -> Result<(), Violation> {
+        let partitions = simulation.partitions.len();
+        self.expected.resize_with(partitions, Default::default);
+        self.snapshots.resize_with(partitions, Default::default);
+        self.trimmed.resize(partitions, LogIndex(0));
+        self.database.has_faults =
+            simulation.phase == Phase::Faults && !simulation.options.is_without_faults();
+        if self.processes.is_empty() {
+            self.processes.push(Process::new(simulation, &mut self.random));
         }
-        match self.database.needless_copy.take().filter(|_| !has_gaps) {
+        if self.database.has_faults {
+            self.inject_fault(simulation);
+        } else {
+            self.processes.drain(..self.processes.len() - 1);
+        }
+        for number in (0..self.processes.len()).rev() {
+            for _ in 0..STEPS_MAX {
+                if !self.step(simulation, number)? {
+                    break;
+                }
+            }
+        }
+        match self.database.needless_copy.take().filter(|_| !self.has_gaps) {
             Some(name) => Err(("only a gap causes a copy", format!("{name} was copied"))),
             None => Ok(()),
         }
     }
 
-    fn inject_fault(&mut self, has_gaps: bool) {
-        let (last, seed) = (self.machines.len() - 1, self.random.next_u64());
-        let machine = &mut self.machines[last];
-        let fault = match self.random.below(if has_gaps { 100 } else { 40 }) {
+    fn inject_fault(&mut self, simulation: &Simulation) {
+        let (last, random) = (self.processes.len() - 1, &mut self.random);
+        let process = &mut self.processes[last];
+        let fault = match random.below(if self.has_gaps { 100 } else { 40 }) {
             0 => {
-                machine.crash(CrashKind::KeepAll, seed);
-                "kills"
+                process.lose_power();
+                "crashes"
             }
             1 => {
-                machine.disk.fail_after(self.random.below(20));
-                "power losses"
-            }
-            2 | 3 => {
-                self.cluster.disconnect(self.random.below(40));
-                "partitions without a leader"
+                process.machine.lose_power_after(random.below(20));
+                "power losses at work"
             }
             40 => {
-                *machine = Machine::new(&self.cluster);
+                *process = Process::new(simulation, random);
                 "lost directories"
             }
             41 => {
-                self.cluster.trim();
+                let partition = random.index(self.trimmed.len());
+                self.trimmed[partition] = simulation.partitions[partition].checker.entries.last();
                 "trimmed logs"
             }
             42 => {
                 self.database.restore_backup();
                 "restored databases"
             }
-            43 if last == 0 && machine.process.is_some() => {
-                self.machines.push(Machine::new(&self.cluster));
+            43 if last == 0 && process.mirror.is_some() => {
+                self.processes.push(Process::new(simulation, random));
                 "second mirrors"
             }
             _ => return,
         };
-        self.count(fault);
+        simulation.tally.reach(&format!("mirror: {fault}"));
     }
 
-    fn step(&mut self, number: usize) -> Result<(), Violation> {
-        self.now += self.random.below(200_000);
-        let (is_last, seed) = (number + 1 == self.machines.len(), self.random.next_u64());
-        let machine = &mut self.machines[number];
-        let stepped = machine.start(&self.cluster, &mut self.random).and_then(|mirror| {
-            mirror.step(Time(self.now), (&mut self.cluster, &mut self.database), &mut |_| {})
-        });
-        self.database.check(&self.cluster)?;
+    /// Returns true if more work is waiting.
+    fn step(&mut self, simulation: &Simulation, number: usize) -> Result<bool, Violation> {
+        let Mirrors { database, processes, snapshots, trimmed, has_gaps, random, .. } = self;
+        let leaders = Leaders {
+            simulation,
+            random: Random::stream(random.next_u64(), "", 0),
+            are_lost: false,
+        };
+        let (cluster, process) =
+            (&mut Cluster { leaders, snapshots, trimmed, has_gaps }, &mut processes[number]);
+        let stepped = process
+            .start(simulation, random)
+            .map_err(Stop::Fault)
+            .and_then(|mirror| mirror.step(Time(simulation.now), (cluster, database), &mut |_| {}));
+        if database.has_unchecked_commit() {
+            let expected = database.positions().values().zip(&mut self.expected).enumerate();
+            let expected = Vec::from_iter(expected.map(|(partition, (position, reference))| {
+                Expected::of(
+                    simulation,
+                    partition,
+                    reference.at(simulation, partition, position.entry),
+                )
+            }));
+            database.check(&expected)?;
+            simulation.tally.meet(Capability::Mirror);
+        }
+        database
+            .paths
+            .drain(..)
+            .for_each(|path| simulation.tally.reach(&format!("mirror: {path}")));
         match stepped {
-            Ok(_) => {}
-            Err(Stop::Replaced) => {
-                self.count("replaced mirrors");
-                self.machines[number].crash(CrashKind::KeepAll, seed);
-                self.machines.drain(..usize::from(!is_last));
-            }
+            Ok(has_work) => return Ok(has_work),
             Err(Stop::Fault(fault)) if fault.kind == FaultKind::Version => {
                 return Err((CATCHES_UP, fault.to_string()));
             }
-            Err(Stop::Fault(fault)) => {
-                self.machines[number].last_fault = Some(fault);
-                self.machines[number].crash(CrashKind::Random, seed);
+            Err(Stop::Fault(fault)) => process.last_fault = Some(fault),
+            Err(Stop::Replaced) if number + 1 < processes.len() => {
+                simulation.tally.reach("mirror: replaced mirrors");
+                processes.remove(number);
+                return Ok(false);
             }
+            Err(Stop::Replaced) => {}
         }
-        Ok(())
-    }
-
-    fn count(&mut self, path: &str) {
-        *self.counts.entry(path.to_owned()).or_default() += 1;
+        processes[number].lose_power();
+        Ok(false)
     }
 }
 
-impl Machine {
-    fn new(cluster: &Cluster<'_>) -> Machine {
-        Machine {
-            disk: MemoryDisk::new(),
-            keyring: cluster.keyring(),
-            process: None,
-            last_fault: None,
-        }
+impl Process {
+    fn new(simulation: &Simulation, random: &mut Random) -> Process {
+        let mut machine = Machine::new(random.next_u64(), 0, NodeId(3), Bootstrap::Single);
+        machine.keyring = simulation.erasures.keyring.original();
+        Process { machine, mirror: None, last_fault: None }
     }
 
-    fn crash(&mut self, kind: CrashKind, seed: u64) {
-        let image = self.disk.crash_image(seed, kind);
+    fn lose_power(&mut self) {
         // The destructors of a killed process must not write.
-        self.disk.fail_after(0);
-        self.process = None;
-        self.disk = image;
+        self.machine.disk.fail_after(0);
+        self.mirror = None;
+        self.machine.lose_power();
     }
 
-    /// Keeps the directory, unless it needs another keyring.
-    fn restart_with(&mut self, keyring: Keyring) {
-        self.crash(CrashKind::KeepAll, 0);
-        if keyring.keys(0).id() != self.keyring.keys(0).id() {
-            self.disk = MemoryDisk::new();
-        }
-        self.keyring = keyring;
-    }
-
-    /// Starts a process, unless one is running.
-    fn start(&mut self, cluster: &Cluster<'_>, random: &mut Random) -> Result<&mut Mirror, Stop> {
-        let mirror = match self.process.take() {
-            Some(mirror) => mirror,
-            None => {
-                let mut mirror = Mirror::new(cluster.service());
-                let local = self.local_cluster(cluster, random);
-                local.and_then(|local| mirror.follow(&local)).map_err(Stop::Fault)?;
-                mirror
-            }
-        };
-        Ok(self.process.insert(mirror))
-    }
-
-    fn local_cluster(
-        &self,
-        cluster: &Cluster<'_>,
+    /// Starts a mirror, unless one is running.
+    fn start(
+        &mut self,
+        simulation: &Simulation,
         random: &mut Random,
-    ) -> Result<mirror::Cluster, Fault> {
-        let disk = |partition| {
-            let (disk, folder) = (Arc::new(self.disk.clone()), format!("{partition}/"));
-            let disk = FolderDisk::new(disk, folder, self.keyring.clone(), partition)?;
-            Ok(Arc::new(disk) as Arc<dyn Disk>)
-        };
-        let config = cluster.config();
-        let log_replay_bytes_max = random.choose(&[2_000, 20_000, u64::MAX]);
-        let dirty_bytes_max = if log_replay_bytes_max == 20_000 { 4_000 } else { usize::MAX };
+    ) -> Result<&mut Mirror, Fault> {
+        if let Some(mirror) = self.mirror.take() {
+            return Ok(self.mirror.insert(mirror));
+        }
+        let Simulation { plan, timeline, tenants, service, .. } = simulation;
+        let config = self.machine.replica_config(plan);
+        let log_replay_bytes_max = random.choose(&[20_000, 200_000, u64::MAX]);
+        let dirty_bytes_max = if log_replay_bytes_max == 200_000 { 20_000 } else { usize::MAX };
         let limits = Limits { log_replay_bytes_max, dirty_bytes_max, ..config.limits };
-        Ok(mirror::Cluster {
-            timeline: cluster.timeline(),
-            default_partition: 0,
-            disks: (0..cluster.partitions()).map(disk).collect::<Result<_, _>>()?,
+        let disks = (0..plan.partitions).map(|partition| self.machine.disk_of(partition, plan));
+        let mut mirror = Mirror::new(service.clone());
+        mirror.follow(&mirror::Cluster {
+            timeline: *timeline,
+            default_partition: tenants.home_of(TENANTS[0]) as u32,
+            disks: disks.collect::<Result<_, _>>()?,
             config: ReplicaConfig { limits, ..config },
-        })
+        })?;
+        Ok(self.mirror.insert(mirror))
+    }
+}
+
+impl Simulation {
+    pub(crate) fn tick_mirrors(&mut self) {
+        let Some(mut mirrors) = self.mirrors.take() else { return };
+        let checked = buggify::without(|| mirrors.tick(self));
+        self.mirrors = Some(mirrors);
+        self.require(checked);
+    }
+
+    pub(crate) fn check_mirrors(&self) -> Result<(), Violation> {
+        let Some(Mirrors { database, processes, .. }) = &self.mirrors else { return Ok(()) };
+        let positions = database.positions();
+        let has_reached = |(number, partition): (u32, &crate::partition::Partition)| {
+            positions
+                .get(&number)
+                .is_some_and(|it| it.timeline == self.timeline && it.entry >= partition.goal)
+        };
+        if (0..).zip(&self.partitions).all(has_reached) {
+            return Ok(());
+        }
+        let lags =
+            Vec::from_iter(processes.iter().flat_map(|it| &it.mirror).flat_map(Mirror::lags));
+        let fault = processes.last().map(|process| &process.last_fault);
+        Err((CATCHES_UP, format!("it stays at {positions:?}; {lags:?}; last {fault:?}")))
     }
 }

@@ -1,281 +1,175 @@
-//! Simulates a tenant of the register service that moves between the partitions of three machines.
-//!
-//! The main simulation ties each tenant to a partition. This one uses the same machines, network,
-//! settings and invariants, and follows one tenant through the logs of all partitions.
+//! Moves tenants between partitions: the operator starts and cancels moves, and each leader runs the
+//! mover of a node. Some commands of movers arrive a second time, seconds late.
 
-mod checks;
-mod cuts;
-mod machines;
-mod traffic;
+use std::ops::ControlFlow;
 
-use std::collections::BTreeMap;
-
-use onebox_replica::erasure::{self, ErasureCommand};
-use onebox_replica::tenant_move::{MoveCommand, Step};
-use onebox_replica::{Bootstrap, Input, Limits, PeerId, ReplicaConfig, Token};
+use onebox_replica::Input;
+use onebox_replica::tenant_move::mover::{COMMAND_TIME_MAX, MoverStep};
+use onebox_replica::tenant_move::{MoveCommand, Step, is_moving};
 use onebox_service::attempt::Reply;
-use onebox_store::NodeId;
-use onebox_store::log::LogEntry;
+use onebox_service::{Code, Keyspace, Outcome, keyspace};
 use prost::Message;
 
-use self::checks::History;
-use self::traffic::Gateway;
-use crate::invariants::{FailedInvariant, Verdict, Violation};
-use crate::keyring::Keyring;
-use crate::machine::{Build, Machine, ReplicaId};
-use crate::network::{Disturbance, Network};
-use crate::panics::{InRun, catch};
-use crate::plan::{Options, Plan};
-use crate::random::Random;
-use crate::register::RegisterWorkload;
-use crate::workload::TENANTS;
+use crate::capabilities::Capability;
+use crate::faults::Fault;
+use crate::invariants::Violation;
+use crate::machine::{PendingCaller, ReplicaId};
+use crate::simulation::{Event, Packet, Phase, Simulation};
+use crate::tenants::{OTHER, Role};
 
-const SECOND: u64 = 1_000_000;
-/// The time at which faults, requests and new moves end.
-const FAULTS_UNTIL: u64 = 12 * SECOND;
-/// The time within which the cluster must then finish all work.
-const RECOVERY_MAX: u64 = 60 * SECOND;
-const MACHINES: usize = 3;
-const GATEWAYS: usize = 2;
-/// The tenant that moves. Its home is partition 0, where it exchanges messages with `default`.
-const TENANT: &str = TENANTS[1];
+const MOVES_END: &str = "moves end, and leave one copy";
+/// Microseconds by which the repetition of a command is late at most.
+const DELAY_MAX: u64 = 2_000_000;
+/// The first platform rows of a tenant that must leave with it. Retained responses come before them,
+/// and expire later.
+const IDEMPOTENCY_KEYS: u32 = 3;
 
-/// The number of times that runs have reached each path.
-pub type Counts = BTreeMap<String, u64>;
-
-/// The code that runs when a result arrives.
-type Then<T> = Box<dyn FnOnce(&mut World, T)>;
-
-struct World {
-    now: u64,
-    plan: Plan,
-    random: Random,
-    /// By time and number.
-    events: BTreeMap<(u64, u64), Then<()>>,
-    last_number: u64,
-    network: Network,
-    machines: Vec<Machine>,
-    callers: BTreeMap<Token, Then<Reply>>,
-    /// The time at which the mover of each machine and partition begins again.
-    movers: BTreeMap<(usize, usize), u64>,
-    gateways: Vec<Gateway>,
-    workload: RegisterWorkload,
-    history: History,
-    /// The run ends with an erasure of the tenant, which races with its last moves.
-    erases: bool,
-    counts: Counts,
-    violation: Option<Violation>,
+/// A mover that waits for a response. It has stopped waiting if its replica has another deadline.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Mover {
+    replica: ReplicaId,
+    deadline: u64,
 }
 
-/// Executes a seed, and adds the paths that it has reached to `counts`.
-pub fn run(seed: u64, counts: &mut Counts) -> Verdict {
-    let (_in_run, mut world) = (InRun::begin(), World::new(seed));
-    world.counts = std::mem::take(counts);
-    let result = catch(|| world.run()).unwrap_or_else(|message| Err(("nothing panics", message)));
-    world.machines.iter_mut().for_each(Machine::kill);
-    *counts = std::mem::take(&mut world.counts);
-    let (at, logs) = (world.now, world.into_logs(seed));
-    let check_cuts = || cuts::check(&logs, counts);
-    let result = result.and_then(|()| {
-        catch(check_cuts).unwrap_or_else(|message| Err(("nothing panics", message)))
-    });
-    match result {
-        Ok(()) => Verdict::Passed,
-        Err((invariant, message)) => Verdict::Violated(FailedInvariant { invariant, message, at }),
-    }
-}
-
-/// The result of a run, for the checks of cuts and the simulation of a mirror.
-pub(crate) struct CommittedLogs {
-    pub(crate) seed: u64,
-    pub(crate) partitions: usize,
-    pub(crate) keyring: Keyring,
-    pub(crate) config: ReplicaConfig,
-    /// The entries with requests and their partitions, in the order of their commits.
-    pub(crate) entries: Vec<(usize, LogEntry)>,
-}
-
-/// Executes a seed, and returns its logs. [`run`] reports the failures of the seed.
-pub(crate) fn committed_logs(seed: u64) -> CommittedLogs {
-    let (_in_run, mut world) = (InRun::begin(), World::new(seed));
-    let _ = catch(|| world.run());
-    world.machines.iter_mut().for_each(Machine::kill);
-    world.into_logs(seed)
-}
-
-impl World {
-    fn new(seed: u64) -> World {
-        let mut random = Random::stream(seed, "moves", 0);
-        let (machines, partitions) = (Some(MACHINES), Some(random.choose(&[2, 2, 3])));
-        let options = Options { machines, partitions, ..Options::of_seed(seed) };
-        let mut plan = Plan::draw(&options, true);
-        // Few ids suffice, because the ids that moves leave behind do not count.
-        plan.limits.tenants_max = 4;
-        // The check of repeated writes requires that no idempotency key expires.
-        plan.limits.idempotency_retention = Limits::default().idempotency_retention;
-        let keyring = Keyring::create(plan.is_encrypted);
-        let nodes = (1..=MACHINES as u128).map(NodeId);
-        let voters = Bootstrap::Voters(nodes.clone().map(PeerId::of).collect());
-        let machine = |(number, node)| Machine {
-            build: if plan.upgrades { Build::Old } else { Build::New },
-            clock_ahead: random.below(SECOND / 5) as i64,
-            keyring: keyring.original(),
-            ..Machine::new(seed, number, node, voters.clone())
-        };
-        World {
-            now: 0,
-            events: BTreeMap::new(),
-            last_number: 0,
-            network: Network::new(seed, MACHINES + GATEWAYS, plan.link_delay),
-            machines: nodes.enumerate().map(machine).collect(),
-            callers: BTreeMap::new(),
-            movers: BTreeMap::new(),
-            gateways: (0..GATEWAYS).map(|_| Gateway::new(plan.partitions)).collect(),
-            workload: RegisterWorkload::default(),
-            history: History::new(keyring.original()),
-            erases: random.one_in(5),
-            counts: Counts::new(),
-            violation: None,
-            plan,
-            random,
-        }
-    }
-
-    fn run(&mut self) -> Result<(), Violation> {
-        self.count("seeds");
-        (0..MACHINES).for_each(|machine| self.start(machine));
-        self.tick_gateways();
-        self.create_tenant();
-        self.repeat(SECOND / 50, World::send_request);
-        self.repeat(SECOND / 4, World::operate);
-        self.repeat(3 * SECOND, World::inject_fault);
-        if self.erases {
-            self.count("erasures");
-            for partition in 0..self.plan.partitions {
-                let at = FAULTS_UNTIL - self.random.below(2 * SECOND);
-                self.after(at, move |world| world.erase(partition));
-            }
-        }
-        // The last delayed commands arrive before the first check.
-        let mut until = FAULTS_UNTIL + 2 * SECOND;
-        loop {
-            while let Some(event) = self.events.first_entry().filter(|it| it.key().0 <= until) {
-                self.now = event.key().0;
-                event.remove()(self, ());
-                self.violation.take().map_or(Ok(()), Err)?;
-            }
-            match self.check_end() {
-                Err(_) if until < FAULTS_UNTIL + RECOVERY_MAX => until += SECOND,
-                result => return result.and_then(|()| self.check_responses()),
-            }
-        }
-    }
-
-    fn into_logs(mut self, seed: u64) -> CommittedLogs {
-        let (keyring, config) =
-            (Keyring::create(self.plan.is_encrypted), self.machines[0].replica_config(&self.plan));
-        let (partitions, entries) = (self.plan.partitions, self.history.entries);
-        CommittedLogs { seed, partitions, keyring, config, entries }
-    }
-
-    fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
-    }
-
-    fn after(&mut self, delay: u64, event: impl FnOnce(&mut World) + 'static) {
-        let key = (self.now + delay, self.next_number());
-        self.events.insert(key, Box::new(|world, ()| event(world)));
-    }
-
-    /// Runs `action` at random intervals until the faults end.
-    fn repeat(&mut self, interval_max: u64, action: fn(&mut World)) {
-        let delay = self.random.between(1, interval_max);
-        if self.now + delay < FAULTS_UNTIL {
-            self.after(delay, move |world| {
-                action(world);
-                world.repeat(interval_max, action);
-            });
-        }
-    }
-
-    fn count(&mut self, path: &str) {
-        *self.counts.entry(path.to_owned()).or_default() += 1;
-    }
-
-    /// Starts or cancels a move, or activates a version in one partition.
-    fn operate(&mut self) {
-        let [from, to] = [(); 2].map(|()| self.random.index(self.plan.partitions));
-        let Some(leader) = self.leader(from) else { return };
-        let step = match self.random.below(8) {
-            0 => return self.request(MACHINES, leader, Input::ActivateVersion, |_, _| {}),
-            1 | 2 => Step::Cancel,
-            _ => Step::Start,
-        };
-        let command = Box::new(MoveCommand::of_operator(step, TENANT, (from as u32, to as u32)));
-        self.request(MACHINES, leader, |token| Input::Move(token, command), |_, _| {});
-    }
-
-    /// Repeats the command that erases the tenant in a partition until it is committed.
-    fn erase(&mut self, partition: usize) {
-        let view = self.machines[0].running(partition).map(|running| running.replica.view());
-        if view.is_some_and(|view| matches!(erasure::refusal(view, TENANT), Ok(Some(_)))) {
+impl Simulation {
+    /// Sometimes starts or cancels a move.
+    pub(crate) fn operate_moves(&mut self) {
+        if !self.plan.has(Capability::Moves) || self.phase != Phase::Faults || self.random.one_in(2)
+        {
             return;
         }
-        self.after(SECOND / 4, move |world| world.erase(partition));
-        let Some(leader) = self.leader(partition) else { return };
-        let command = ErasureCommand { tenant: TENANT.to_owned(), begins: true };
-        self.request(MACHINES, leader, |token| Input::Erasure(token, command), |_, _| {});
+        let drawn = self.tenants.draw(&mut self.random);
+        let is_resident = self.tenants.all[drawn].role == Role::Resident;
+        let tenant = &self.tenants.all[if is_resident { OTHER } else { drawn }];
+        let Some((from, _)) = tenant.history.served else { return };
+        let to = self.random.index(self.partitions.len());
+        let step = if self.random.one_in(5) { Step::Cancel } else { Step::Start };
+        let command = MoveCommand::of_operator(step, &tenant.name, (from as u32, to as u32));
+        if let Some(leader) = self.leader(from) {
+            self.admin_request(leader, |token| Input::Move(token, Box::new(command)));
+        }
     }
 
-    /// Relays a command and all that follow it, as the mover of a node does.
-    fn relay(&mut self, mover: ReplicaId, command: MoveCommand) {
-        let Some(partition) = command.recipient() else {
-            return match (&command.state.name[..], &command.state.error[..]) {
-                ("", _) => self.count("commands ignored as late"),
-                (_, "") => self.count("moves"),
-                (_, error) => self.count(&format!("cancelled: {error}")),
-            };
+    /// Lets the mover of a leader search for work, unless it waits.
+    pub(crate) fn poll_mover(&mut self, replica: ReplicaId) {
+        let running = self.machines[replica.machine].running(replica.partition);
+        let running =
+            running.filter(|it| it.mover_due <= self.now && it.replica.status().is_leader);
+        if let Some(Ok(step)) = running.map(|it| MoverStep::search(it.replica.view())) {
+            self.take_mover_step(replica, step);
+        }
+    }
+
+    fn take_mover_step(&mut self, replica: ReplicaId, step: MoverStep) {
+        let Some(running) = self.machines[replica.machine].running_mut(replica.partition) else {
+            return;
         };
-        let Some(leader) = self.leader(partition as usize) else { return };
-        self.movers.insert((mover.machine, mover.partition), self.now + SECOND / 5);
-        if self.now < FAULTS_UNTIL && self.random.one_in(16) {
-            let (delay, late) = (self.random.below(2 * SECOND), command.clone());
-            self.after(delay, move |world| world.relay(mover, late));
-        }
-        // Random times rarely hit the few milliseconds around a switch.
-        if self.now < FAULTS_UNTIL && command.step() == Step::Activate && self.random.one_in(8) {
-            let delay = self.random.below(2 * self.plan.sync_delay.1);
-            self.after(delay, World::inject_fault);
-        }
-        let incarnation = self.machines[mover.machine].incarnation;
-        let input = |token| Input::Move(token, Box::new(command));
-        self.request(mover.machine, leader, input, move |world, reply| {
-            if let Reply::Done { response, .. } = reply
-                && world.machines[mover.machine].incarnation == incarnation
-            {
-                world.relay(mover, MoveCommand::decode(&response[..]).expect("it is a command"));
+        match step {
+            MoverStep::Wait(micros, result) => {
+                running.mover_due = self.now + micros;
+                match result {
+                    Some(Ok(end)) if end.error.is_empty() => {
+                        self.tally.meet(Capability::Moves);
+                        self.tally.reach("moves: finished");
+                    }
+                    Some(Ok(end)) => self.tally.reach(&format!("moves: cancelled: {}", end.error)),
+                    Some(Err(_)) | None => {}
+                }
             }
-        });
+            MoverStep::Send(partition, command) => {
+                running.mover_due = self.now + COMMAND_TIME_MAX;
+                let mover = Mover { replica, deadline: running.mover_due };
+                match self.leader(partition as usize) {
+                    Some(leader) => self.send_move_command(mover, leader, *command),
+                    None => self.continue_move(mover, Err(Code::Unavailable.into())),
+                }
+            }
+        }
     }
 
-    fn inject_fault(&mut self) {
-        let (machine, duration) = (self.random.index(MACHINES), self.random.below(3 * SECOND / 2));
-        let none = Disturbance::default();
-        let disturbance = match self.random.below(7) {
-            0 | 1 => return self.crash(machine, Machine::kill, duration / 2),
-            2 => return self.crash(machine, Machine::lose_power, duration / 2),
-            3 => return (0..MACHINES).for_each(|it| self.crash(it, Machine::lose_power, 1)),
-            4 => Disturbance { cut: true, ..none },
-            5 => Disturbance { lost: 200, ..none },
-            _ => Disturbance { delay: 2 * SECOND, ..none },
-        };
-        self.count("faults of the network");
-        let (fault, endpoint) = (self.next_number() as usize, self.random.index(MACHINES + 1));
-        for other in (0..MACHINES + GATEWAYS).filter(|other| *other != endpoint) {
-            self.network.disturb(endpoint, other, fault, disturbance);
-            self.network.disturb(other, endpoint, fault, disturbance);
+    fn send_move_command(&mut self, mover: Mover, to: ReplicaId, command: MoveCommand) {
+        // Random times rarely hit the few milliseconds around a switch.
+        if command.step() == Step::Activate
+            && self.injects(Fault::PowerLoss)
+            && self.random.one_in(16)
+        {
+            let machine = self.random.choose(&[mover.replica.machine, to.machine]);
+            let when = self.now + self.random.below(2 * self.plan.sync_delay.1);
+            self.at(when, Event::PowerLoss(machine, self.machines[machine].incarnation));
         }
-        self.after(duration, move |world| world.network.end_fault(world.now, fault));
+        let (from, packet) =
+            (mover.replica.machine, Packet::Move(to.partition, Box::new((mover, command))));
+        if self.fails_one_in(16) {
+            let (when, packet) = (self.now + self.random.below(DELAY_MAX), packet.clone());
+            self.at(when, Event::Deliver { from, to: to.machine, packet });
+        }
+        self.send_within_cluster(from, to.machine, packet);
+    }
+
+    fn send_within_cluster(&mut self, from: usize, to: usize, packet: Packet) {
+        match from == to {
+            true => self.at(self.now + 1, Event::Deliver { from, to, packet }),
+            false => self.send(from, to, packet),
+        }
+    }
+
+    pub(crate) fn receive_move_command(
+        &mut self,
+        to: ReplicaId,
+        mover: Mover,
+        command: MoveCommand,
+    ) {
+        if let Some(token) = self.register(to, PendingCaller::Mover(mover)) {
+            self.give(to, Input::Move(token, Box::new(command)));
+        }
+    }
+
+    pub(crate) fn reply_to_mover(&mut self, from: usize, mover: Mover, reply: Reply) {
+        let response = match reply {
+            Reply::Done { response, .. } => {
+                Ok(MoveCommand::decode(&response[..]).expect("it is valid"))
+            }
+            Reply::Refused(refusal) => Err(refusal),
+            _ => Err(Code::Unavailable.into()),
+        };
+        let packet = Packet::MoveReply(Box::new((mover, response)));
+        self.send_within_cluster(from, mover.replica.machine, packet);
+    }
+
+    pub(crate) fn continue_move(&mut self, mover: Mover, response: Outcome<MoveCommand>) {
+        let running = self.machines[mover.replica.machine].running(mover.replica.partition);
+        if running.is_some_and(|running| running.mover_due == mover.deadline) {
+            self.take_mover_step(mover.replica, MoverStep::after(response));
+        }
+    }
+
+    /// Checks that exactly one id serves each tenant, and that its other ids have no rows.
+    pub(crate) fn check_moves_ended(&self) -> Result<(), Violation> {
+        for tenant in self.tenants.all.iter().filter(|tenant| tenant.history.ids.len() > 1) {
+            let (name, history) = (&tenant.name, &tenant.history);
+            for &(partition, id) in &history.ids {
+                let Some(running) = self.machines[0].running(partition) else { continue };
+                let (view, mut has_rows) = (running.replica.view(), false);
+                let end = keyspace::key(id, u32::MAX, 0, &());
+                let _ =
+                    view.scan(&keyspace::key(id, 0, IDEMPOTENCY_KEYS, &()), &end, &mut |_, _| {
+                        has_rows = true;
+                        ControlFlow::Break(())
+                    });
+                let serves = history.served == Some((partition, id));
+                if is_moving(view, name) != Ok(false)
+                    || (history.served.is_none() && !tenant.is_doomed)
+                    || (has_rows && !serves)
+                    || serves != (onebox_replica::tenant(view, name) == Ok(Some(id)))
+                {
+                    let served = history.served;
+                    let what = format!(
+                        "partition {partition} has {id} of {name}, which {served:?} serves; rows: {has_rows}"
+                    );
+                    return Err((MOVES_END, what));
+                }
+            }
+        }
+        Ok(())
     }
 }

@@ -3,13 +3,19 @@
 
 use std::collections::BTreeMap;
 
+use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Input, MembershipChange, PeerId};
+use onebox_service::buggify;
 use onebox_service::usage::{Quota, QuotaChange};
 
+use crate::capabilities::Capability;
 use crate::faults::Fault;
+use crate::invariants::seconds;
 use crate::machine::{Build, Machine, ReplicaId};
 use crate::simulation::{Event, Phase, Simulation};
-use crate::trace::TraceEventKind;
+use crate::tally::WRONG_HASHES;
+use crate::tenants::{NewWorkload, OTHER};
+use crate::trace::{Location, TraceEventKind};
 use crate::workload::TENANTS;
 
 /// Microseconds after the start of a node until all peers have received the version of its build.
@@ -18,9 +24,11 @@ pub(crate) const BUILD_KNOWN: u64 = 3_000_000;
 pub(crate) const OPERATOR_INTERVAL: u64 = 250_000;
 
 impl Simulation {
-    pub(crate) fn run_operator(&mut self) {
+    pub(crate) fn run_operator(&mut self, new_workload: &mut NewWorkload<'_>) {
         self.at(self.now + OPERATOR_INTERVAL, Event::Operator);
         self.rehearse_recovery();
+        self.operate_disaster(new_workload);
+        self.skip_days();
         self.continue_upgrade();
         self.upgrade_release();
         for partition in 0..self.partitions.len() {
@@ -28,22 +36,42 @@ impl Simulation {
             self.operate_format(partition);
             self.move_subscriber(partition);
             self.operate_functions(partition);
-            if !self.partitions[partition].has_second_tenant {
-                self.create_tenant(partition);
-            } else {
-                self.add_followed_events(partition);
-                self.operate_webhook(partition);
-                self.change_quota(partition);
-                self.operate_erasures(partition);
-            }
         }
+        self.operate_tenants(new_workload);
+        self.add_followed_events();
+        self.operate_webhooks();
+        self.return_messages();
+        self.change_quota();
+        self.operate_erasures();
+        self.operate_moves();
+        self.operate_backup();
+        if buggify::happened(LEADER_MEMORY_FAILS)
+            && (self.mirrors.is_some() || self.second_site.is_some())
+        {
+            (self.mirrors, self.second_site) = (None, None);
+            self.tally.skip("the mirror and the second site", WRONG_HASHES);
+        }
+        self.tick_mirrors();
+        self.tick_second_site();
+        self.tick_second_service();
     }
 
-    /// In one run of four, sometimes gives the second tenant a tight quota, or removes the quota.
-    fn change_quota(&mut self, partition: usize) {
-        if self.options.seed.is_multiple_of(4)
+    /// Advances all clocks at the planned time, as if the whole world had been suspended.
+    fn skip_days(&mut self) {
+        let Some((_, micros)) = self.plan.skip.take_if(|(at, _)| *at <= self.now) else { return };
+        let second = self.second_service.iter_mut().map(|second| &mut second.replica.machine);
+        self.machines.iter_mut().chain(second).for_each(|machine| machine.skipped = micros);
+        self.gateways.iter_mut().for_each(|gateway| gateway.skipped = micros);
+        self.tally.meet(Capability::SkippedDays);
+        let note = TraceEventKind::Note(format!("all clocks skip {}", seconds(micros)));
+        self.trace.add(self.now, Location::Cluster, note);
+    }
+
+    /// Sometimes gives the second tenant a tight quota, or removes the quota.
+    fn change_quota(&mut self) {
+        if self.plan.has(Capability::Quotas)
             && self.phase == Phase::Faults
-            && !self.options.is_without_faults()
+            && let Some((partition, _)) = self.tenants.all[OTHER].history.served
             && let Some(leader) = self.leader(partition)
             && self.random.one_in(8)
         {
@@ -55,7 +83,9 @@ impl Simulation {
                 subscriptions: None,
                 messages: limit(8),
             };
-            let change = QuotaChange { tenant: Some(TENANTS[1].to_owned()), quota, reset: true };
+            let change =
+                QuotaChange { tenant: Some(TENANTS[OTHER].to_owned()), quota, reset: true };
+            self.tally.meet(Capability::Quotas);
             self.admin_request(leader, |token| Input::ChangeQuota(token, Box::new(change)));
         }
     }

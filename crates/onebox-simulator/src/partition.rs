@@ -1,12 +1,8 @@
-//! One partition of the simulated cluster: its members, the operations of its clients, and the
-//! checker of its invariants.
-//!
-//! Partitions share machines (disk, clock, power, links) and nothing else.
-
-use std::collections::BTreeSet;
+//! One partition of the simulated cluster: its members, and the checker of its invariants.
 
 use onebox_replica::Membership;
 use onebox_service::execute::{self, Context};
+use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Budget, Failure, Reader, TenantId};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
@@ -14,27 +10,20 @@ use onebox_store::state::View;
 
 use crate::checker::Checker;
 use crate::invariants::archive_has_committed_entries::ArchivedEntries;
-use crate::invariants::messages_execute_once::ForeignReceipts;
-use crate::invariants::{Violation, bytes_are_counted};
-use crate::workload::{Operation, TENANTS, Workload};
+use crate::invariants::{Violation, bytes_are_counted, index_entries_have_rows};
+use crate::simulation::Simulation;
+use crate::tenants::Tenant;
+
+/// The tenants that the check of a state during a run selects, on average.
+const SAMPLED_TENANTS: u64 = 4;
 
 pub(crate) struct Partition {
     /// The latest membership, and the index of its entry.
     pub(crate) members: (LogIndex, Membership),
-    /// The workload of each tenant.
-    pub(crate) workloads: Vec<Box<dyn Workload>>,
-    /// True once the second tenant exists.
-    pub(crate) has_second_tenant: bool,
-    /// The number of idempotency keys that each tenant has used. Tenants use the same keys.
-    pub(crate) keys_used: [u64; TENANTS.len()],
-    pub(crate) operations: Vec<Operation>,
-    /// Operations that were repeated before they had a result, by their position.
-    pub(crate) given_up: BTreeSet<usize>,
     pub(crate) checker: Checker,
     pub(crate) archived: ArchivedEntries,
-    /// The entry that the archive must reach after the last fault.
-    pub(crate) archive_goal: LogIndex,
-    pub(crate) foreign_receipts: ForeignReceipts,
+    /// The entry that the archive, the mirror and the second site must reach after the last fault.
+    pub(crate) goal: LogIndex,
     /// True once a write is acknowledged that began after the last fault.
     pub(crate) has_recovered: bool,
     /// The next entry that the subscriber reads.
@@ -44,57 +33,80 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
+    /// `has_default` is true for the partition of the tenant `default`.
     pub(crate) fn new(
+        number: usize,
+        has_default: bool,
         members: Membership,
-        workloads: Vec<Box<dyn Workload>>,
         keys: Keys,
     ) -> Partition {
         let mut checker = Checker::default();
-        checker.keys = keys;
+        (checker.partition, checker.keys) = (number, keys);
+        checker.ids.extend(has_default.then_some((TenantId::DEFAULT, 0)));
         checker.positions.set_membership(members.clone());
+        checker.memberships.add(LogIndex(0), &members);
         Partition {
             members: (LogIndex(0), members),
-            workloads,
-            has_second_tenant: false,
-            keys_used: [0; TENANTS.len()],
-            operations: Vec::new(),
-            given_up: BTreeSet::new(),
             checker,
             archived: ArchivedEntries::default(),
-            archive_goal: LogIndex(0),
-            foreign_receipts: ForeignReceipts::new(),
+            goal: LogIndex(0),
             has_recovered: false,
             next_read: LogIndex(1),
             last_response: LogIndex(0),
         }
     }
+}
 
-    /// Runs the checks of all workloads on a published state.
-    pub(crate) fn check_state(&self, view: &View, budget: Budget) -> Result<(), Violation> {
-        let budget = Budget {
-            rows_read_max: u32::MAX,
-            scan_steps_max: u32::MAX,
-            bytes_max: u32::MAX,
-            ..budget
-        };
-        for (workload, tenant) in self.workloads.iter().zip(TenantId::DEFAULT.0..) {
-            let context = Context {
-                tenant: TenantId(tenant),
-                now: view.position().time,
-                seed: 0,
-                budget,
-                caller: &onebox_service::ANONYMOUS,
-            };
-            let check = |reader: &Reader<'_>| workload.check_state(reader);
-            let checked = match execute::with_reader(&*workload.service(), view, &context, check) {
-                Ok(checked) => checked,
-                Err(Failure::Fault(_)) => Ok(()),
-                Err(Failure::Bug(message)) => Err(message),
-                Err(Failure::Refused(refusal)) => Err(refusal.message),
-            };
-            checked.map_err(|message| ("the workload's checks", message))?;
-            bytes_are_counted::check(view, context.tenant)?;
+impl Simulation {
+    /// Checks some tenants of a published state, or all of them.
+    pub(crate) fn check_state(
+        &mut self,
+        partition: usize,
+        view: &View,
+        is_complete: bool,
+    ) -> Result<(), Violation> {
+        let checker = &self.partitions[partition].checker;
+        let one_in = if is_complete { 1 } else { 1 + checker.ids.len() as u64 / SAMPLED_TENANTS };
+        let is_late = !is_complete && checker.is_after_leap(view.position().time);
+        let is_migrating = !PartitionProgress::read(view).is_ok_and(|it| it.stage() == Stage::Idle);
+        for (id, tenant) in checker.ids.iter().map(|(id, tenant)| (*id, &self.tenants.all[*tenant]))
+        {
+            if tenant.is_doomed
+                || !self.random.one_in(one_in)
+                || onebox_replica::tenant(view, &tenant.name) != Ok(Some(id))
+            {
+                continue;
+            }
+            bytes_are_counted::check(view, id)?;
+            if !is_migrating {
+                index_entries_have_rows::check(self.service.schema(), view, id)?;
+            }
+            match is_late {
+                true => {
+                    self.tally.skip("the workload's check of a state", "log time has just leapt")
+                }
+                false => check_tenant(view, (id, tenant), self.plan.limits.query_budget)?,
+            }
         }
         Ok(())
     }
+}
+
+fn check_tenant(
+    view: &View,
+    (id, tenant): (TenantId, &Tenant),
+    budget: Budget,
+) -> Result<(), Violation> {
+    let budget =
+        Budget { rows_read_max: u32::MAX, scan_steps_max: u32::MAX, bytes_max: u32::MAX, ..budget };
+    let (now, caller) = (view.position().time, &onebox_service::ANONYMOUS);
+    let context = Context { tenant: id, now, seed: 0, budget, caller };
+    let check = |reader: &Reader<'_>| tenant.workload.check_state(reader);
+    let checked = match execute::with_reader(&*tenant.workload.service(), view, &context, check) {
+        Ok(checked) => checked,
+        Err(Failure::Fault(_)) => Ok(()),
+        Err(Failure::Bug(message)) => Err(message),
+        Err(Failure::Refused(refusal)) => Err(refusal.message),
+    };
+    checked.map_err(|message| ("the workload's checks", format!("{}: {message}", tenant.name)))
 }

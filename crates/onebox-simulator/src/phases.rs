@@ -8,14 +8,16 @@ use onebox_replica::{Bootstrap, timeline};
 use onebox_service::buggify::FireCounts;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Format, added_index, version};
-use onebox_store::LogIndex;
 
+use crate::capabilities::Capability;
 use crate::faults::Fault;
 use crate::gateway::Gateway;
 use crate::invariants::{FailedInvariant, Verdict, Violation, responses_are_linearizable, seconds};
 use crate::machine::Machine;
 use crate::partition::Partition;
+use crate::second_service::followed_events;
 use crate::simulation::{Phase, Report, Simulation};
+use crate::tenants::NewWorkload;
 use crate::trace::{Location, TraceEventKind};
 use crate::workload::{CallResult, Operation};
 
@@ -26,14 +28,24 @@ const RECOVERY_ELECTIONS: u64 = 10;
 const KEYRING_RETRIES_TICKS: u64 = 1_000;
 /// Microseconds that the operator may need to finish a migration.
 const MIGRATION_MICROS: u64 = 30_000_000;
+/// Microseconds between two checks whether a phase is complete. They do not coincide with ticks.
+const CHECK_INTERVAL: u64 = 23_000;
+/// Microseconds that a reader of events may need to leave each node that is not ready.
+const NODE_CHANGE_MICROS: u64 = 5_000_000;
+/// Microseconds that each tenant of a crowd may delay the deliveries and a migration.
+const CROWD_MICROS: u64 = 100_000;
 /// The invariant that fails if the cluster does not recover, or replicas do not catch up.
 const RECOVERS: &str = "the cluster recovers";
 /// The invariant that fails if a broken minority stops the cluster.
 const SERVES: &str = "a majority serves requests";
 
 impl Simulation {
-    pub(crate) fn update_phase(&mut self) {
-        self.end_if_majority_is_lost();
+    pub(crate) fn update_phase(&mut self, new_workload: &mut NewWorkload<'_>) {
+        if self.now < self.next_check_at {
+            return;
+        }
+        self.next_check_at = self.now + CHECK_INTERVAL;
+        self.recover_if_majority_is_lost(new_workload);
         match self.phase {
             Phase::Faults if self.now >= self.options.micros => {
                 self.end_all_faults();
@@ -47,8 +59,17 @@ impl Simulation {
             Phase::Degraded { since } => {
                 let limit = self.recovery_limit();
                 if self.partitions.iter().all(|partition| partition.has_recovered) {
-                    self.repair_minority();
-                    self.phase = Phase::Recovering { since: self.now };
+                    let limit = limit + self.machines.len() as u64 * NODE_CHANGE_MICROS;
+                    match self.check_second_service_follows() {
+                        Ok(()) => {
+                            self.repair_minority();
+                            self.phase = Phase::Recovering { since: self.now };
+                        }
+                        Err((invariant, what)) if self.now > since + limit => {
+                            self.stuck(invariant, format!("{what}: {}", self.describe_state()))
+                        }
+                        Err(_) => {}
+                    }
                 } else if self.now > since + limit {
                     let message = format!(
                         "no write was acknowledged within {} although a majority of the machines \
@@ -65,6 +86,9 @@ impl Simulation {
                     && self.have_lagging_caught_up();
                 if recovered && self.now > since + self.plan.election_timeout() {
                     self.phase = Phase::CatchingUp { since: self.now };
+                    for partition in &mut self.partitions {
+                        partition.goal = partition.checker.entries.last();
+                    }
                     self.begin_archive_catch_up();
                 } else if self.now > since + limit {
                     let message = format!(
@@ -125,13 +149,28 @@ impl Simulation {
     fn fetch_limit(&self) -> u64 {
         let entries = self.partitions.iter().map(|partition| partition.checker.entries.last().0);
         4 * self.plan.tick * entries.sum::<u64>()
+            + self.plan.crowd as u64 * CROWD_MICROS
             + if self.migrates { MIGRATION_MICROS } else { 0 }
             + if self.plan.is_encrypted { KEYRING_RETRIES_TICKS * self.plan.tick } else { 0 }
     }
 
     fn check_background_work(&mut self) -> Result<(), Violation> {
         self.check_erasures_completed()?;
+        self.check_moves_ended()?;
+        self.check_mirrors()?;
+        self.check_second_site()?;
+        if let Some(second) = &self.second_service {
+            second.check_reached(followed_events(&self.tenants))?;
+            second.check(&self.tenants)?;
+        }
         self.check_archive_caught_up()
+    }
+
+    /// Checks that the second service has the events up to the first call, without the minority.
+    fn check_second_service_follows(&mut self) -> Result<(), Violation> {
+        let Some(second) = &mut self.second_service else { return Ok(()) };
+        let goal = *second.goal.get_or_insert_with(|| followed_events(&self.tenants));
+        second.check_reached(goal)
     }
 
     fn has_caught_up(&self) -> bool {
@@ -216,22 +255,30 @@ impl Simulation {
     }
 
     pub(crate) fn check_whole_run(&mut self) {
-        let budget = self.plan.limits.query_budget;
-        let undecided = self.partitions.iter().enumerate().map(|(number, partition)| {
-            for running in self.machines.iter().filter_map(|machine| machine.running(number)) {
-                partition.check_state(running.replica.view(), budget)?;
-            }
-            let workloads = partition.workloads.iter().map(|workload| &**workload).enumerate();
-            workloads
-                .map(|workload| responses_are_linearizable::check(workload, &partition.operations))
-                .sum::<Result<u64, Violation>>()
-        });
-        match undecided.sum::<Result<u64, Violation>>() {
+        let running = self.machines.iter().filter_map(|machine| machine.process.as_ref());
+        let views = running
+            .flat_map(|it| it.replicas.iter().map(|it| it.replica.view().clone()).enumerate());
+        // Replicas that have caught up have equal digests.
+        let views = Vec::from_iter(views.take(if self.is_unfinished {
+            usize::MAX
+        } else {
+            self.partitions.len()
+        }));
+        let checked =
+            views.iter().try_for_each(|(partition, view)| self.check_state(*partition, view, true));
+        match checked.and_then(|()| responses_are_linearizable::check(&self.tenants)) {
             Ok(undecided) => {
                 self.undecided = undecided;
-                self.verdict = Some(Verdict::Passed);
+                self.verdict.get_or_insert(Verdict::Passed);
             }
             Err((invariant, message)) => self.violated(invariant, message),
+        }
+    }
+
+    /// Ends the run if a check has failed.
+    pub(crate) fn require(&mut self, checked: Result<(), Violation>) {
+        if let Err((invariant, message)) = checked {
+            self.violated(invariant, message);
         }
     }
 
@@ -259,7 +306,7 @@ impl Simulation {
     }
 
     pub(crate) fn report(self, verdict: Verdict, buggified: FireCounts) -> Report {
-        let all = || self.partitions.iter().flat_map(|partition| &partition.operations);
+        let all = || self.tenants.operations.iter();
         let unknown = all().filter(|operation| {
             !matches!(operation.result, Some((_, CallResult::Done(_) | CallResult::Refused(_))))
         });
@@ -273,14 +320,30 @@ impl Simulation {
             }
         }
         let checkers = || self.partitions.iter().map(|partition| &partition.checker);
-        let erased = checkers().flat_map(|it| it.short_lived.erased_after(LogIndex(0))).count();
+        let erased = self.tenants.all.iter().filter(|tenant| tenant.is_doomed).count();
+        let mut capabilities = self.tally.met.get();
+        for (capability, has_had_effect) in [
+            (Capability::Archive, self.partitions.iter().any(|it| it.archived.exists())),
+            (Capability::Functions, checkers().any(|it| it.functions.revision > 0)),
+            (Capability::Migration, checkers().any(|it| it.migrating.is_some())),
+            (Capability::Upgrade, self.activating),
+            (Capability::FormatUpgrade, self.release_upgrade.is_final),
+            (Capability::MemoryQuorum, self.machines.len() > 1),
+            (Capability::Confirmation, self.machines.len() > 1),
+        ] {
+            capabilities.set(capability, has_had_effect && self.plan.has(capability));
+        }
         Report {
             verdict,
+            capabilities,
+            paths: self.tally.paths.take(),
+            skipped: self.tally.skipped.take(),
             machines: self.machines.len(),
             micros: self.now,
             events: self.events_processed,
             partitions: self.partitions.len(),
-            leaders: checkers().map(|checker| checker.leaders.count()).sum(),
+            leaders: checkers().map(|checker| checker.leaders.count()).sum::<usize>()
+                + self.earlier_leaders,
             acknowledged: self.acknowledged,
             write_pause_max: self.write_pause_max,
             repeated: self.repeated,

@@ -3,14 +3,21 @@
 
 use onebox_replica::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
+use onebox_store::NodeId;
+use onebox_store::log::LogOptions;
 
+use crate::capabilities::{Capability, Mix};
 use crate::faults::{self, FAULTS, Fault, Injection, OF_STORE, SPECIAL};
+use crate::migrations;
 use crate::random::Random;
+use crate::simulation::previous_build;
+use crate::workload::Workload;
 
 const KIB: usize = 1024;
 const SECOND: u64 = 1_000_000;
+const DAY: u64 = 86_400 * SECOND;
 
-/// The largest number of partitions. Each has at least one gateway.
+/// The largest number of partitions.
 pub const PARTITIONS_MAX: usize = 16;
 
 /// The options of a run.
@@ -25,12 +32,10 @@ pub struct Options {
     /// The number of partitions, each with a replica on every machine; `None` draws it from the
     /// seed.
     pub partitions: Option<usize>,
-    /// The durability of all replicas.
-    pub durability: Durability,
-    /// True if the cluster has an archive with any seed, and not only with a third of the seeds.
-    pub archive: bool,
-    /// Whether the run encrypts its data and erases tenants; `None` selects a quarter of the seeds.
-    pub erasures: Option<bool>,
+    /// The capabilities that the run has with any seed, if its workload offers them.
+    pub with: Mix,
+    /// The capabilities that the seed does not draw.
+    pub without: Mix,
     /// The kinds of faults that may be injected.
     pub faults: Vec<Fault>,
     /// The numbers of the faults to inject, of all faults that are drawn from the seed. `None`
@@ -48,6 +53,18 @@ impl Options {
         self.faults.is_empty() || self.keep.as_ref().is_some_and(Vec::is_empty)
     }
 
+    /// Returns a capability of [`Options::with`] that the workload does not offer.
+    pub fn lacking(&self, workload: &dyn Workload) -> Option<Capability> {
+        let mix = mix_of(self, workload);
+        self.with.iter().find(|capability| !mix.has(*capability))
+    }
+
+    /// Returns the options of [`Options::of_seed`] with exactly these capabilities.
+    pub fn only(seed: u64, capabilities: &[Capability]) -> Options {
+        let with = capabilities.iter().copied().collect();
+        Options { with, without: Mix::ALL, ..Options::of_seed(seed) }
+    }
+
     /// Returns the options for one minute with all faults but the [special](SPECIAL) ones.
     pub fn of_seed(seed: u64) -> Options {
         let faults = FAULTS.iter().map(|(fault, _)| *fault);
@@ -57,9 +74,8 @@ impl Options {
             micros: 60 * SECOND,
             machines: None,
             partitions: None,
-            durability: Durability::Disk,
-            archive: false,
-            erasures: None,
+            with: Mix::default(),
+            without: Mix::default(),
             faults,
             keep: None,
             requests_per_second: 60,
@@ -82,12 +98,16 @@ pub(crate) struct Plan {
     pub(crate) cache_bytes: usize,
     pub(crate) limits: Limits,
     pub(crate) dispatcher: DispatcherConfig,
-    /// The second tenant of each partition has a subscription with a webhook.
-    pub(crate) has_webhooks: bool,
-    pub(crate) has_archive: bool,
+    pub(crate) mix: Mix,
+    /// The number of tenants with few requests.
+    pub(crate) crowd: usize,
+    /// The time at which the cluster is lost, until that has happened.
+    pub(crate) disaster_at: Option<u64>,
+    /// The time at which all clocks skip so many microseconds, until that has happened.
+    pub(crate) skip: Option<(u64, u64)>,
     /// The machines have keyrings, and the operator erases short-lived tenants.
     pub(crate) is_encrypted: bool,
-    /// Idempotency keys expire within seconds. Only short-lived tenants use them.
+    /// Idempotency keys and sessions expire within seconds.
     pub(crate) has_short_retention: bool,
     /// Microseconds from an input to the next turn. The turn processes all inputs that have arrived
     /// by then.
@@ -116,11 +136,12 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn draw(options: &Options, has_previous_build: bool) -> Plan {
-        let mut random = Random::stream(options.seed, "plan", 0);
-        let machines = match options.durability {
-            Durability::Disk => random.choose(&[3, 3, 3, 3, 5, 1]),
-            Durability::Memory => random.choose(&[4, 5, 5, 5]),
+    pub(crate) fn draw(options: &Options, workload: &dyn Workload) -> Plan {
+        let (mut random, mix) =
+            (Random::stream(options.seed, "plan", 0), mix_of(options, workload));
+        let (durability, machines) = match mix.has(Capability::MemoryQuorum) {
+            false => (Durability::Disk, random.choose(&[3, 3, 3, 3, 5, 1])),
+            true => (Durability::Memory, random.choose(&[4, 5, 5, 5])),
         };
         let machines = options.machines.unwrap_or(machines);
         let limits = Limits {
@@ -146,20 +167,19 @@ impl Plan {
             session_idle_max: random.choose(&[20 * SECOND, 3600 * SECOND]),
             ..Limits::default()
         };
-        let has_archive = options.archive || Random::stream(options.seed, "archive", 0).one_in(3);
         let allowed: Vec<Fault> = options
             .faults
             .iter()
             .copied()
-            .filter(|fault| *fault != Fault::Upgrade || has_previous_build)
-            .filter(|fault| has_archive || !OF_STORE.contains(fault))
+            .filter(|fault| *fault != Fault::Upgrade || mix.has(Capability::Upgrade))
+            .filter(|fault| mix.has(Capability::Archive) || !OF_STORE.contains(fault))
             .collect();
         let mut injections = faults::draw(options.seed, &allowed, machines, options.micros);
         if let Some(keep) = &options.keep {
             injections.retain(|injection| keep.contains(&injection.number));
         }
-        let mut encryption = Random::stream(options.seed, "encryption", 0);
-        let is_encrypted = options.erasures.unwrap_or(encryption.one_in(4));
+        let mut midway = || options.micros / 4 + random.below(options.micros / 2 + 1);
+        let (disaster_at, skip_at) = (midway(), midway());
         let mut plan = Plan {
             machines,
             gateways: random.between(2, 5) as usize,
@@ -185,32 +205,39 @@ impl Plan {
             job_delay: random.choose(&[(100, 400), (1_000, 20_000)]),
             link_delay: random.choose(&[(50, 50), (200, 300), (500, 2_000)]),
             encodes_messages: random.one_in(4),
-            upgrades: random.one_in(3) && has_previous_build,
-            upgrades_format: Random::stream(options.seed, "format", 0).one_in(3),
-            ack_policy: random.choose(&[
-                AckPolicy::Committed,
-                AckPolicy::Committed,
-                AckPolicy::Applied,
-                AckPolicy::Committed,
+            upgrades: mix.has(Capability::Upgrade),
+            upgrades_format: mix.has(Capability::FormatUpgrade),
+            ack_policy: match mix.has(Capability::Confirmation) {
                 // Each machine sets the id of its own build.
-                AckPolicy::Executed { build: 0 },
-                AckPolicy::Applied,
-            ]),
+                true => AckPolicy::Executed { build: 0 },
+                false => {
+                    random.choose(&[AckPolicy::Committed, AckPolicy::Committed, AckPolicy::Applied])
+                }
+            },
             request_timeout: random.choose(&[SECOND, 3 * SECOND, 10 * SECOND]),
             cache_bytes: random.choose(&[128 * KIB, 512 * KIB, 4096 * KIB]),
             injections,
-            partitions: random.choose(&[1, 1, 1, 1, 2, 3]),
+            partitions: match mix.has(Capability::Moves) {
+                true => random.choose(&[2, 2, 3]),
+                false => random.choose(&[1, 1, 1, 1, 1, 1, 2, 3]),
+            },
             dispatcher: DispatcherConfig {
                 batch_max: random.choose(&[3, 16]),
                 service_retry_max: SECOND / 2,
                 slow_retry_max: SECOND,
             },
-            has_webhooks: random.one_in(3),
-            has_archive,
-            is_encrypted,
-            has_short_retention: is_encrypted && encryption.one_in(2),
-            durability: options.durability,
-            spares_majority: options.durability == Durability::Memory && !random.one_in(4),
+            mix,
+            crowd: if mix.has(Capability::ManyTenants) {
+                random.choose(&[100, 200, 400])
+            } else {
+                0
+            },
+            disaster_at: mix.has(Capability::Disaster).then_some(disaster_at),
+            skip: mix.has(Capability::SkippedDays).then(|| (skip_at, random.between(DAY, 3 * DAY))),
+            is_encrypted: mix.has(Capability::Erasures),
+            has_short_retention: random.one_in(4),
+            durability,
+            spares_majority: durability == Durability::Memory && !random.one_in(4),
         };
         plan.partitions = options.partitions.unwrap_or(plan.partitions);
         // Tables are small, so only small steps let faults interrupt the fill of an index.
@@ -220,12 +247,24 @@ impl Plan {
         plan.limits.pipeline_interval_min = random.choose(&[0, 10_000]);
         plan.limits.unsynced_bytes_max = random.choose(&[KIB, 1024 * KIB, 1024 * KIB]) as u64;
         if plan.has_short_retention {
-            plan.limits.idempotency_retention = encryption.choose(&[SECOND, 3 * SECOND]);
+            plan.limits.idempotency_retention = random.choose(&[SECOND, 3 * SECOND]);
             plan.limits.session_idle_max = 5 * SECOND;
-            plan.limits.expired_per_entry_max = encryption.choose(&[1, 1, 4]);
+            plan.limits.expired_per_entry_max = random.choose(&[1, 1, 4]);
         }
-        plan.gateways = plan.gateways.max(plan.partitions);
+        if plan.crowd > 0 || mix.has(Capability::Moves) {
+            // A fill visits each tenant, and no tenant moves meanwhile.
+            plan.limits.index_fill_rows_max = plan.limits.index_fill_rows_max.max(16);
+            plan.limits.index_fill_bytes_max = 1024;
+        }
         plan
+    }
+
+    pub(crate) fn has(&self, capability: Capability) -> bool {
+        self.mix.has(capability)
+    }
+
+    pub(crate) fn log_options(&self, node: NodeId) -> LogOptions {
+        LogOptions { segment_bytes: self.segment_bytes, node }
     }
 
     /// Returns the prefix of the paths of a partition's files.
@@ -237,4 +276,22 @@ impl Plan {
     pub(crate) fn election_timeout(&self) -> u64 {
         2 * self.election_ticks as u64 * self.tick
     }
+}
+
+/// Returns the capabilities of a run. A workload with a migration or with modules always uses them,
+/// unless the options exclude that.
+fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
+    let mut mix = Mix::draw(options);
+    let is_allowed = |capability| options.with.has(capability) || !options.without.has(capability);
+    let has_migration = migrations::of(&*workload.service()).is_some();
+    let may_migrate = options.with.has(Capability::Migration)
+        || (is_allowed(Capability::Migration) && is_allowed(Capability::Upgrade));
+    let upgrades = if has_migration { may_migrate } else { mix.has(Capability::Upgrade) };
+    mix.set(Capability::Upgrade, upgrades && previous_build(workload).is_some());
+    mix.set(Capability::Migration, upgrades && has_migration);
+    mix.set(
+        Capability::Functions,
+        !workload.modules().is_empty() && is_allowed(Capability::Functions),
+    );
+    mix
 }

@@ -17,8 +17,8 @@ const CLUSTER_KEY: [u8; 32] = [7; 32];
 pub(crate) struct PreparedCalls {
     service: Arc<dyn Service>,
     random: Random,
-    /// The command and the deadline of each pending call, by its number.
-    calls: BTreeMap<u64, (Command, u64)>,
+    /// The command of each pending call, by its number.
+    calls: BTreeMap<u64, Command>,
 }
 
 impl PreparedCalls {
@@ -27,17 +27,17 @@ impl PreparedCalls {
     }
 
     /// Returns the read that must precede a command, if its method has the steps.
-    pub(crate) fn begin(&mut self, number: u64, command: &Command, deadline: u64) -> Option<Call> {
+    pub(crate) fn begin(&mut self, number: u64, command: &Command) -> Option<Call> {
         let Command::Call { method, body, .. } = command else { return None };
         let body = self.service.preparation(*method)?.public_part(&*self.service, body);
-        self.calls.insert(number, (command.clone(), deadline));
+        self.calls.insert(number, command.clone());
         Some(Call { method: *method, body, read_only: true, always_writes: false })
     }
 
-    /// Returns the command that follows a read, with its deadline.
-    pub(crate) fn prepare(&mut self, number: u64, input: &[u8]) -> Option<(Command, u64)> {
+    /// Returns the command that follows a read.
+    pub(crate) fn prepare(&mut self, number: u64, input: &[u8]) -> Option<Command> {
         let pending = self.calls.get_mut(&number)?;
-        let Command::Call { tenant, method, body, .. } = &mut pending.0 else { return None };
+        let Command::Call { tenant, method, body, .. } = &mut *pending else { return None };
         let entropy = Entropy::new(&self.random.next_u64().to_le_bytes());
         let (steps, signer) =
             (self.service.preparation(*method)?, Signer::new(&CLUSTER_KEY, tenant));
@@ -49,7 +49,7 @@ impl PreparedCalls {
 
     /// Ends a call. Returns the response for the client, if the call has the steps and succeeded.
     pub(crate) fn finish(&mut self, number: u64, result: &CallResult) -> Option<Vec<u8>> {
-        let (Command::Call { tenant, method, body, .. }, _) = self.calls.remove(&number)? else {
+        let Command::Call { tenant, method, body, .. } = self.calls.remove(&number)? else {
             return None;
         };
         let CallResult::Done(response) = result else { return None };

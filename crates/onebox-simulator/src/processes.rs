@@ -29,7 +29,10 @@ impl Simulation {
         };
         self.replace_keyring(machine);
         let (now, plan) = (self.now, self.plan.clone());
-        if plan.injections.iter().any(|injection| injection.fault == faults::Fault::OldCopy) {
+        // An old copy of a sole voter asks nobody, and so cannot learn that it is old.
+        let has_peers = self.restored_at == 0 || self.all_machines_are_intact_voters();
+        self.machines[machine].copy = None;
+        if has_peers && plan.injections.iter().any(|it| it.fault == faults::Fault::OldCopy) {
             let disk = &self.machines[machine].disk;
             self.machines[machine].copy = Some(disk.crash_image(0, CrashKind::KeepAll));
         }

@@ -9,8 +9,8 @@ use onebox_store::memory::CrashKind;
 use crate::invariants::{Verdict, Violation};
 use crate::machine::{Machine, START};
 use crate::panics::catch;
-use crate::recovery::OLD_TIMELINE;
 use crate::simulation::Simulation;
+use crate::tally::WRONG_HASHES;
 use crate::turn_effects::TurnEffects;
 
 const INVARIANT: &str = "the log rebuilds the state";
@@ -63,6 +63,9 @@ impl Simulation {
         let check = || {
             self.check_time()?;
             self.check_erased_content()?;
+            if !has_wrong_hashes {
+                self.check_cuts()?;
+            }
             self.check_archive(has_wrong_hashes)?;
             self.check_rebuild(has_wrong_hashes)
         };
@@ -77,7 +80,7 @@ impl Simulation {
 
     /// Checks that no wrong clock has moved log time far from the real time.
     fn check_time(&self) -> Result<(), Violation> {
-        let now = START + self.now;
+        let now = START + self.machines[0].skipped + self.now;
         for partition in 0..self.partitions.len() {
             let running = self.machines.iter().filter_map(|machine| machine.running(partition));
             for time in running.map(|running| running.replica.status().time.0) {
@@ -93,16 +96,16 @@ impl Simulation {
 
     /// Checks that no timer is overdue.
     pub(crate) fn check_timers(&self) -> Result<(), Violation> {
-        let now = Time(START + self.now);
-        let mut partitions = self.partitions.iter();
-        partitions.try_for_each(|partition| partition.checker.timers.check_overdue(now))
+        let now = Time(START + self.machines[0].skipped + self.now);
+        let mut tenants = self.tenants.all.iter().filter(|tenant| !tenant.is_doomed);
+        tenants.try_for_each(|tenant| tenant.history.timers.check_overdue(&tenant.name, now))
     }
 
     /// Starts a copy of a machine without its checkpoints, and compares every entry that the copy
     /// applies. Prefers a machine that installed a snapshot and fetched older entries from peers.
     fn check_rebuild(&mut self, has_wrong_hashes: bool) -> Result<(), Violation> {
         if has_wrong_hashes {
-            // A replica without peers cannot tell that the hashes in the log are wrong.
+            self.tally.skip("cuts, and the rebuild from the log", WRONG_HASHES);
             return Ok(());
         }
         let Simulation { machines, partitions, plan, .. } = self;
@@ -110,12 +113,21 @@ impl Simulation {
         let Some((machine, original)) =
             intact.max_by_key(|(_, machine)| machine.has_installed_snapshot)
         else {
+            self.tally.skip("the rebuild from the log", "no disk is intact");
             return Ok(());
         };
         let mut copy = Machine::new(0, 0, original.node, original.bootstrap.clone());
-        copy.archive = original.archive.as_ref().map(|archive| archive.copy(OLD_TIMELINE));
+        copy.archive = original.archive.as_ref().map(|archive| archive.copy(self.timeline));
         copy.keyring = original.keyring.newest();
         copy.disk = original.disk.crash_image(0, CrashKind::KeepAll);
+        copy.skipped = original.skipped;
+        for (number, partition) in
+            partitions.iter().enumerate().filter(|_| !original.checkpoint_corrupted)
+        {
+            let disk =
+                copy.disk_of(number, plan).map_err(|fault| (INVARIANT, fault.to_string()))?;
+            partition.checker.memberships.check_disk(&*disk)?;
+        }
         for file in copy.disk.files().iter().filter(|file| file.ends_with("checkpoint.redb")) {
             copy.disk.remove(file).map_err(|fault| (INVARIANT, fault.to_string()))?;
         }
@@ -127,7 +139,7 @@ impl Simulation {
             let is_archived =
                 partition.archived.newest_checkpoint() >= started.replica.status().local_from;
             let known = partition.checker.entries.get(index);
-            let is_partial = partition.checker.short_lived.is_partial(&started.disk.keys(), index);
+            let is_partial = partition.checker.erased.is_partial(&started.disk.keys(), index);
             if is_archived && !is_partial && known.is_some_and(|known| known.digest != digest) {
                 return Err((INVARIANT, format!("the archive does not restore entry {index}")));
             }

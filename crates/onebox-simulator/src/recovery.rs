@@ -5,29 +5,27 @@
 //! The invariant is weaker than for a cluster with a majority: only entries that no survivor has
 //! may be lost.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::restore::RestoredPartition;
 use onebox_replica::survivor::{LogEnd, Survivor, most_complete};
-use onebox_replica::{
-    AppliedEntry, Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId, Token, timeline,
-};
+use onebox_replica::{Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId, timeline};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::{Service, Time, buggify};
-use onebox_store::log::LogOptions;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::{Disk, LogIndex, NodeId};
 
 use crate::checker::Checker;
 use crate::invariants::Violation;
 use crate::keyring::Keyring;
-use crate::machine::{Machine, RunningReplica};
+use crate::lone_replica::LoneReplica;
+use crate::machine::Machine;
 use crate::panics::catch;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::simulation::Simulation;
+use crate::tally::WRONG_HASHES;
 
 const LOSS: &str = "a recovery loses only entries that no survivor has";
 const ONCE: &str = "requests take effect once, also after a recovery";
@@ -42,10 +40,10 @@ const REHEARSALS_ONE_IN: u64 = 48;
 const ARCHIVED_ONE_IN: u64 = 3;
 /// Requests that a rehearsal sends again.
 const REPEATED_MAX: usize = 8;
-/// The node of the recovered cluster, and the timelines before and after.
+/// The node of the recovered cluster.
 pub(crate) const NODE: NodeId = NodeId(0x7ec0_7e7e_d000_0000);
-pub(crate) const OLD_TIMELINE: TimelineId = TimelineId(1);
-pub(crate) const NEW_TIMELINE: TimelineId = TimelineId(2);
+/// The timeline that a rehearsal begins.
+pub(crate) const NEW_TIMELINE: TimelineId = TimelineId(1_000);
 
 impl Simulation {
     pub(crate) fn rehearse_recovery(&mut self) {
@@ -57,7 +55,7 @@ impl Simulation {
 
     pub(crate) fn rehearse_recovery_now(&mut self, random: &mut Random) {
         if buggify::happened(LEADER_MEMORY_FAILS) {
-            return;
+            return self.tally.skip("rehearsals of a recovery", WRONG_HASHES);
         }
         match buggify::without(|| catch(|| self.check_recovery(random))) {
             Ok(Ok(())) => {}
@@ -86,6 +84,8 @@ impl Simulation {
             let images: Vec<(MemoryDisk, NodeId)> = images.collect();
             let lost = Lost {
                 plan: &self.plan,
+                timeline: self.timeline,
+                skipped: self.machines[0].skipped,
                 keyring: &self.erasures.keyring,
                 partition: number,
                 checker: &partition.checker,
@@ -105,6 +105,9 @@ impl Simulation {
 /// A partition that has lost its majority.
 struct Lost<'s> {
     plan: &'s Plan,
+    timeline: TimelineId,
+    /// Microseconds that the clocks have skipped.
+    skipped: u64,
     keyring: &'s Keyring,
     partition: usize,
     checker: &'s Checker,
@@ -118,24 +121,28 @@ impl Lost<'_> {
         images: &[(MemoryDisk, NodeId)],
         service: &Arc<dyn Service>,
         now: u64,
-    ) -> Result<Option<Recovered>, Violation> {
+    ) -> Result<Option<LoneReplica>, Violation> {
         let fault = |fault: onebox_service::Fault| (LOSS, fault.to_string());
         // A replica without a state, which waits for its first snapshot, cannot be recovered from.
-        let open = |(disk, node): &(MemoryDisk, NodeId)| {
+        let (keyring, mut survivors) = (self.keyring.newest(), Vec::new());
+        for (disk, node) in images {
             let mut machine = Machine::new(0, 0, *node, Bootstrap::Join);
-            (machine.disk, machine.keyring) = (disk.clone(), self.keyring.newest());
-            let disk = machine.disk_of(self.partition, self.plan).ok()?;
-            Survivor::open(&disk, self.options(*node)).ok()
-        };
-        let mut survivors: Vec<Survivor> = images.iter().filter_map(open).collect();
+            (machine.disk, machine.keyring) = (disk.clone(), keyring.clone());
+            let Ok(disk) = machine.disk_of(self.partition, self.plan) else { continue };
+            self.checker.memberships.check_disk(&*disk)?;
+            survivors.extend(Survivor::open(&disk, self.plan.log_options(*node)));
+        }
         let held = survivors.iter().map(|survivor| self.last_held(survivor)).max();
         let logs: Vec<LogEnd> = survivors.iter().map(Survivor::log_end).collect();
         let (Some(held), Some(selected)) = (held, most_complete(&logs)) else { return Ok(None) };
+        if self.checker.is_before_timeline(held) {
+            return Ok(None);
+        }
 
         let mut machine = Machine::new(0, 0, NODE, Bootstrap::Single);
         machine.keyring = self.keyring.newest();
         let disk = machine.disk_of(self.partition, self.plan).map_err(fault)?;
-        let restored = RestoredPartition::new(disk, self.options(NODE));
+        let restored = RestoredPartition::new(disk, self.plan.log_options(NODE));
         let survivor = survivors.swap_remove(selected);
         let rebuilds = self.rebuilds && survivor.first_entry() == LogIndex(1);
         let last = survivor.copy_to(restored, &mut |_, _| {}).map_err(fault)?;
@@ -146,20 +153,17 @@ impl Lost<'_> {
         if last < held {
             return Err((LOSS, format!("a survivor has entry {held}, the new log ends at {last}")));
         }
+        machine.skipped = self.skipped;
         machine.start(now, service, self.plan).map_err(|(_, error)| fault(error))?;
-        let mut recovered = Recovered::new(machine, self.partition, now);
-        let entries = recovered.take_turns().map_err(|what| (LOSS, what))?;
-        self.check_entries(&recovered, &entries, held)?;
-        let ended = EndedTimeline { id: OLD_TIMELINE, last };
+        let mut recovered = LoneReplica::new(machine, self.partition, now);
+        recovered.take_turns().map_err(|what| (LOSS, what))?;
+        self.check_entries(&recovered, held)?;
+        let ended = EndedTimeline { id: self.timeline, last };
         recovered.send(|token| Input::BeginTimeline(token, ended)).map_err(|what| (LOSS, what))?;
         self.check_positions(&recovered, last)?;
         self.check_requests(&mut recovered, held)?;
         self.check_time_reset(&mut recovered, held).map_err(|what| (RESET, what))?;
         Ok(Some(recovered))
-    }
-
-    fn options(&self, node: NodeId) -> LogOptions {
-        LogOptions { segment_bytes: self.plan.segment_bytes, node }
     }
 
     /// Returns the last committed entry that a survivor has.
@@ -175,13 +179,8 @@ impl Lost<'_> {
     }
 
     /// Checks that the recovered state is the one that the cluster had.
-    fn check_entries(
-        &self,
-        recovered: &Recovered,
-        entries: &[AppliedEntry],
-        held: LogIndex,
-    ) -> Result<(), Violation> {
-        for entry in entries.iter().filter(|entry| entry.index <= held) {
+    fn check_entries(&self, recovered: &LoneReplica, held: LogIndex) -> Result<(), Violation> {
+        for entry in recovered.applied.iter().filter(|entry| entry.index <= held) {
             let entry = &self.checker.with_whole_digest(*entry);
             if self.checker.entries.get(entry.index).is_some_and(|known| known != entry) {
                 let message = format!("entry {} has another result than before", entry.index);
@@ -195,10 +194,10 @@ impl Lost<'_> {
         Ok(())
     }
 
-    fn check_positions(&self, recovered: &Recovered, last: LogIndex) -> Result<(), Violation> {
+    fn check_positions(&self, recovered: &LoneReplica, last: LogIndex) -> Result<(), Violation> {
         let ended = EndedTimelines::read(recovered.running().replica.view())
             .map_err(|fault| (TIMELINE, fault.to_string()))?;
-        let is_valid = |index| ended.has_position(NEW_TIMELINE, OLD_TIMELINE, index);
+        let is_valid = |index| ended.has_position(NEW_TIMELINE, self.timeline, index);
         if is_valid(last) && !is_valid(last.next()) {
             return Ok(());
         }
@@ -206,7 +205,7 @@ impl Lost<'_> {
     }
 
     /// Sets log time back, and sends new requests of old sessions whose deadline had passed.
-    fn check_time_reset(&self, recovered: &mut Recovered, held: LogIndex) -> Result<(), String> {
+    fn check_time_reset(&self, recovered: &mut LoneReplica, held: LogIndex) -> Result<(), String> {
         let not_after = Time(recovered.running().replica.status().time.0 - 1);
         recovered.machine.clock_ahead = -TIME_RESET;
         timeline::reset_time(|tenant| recovered.send(|token| Input::ResetTime(token, tenant)))?;
@@ -233,7 +232,7 @@ impl Lost<'_> {
     }
 
     /// Sends old requests again, and opens a session.
-    fn check_requests(&self, recovered: &mut Recovered, held: LogIndex) -> Result<(), Violation> {
+    fn check_requests(&self, recovered: &mut LoneReplica, held: LogIndex) -> Result<(), Violation> {
         let not_after = Time(u64::MAX);
         let sent = self.checker.committed.newest_until(held).take(REPEATED_MAX);
         for ((session, sequence), response) in sent.collect::<Vec<_>>() {
@@ -264,46 +263,17 @@ impl Lost<'_> {
     }
 }
 
-/// A recovered or restored partition, on a machine without peers.
-pub(crate) struct Recovered {
-    pub(crate) machine: Machine,
-    pub(crate) partition: usize,
-    now: u64,
-    replies: BTreeMap<Token, Reply>,
-    token: u64,
-}
-
-impl Recovered {
-    pub(crate) fn new(machine: Machine, partition: usize, now: u64) -> Recovered {
-        Recovered { machine, partition, now, replies: BTreeMap::new(), token: 0 }
-    }
-
-    pub(crate) fn running_mut(&mut self) -> &mut RunningReplica {
-        self.machine.running_mut(self.partition).expect("the copy is running")
-    }
-
-    pub(crate) fn running(&self) -> &RunningReplica {
-        self.machine.running(self.partition).expect("the copy is running")
-    }
-
-    /// Takes turns until nothing is left to do. Returns the applied entries.
-    pub(crate) fn take_turns(&mut self) -> Result<Vec<AppliedEntry>, String> {
-        let mut applied = Vec::new();
-        let replies = &mut self.replies;
-        self.machine.run_alone(self.partition, self.now, &mut |effects| {
-            applied.append(&mut effects.applied);
-            replies.extend(effects.replies.drain(..).map(|(token, reply, _)| (token, reply)));
-            Ok(())
-        })?;
-        Ok(applied)
-    }
-
-    /// Sends an input and returns the reply.
-    pub(crate) fn send(&mut self, input: impl FnOnce(Token) -> Input) -> Result<Reply, String> {
-        self.token += 1;
-        let token = Token(self.token);
-        self.running_mut().inbox.push(input(token));
-        self.take_turns()?;
-        self.replies.remove(&token).ok_or_else(|| "the replica does not reply".to_owned())
+impl Plan {
+    /// Opens a partition on a copy of the disk of a node.
+    pub(crate) fn open_survivor(
+        &self,
+        (disk, node): (&MemoryDisk, NodeId),
+        keyring: &Keyring,
+        partition: usize,
+    ) -> Result<Survivor, onebox_service::Fault> {
+        let mut machine = Machine::new(0, 0, node, Bootstrap::Join);
+        (machine.disk, machine.keyring) =
+            (disk.crash_image(0, CrashKind::KeepAll), keyring.clone());
+        Survivor::open(&machine.disk_of(partition, self)?, self.log_options(node))
     }
 }

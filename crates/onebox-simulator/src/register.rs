@@ -2,7 +2,8 @@
 //! reads. The correct behavior of the service is simple, so every response can be checked for
 //! linearizability.
 
-mod notes;
+pub(crate) mod notes;
+mod stamps;
 mod tables;
 
 use std::borrow::Cow;
@@ -23,8 +24,10 @@ use onebox_service::{
 use prost::Message;
 
 use self::tables::{CONVERTED_IN, REBUILT_IN};
-use crate::endless::never_return;
+use crate::capabilities::{Capability, Mix};
+use crate::endless::{never_return, never_return_during_faults};
 use crate::linearizability::{self, Model, Verdict};
+use crate::plan::Options;
 use crate::random::Random;
 use crate::workload::{Call, CallResult, Operation, Workload};
 
@@ -41,6 +44,10 @@ const TIMERS: u64 = 16;
 const TIMER_MILLIS_MAX: u64 = 8_000;
 /// The interval of repeating timers, in seconds.
 const INTERVAL_SECONDS: i64 = 2;
+/// A repeating timer cancels itself at one in so many of its times.
+const TIMER_ENDS_ONE_IN: u64 = 16;
+/// The first timer whose request never returns.
+const ENDLESS_TIMERS: u64 = 1 << 32;
 /// The number of registers.
 const REGISTERS: u64 = 6;
 /// A conditional write requires a certain remainder of the current value by this divisor.
@@ -100,6 +107,9 @@ impl Method for Fire {
 impl Feature for Fire {
     fn run(tx: &mut Tx<'_>, Fired { timer }: Fired) -> Outcome<Value> {
         tx.record(Written { key: REGISTERS + timer, value: tx.now().0 });
+        if tx.random().is_multiple_of(TIMER_ENDS_ONE_IN) {
+            tx.cancel(&Fired { timer });
+        }
         Ok(Value::default())
     }
 
@@ -252,6 +262,7 @@ static SCHEMA: Schema = Schema {
         method("Send", false),
         MethodInfo { request: notes::Note::NAME, ..method("Receive", false) },
         MethodInfo { request: notes::FOLLOWED_EVENT, ..method("Follow", false) },
+        MethodInfo { function: Some(&stamps::FUNCTION), ..method("Stamp", false) },
     ],
     events: &[
         EventInfo { id: EventId(1), name: "Written" },
@@ -266,17 +277,30 @@ static SCHEMA: Schema = Schema {
 /// The schema from version 3 on.
 static WITH_MIGRATIONS: Schema = Schema { tables: tables::ALL, ..SCHEMA };
 
+/// The schema of the service that follows a simulated one.
+static OF_FOLLOWER: Schema = Schema { name: "follower", ..SCHEMA };
+
 struct Registers {
+    schema: &'static Schema,
+    followed: &'static [(&'static str, &'static str)],
     oldest_version: u32,
     newest_version: u32,
     /// Used only by a mutant.
     applied: AtomicU64,
 }
 
+/// Returns a service of another name that follows the notes of a service.
+pub(crate) fn follower_of(service: &'static str) -> Arc<dyn Service> {
+    let followed = Vec::leak(vec![(service, notes::FOLLOWED_EVENT)]);
+    Arc::new(Registers { schema: &OF_FOLLOWER, followed, ..Registers::of_versions(1..=1) })
+}
+
 impl Registers {
-    fn of_versions(versions: RangeInclusive<u32>) -> Arc<dyn Service> {
+    fn of_versions(versions: RangeInclusive<u32>) -> Registers {
         let (oldest_version, newest_version) = versions.into_inner();
-        Arc::new(Registers { oldest_version, newest_version, applied: AtomicU64::new(0) })
+        let schema = if newest_version >= CONVERTED_IN { &WITH_MIGRATIONS } else { &SCHEMA };
+        let (followed, applied) = (&[("source", notes::FOLLOWED_EVENT)], AtomicU64::new(0));
+        Registers { schema, followed, oldest_version, newest_version, applied }
     }
 
     fn value(&self, read: &dyn Read, key: u64) -> u64 {
@@ -287,7 +311,7 @@ impl Registers {
 
 impl Service for Registers {
     fn schema(&self) -> &'static Schema {
-        if self.newest_version >= CONVERTED_IN { &WITH_MIGRATIONS } else { &SCHEMA }
+        self.schema
     }
 
     fn versions(&self) -> RangeInclusive<u32> {
@@ -300,7 +324,7 @@ impl Service for Registers {
     }
 
     fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
-        &[("source", notes::FOLLOWED_EVENT)]
+        self.followed
     }
 
     fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
@@ -310,8 +334,16 @@ impl Service for Registers {
         if (notes::SEND..=notes::FOLLOW).contains(&method) {
             return notes::execute(method, tx, request);
         }
+        if method == stamps::STAMP {
+            let (event, response) = stamps::result(None);
+            tx.record(event);
+            return Ok(response);
+        }
         if method == Fire::ID {
             let fired = Fired::decode(request).expect("the timer has encoded it");
+            if fired.timer >= ENDLESS_TIMERS {
+                never_return_during_faults(method, request);
+            }
             return Fire::run(tx, fired).map(|value| value.encode_to_vec());
         }
         let request = Register::decode(request).expect("the request was encoded by the workload");
@@ -409,12 +441,26 @@ impl Service for Registers {
 pub struct RegisterWorkload {
     last_value: u64,
     migration: Option<Kind>,
+    has_functions: bool,
+    /// The active module.
+    module: Option<usize>,
 }
 
 impl RegisterWorkload {
     /// Returns a workload whose upgrade replaces tables.
     pub fn with_migration(kind: Kind) -> RegisterWorkload {
-        RegisterWorkload { last_value: 0, migration: Some(kind) }
+        RegisterWorkload { migration: Some(kind), ..RegisterWorkload::default() }
+    }
+
+    /// Returns a workload that offers the capabilities which the seed draws. The seed also draws the
+    /// kind of a migration, unless it is given.
+    pub fn for_run(options: &Options, kind: Option<Kind>) -> RegisterWorkload {
+        let mix = Mix::draw(options);
+        let drawn =
+            Random::stream(options.seed, "migration", 0).choose(&[Kind::Conversion, Kind::Rebuild]);
+        let migration = kind.or(mix.has(Capability::Migration).then_some(drawn));
+        let has_functions = mix.has(Capability::Functions);
+        RegisterWorkload { migration, has_functions, ..RegisterWorkload::default() }
     }
 
     fn newest_version(&self) -> u32 {
@@ -428,17 +474,40 @@ impl RegisterWorkload {
 
 impl Workload for RegisterWorkload {
     fn service(&self) -> Arc<dyn Service> {
-        Registers::of_versions(self.newest_version() - 1..=self.newest_version())
+        Arc::new(Registers::of_versions(self.newest_version() - 1..=self.newest_version()))
     }
 
     fn previous_build(&self) -> Option<Arc<dyn Service>> {
         let previous = self.newest_version() - 1;
-        Some(Registers::of_versions(previous..=previous))
+        Some(Arc::new(Registers::of_versions(previous..=previous)))
+    }
+
+    fn modules(&self) -> Vec<&'static [u8]> {
+        stamps::MODULES.into_iter().filter(|_| self.has_functions).collect()
+    }
+
+    fn set_module(&mut self, _: MethodId, module: Option<usize>) {
+        self.module = module;
+    }
+
+    fn committed(&mut self, call: &Call, response: &[u8]) -> Result<(), String> {
+        match call.method != stamps::STAMP || response.starts_with(&stamps::result(self.module).1) {
+            true => Ok(()),
+            false => Err(format!("module {:?} does not respond {response:?}", self.module)),
+        }
     }
 
     fn next_call(&mut self, _client: usize, random: &mut Random) -> Call {
         if random.one_in(40) {
             return notes::call(notes::SEND, random);
+        }
+        if self.has_functions && random.one_in(16) {
+            return Call {
+                method: stamps::STAMP,
+                body: vec![],
+                read_only: false,
+                always_writes: true,
+            };
         }
         self.last_value += 1;
         let (key, value) = (random.below(REGISTERS), self.last_value);
@@ -478,18 +547,20 @@ impl Workload for RegisterWorkload {
 
     fn endless_call(&mut self, random: &mut Random) -> Option<Call> {
         self.last_value += 1;
-        let (key, value) = (random.below(REGISTERS), self.last_value);
-        Some(Call {
-            method: ENDLESS,
-            body: Register { key, value, remainder: 0 }.encode_to_vec(),
-            read_only: false,
-            always_writes: false,
-        })
+        let (method, key, value) = match random.one_in(3) {
+            true => (LATER, ENDLESS_TIMERS + self.last_value, 1),
+            false => (ENDLESS, random.below(REGISTERS), self.last_value),
+        };
+        let body = Register { key, value, remainder: 0 }.encode_to_vec();
+        Some(Call { method, body, read_only: false, always_writes: false })
     }
 
     fn check_state(&self, reader: &Reader<'_>) -> Result<(), String> {
         if self.migration.is_some() {
-            return tables::check(reader);
+            tables::check(reader)?;
+        }
+        if reader.version() >= CONVERTED_IN {
+            return Ok(());
         }
         let cells = Table::<Cell>::new(reader);
         for index in [BY_KEY, BY_VALUE].into_iter().filter(|index| cells.is_complete(*index)) {
@@ -546,7 +617,9 @@ fn history_of(
 ) -> Option<linearizability::Operation<(MethodId, Register), Observed>> {
     let register = Register::decode(&operation.call.body[..])
         .expect("the request was encoded by the workload");
-    if register.key != key || [ENDLESS, LATER, notes::SEND].contains(&operation.call.method) {
+    if register.key != key
+        || [ENDLESS, LATER, notes::SEND, stamps::STAMP].contains(&operation.call.method)
+    {
         return None;
     }
     let completed = match &operation.result {

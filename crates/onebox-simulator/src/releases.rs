@@ -17,7 +17,7 @@ pub(crate) struct ReleaseUpgrade {
     random: Random,
     /// The operator has requested the activation while all machines run the new release. Afterwards
     /// no machine returns to the previous one.
-    is_final: bool,
+    pub(crate) is_final: bool,
 }
 
 impl ReleaseUpgrade {

@@ -10,10 +10,12 @@ use crate::archive::{ArchivePath, ClusterArchive};
 use crate::faults::{self, OF_STORE};
 use crate::invariants::{Violation, erased_tenants_are_gone};
 use crate::keyring::Keyring;
+use crate::lone_replica::LoneReplica;
 use crate::machine::Machine;
 use crate::random::Random;
-use crate::recovery::{NEW_TIMELINE, NODE, OLD_TIMELINE, Recovered};
+use crate::recovery::{NEW_TIMELINE, NODE};
 use crate::simulation::Simulation;
+use crate::tally::WRONG_HASHES;
 
 const VERIFIES: &str = "the archive passes its verification";
 const EXACT: &str = "a restore has the state of its moment";
@@ -36,7 +38,10 @@ impl Simulation {
             let archived = &self.partitions[partition].archived;
             archived.check_chunks(&archive.reliable(partition))?;
             let last = archived.last();
-            if last == LogIndex(0) || has_wrong_hashes {
+            if has_wrong_hashes {
+                self.tally.skip("restores and compactions of the archive", WRONG_HASHES);
+            }
+            if !archived.exists() || last == LogIndex(0) || has_wrong_hashes {
                 continue;
             }
             let verified = self
@@ -49,7 +54,7 @@ impl Simulation {
             let other = [(Moment::Entry(index), index), (Moment::End, last)];
             let moments = [(Moment::Time(time), archived.last_until(time)), random.choose(&other)];
             let mut restore = |(moment, last)| {
-                let copy = archive.copy(OLD_TIMELINE);
+                let copy = archive.copy(self.timeline);
                 self.restore(&copy, partition, (moment, last), &mut random)
                     .map_err(|what| (EXACT, format!("{moment:?}: {what}")))
             };
@@ -100,7 +105,7 @@ impl Simulation {
         partition: usize,
         (moment, last): (Moment, LogIndex),
         random: &mut Random,
-    ) -> Result<Recovered, String> {
+    ) -> Result<LoneReplica, String> {
         let mut machine = Machine::new(random.next_u64(), 0, NODE, Bootstrap::Single);
         machine.keyring = self.erasures.keyring.newest();
         let members = Some(Membership::of_voters([machine.id()]));
@@ -133,13 +138,14 @@ impl Simulation {
             self.count(ArchivePath::ResumedRestore);
         }
         machine.lose_power();
+        machine.skipped = self.machines[0].skipped;
         machine
             .start(self.now, &self.service, &self.plan)
             .map_err(|(_, fault)| fault.to_string())?;
-        let mut restored = Recovered::new(machine, partition, self.now);
+        let mut restored = LoneReplica::new(machine, partition, self.now);
         self.compare_state(partition, restored.running().state(), last)?;
         restored.take_turns()?;
-        let ended = EndedTimeline { id: OLD_TIMELINE, last };
+        let ended = EndedTimeline { id: self.timeline, last };
         restored.send(|token| Input::BeginTimeline(token, ended))?;
         for tenant in restored.machine.keyring.keys(partition).destroyed() {
             erased_tenants_are_gone::check_restored(&restored.machine, partition, tenant)
@@ -149,8 +155,9 @@ impl Simulation {
     }
 
     /// Lets a recovered or restored node upload to a copy of the store, and verifies its archive.
-    pub(crate) fn check_new_timeline(&self, node: &mut Recovered) -> Result<(), Violation> {
-        let Some(archive) = &self.archive else { return Ok(()) };
+    pub(crate) fn check_new_timeline(&self, node: &mut LoneReplica) -> Result<(), Violation> {
+        let is_archived = |_: &_| self.partitions[node.partition].archived.exists();
+        let Some(archive) = self.archive.as_ref().filter(is_archived) else { return Ok(()) };
         let (archive, partition) = (archive.copy(NEW_TIMELINE), node.partition);
         let local_from = node.running().replica.status().local_from;
         node.running_mut().replica.set_archive(archive.config(partition));
@@ -177,7 +184,7 @@ pub(crate) fn open(archive: &ClusterArchive, partition: usize) -> Result<Archive
     Ok(archive.config(partition).open()?.expect("an archive with entries has a descriptor"))
 }
 
-pub(crate) fn upload_all(node: &mut Recovered) -> Result<(), String> {
+pub(crate) fn upload_all(node: &mut LoneReplica) -> Result<(), String> {
     for _ in 0..UPLOAD_TICKS_MAX {
         node.running_mut().inbox.push(Input::Tick);
         node.take_turns()?;

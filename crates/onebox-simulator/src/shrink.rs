@@ -29,12 +29,11 @@ pub fn shrink(
     workload: &mut dyn FnMut() -> Box<dyn Workload>,
     runs_max: usize,
 ) -> Shrunk {
-    let all: Vec<usize> =
-        Plan::draw(options, crate::simulation::previous_build(&*workload()).is_some())
-            .injections
-            .iter()
-            .map(|injection| injection.number)
-            .collect();
+    let all: Vec<usize> = Plan::draw(options, &*workload())
+        .injections
+        .iter()
+        .map(|injection| injection.number)
+        .collect();
     let faults = all.len();
     let mut runs = 1;
     let violated = failed_invariant(&run(options, workload).verdict);

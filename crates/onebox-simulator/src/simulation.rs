@@ -10,38 +10,50 @@ use std::sync::Arc;
 
 use onebox_replica::LEADER_DECIDES_WRONGLY;
 use onebox_replica::dispatcher::{Action, Completion};
-use onebox_replica::migration::MigrationCommand;
+use onebox_replica::migration::{ListedTenant, MigrationCommand};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
+use onebox_replica::tenant_move::MoveCommand;
 use onebox_replica::{
     Bootstrap, Durability, Input, Job, JobDone, Membership, Notice, PeerId, PeerMessage, Query,
-    SlowRequest,
+    SlowRequest, TimelineId,
 };
 use onebox_service::attempt::{Attempt, Reply, RequestId};
 use onebox_service::buggify::{self, FireCounts};
 use onebox_service::execute::{self, Context};
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::older_build::OlderBuild;
-use onebox_service::{Code, Failure, FaultKind, Format, Service, Time};
+use onebox_service::{Code, Failure, FaultKind, Format, Outcome, Service, Time};
+use onebox_store::memory::MemoryDisk;
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
 use crate::archive::{ArchiveCounts, ClusterArchive};
+use crate::backups::Backup;
+use crate::capabilities::{Capability, Mix};
 use crate::connections::{Connections, Link, SocketEvent};
 use crate::deliveries::Origin;
 use crate::endless::take_endless_call;
 use crate::erasures::Erasures;
+use crate::event_feed::Search;
 use crate::faults::{Counts, Fault};
 use crate::gateway::{Gateway, ReadRequest};
 use crate::invariants::Verdict;
 use crate::keyring::Keyring;
 use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
 use crate::migrations::{self, MigrationCounts};
+use crate::mirror::Mirrors;
+use crate::moves::Mover;
 use crate::network::Network;
+use crate::operations::Ineffective;
 use crate::operator::OPERATOR_INTERVAL;
 use crate::panics::{InRun, catch};
 use crate::partition::Partition;
 use crate::plan::{Options, Plan};
 use crate::random::Random;
 use crate::releases::ReleaseUpgrade;
+use crate::second_service::SecondService;
+use crate::second_site::SecondSite;
+use crate::tally::{self, Tally};
+use crate::tenants::{NewWorkload, Tenants};
 use crate::trace::{Location, Trace, TraceEventKind};
 use crate::traffic::GATEWAY_TICK;
 use crate::turn_effects::TurnEffects;
@@ -53,6 +65,8 @@ const DISK_FREE_TICKS: u64 = 4;
 const DISPATCHER_TICKS: u64 = 4;
 /// Microseconds between two checks whether a disk still hangs.
 const DISK_HANG_INTERVAL: u64 = 10_000;
+/// The timeline with which a run begins.
+pub(crate) const FIRST_TIMELINE: TimelineId = TimelineId(1);
 /// The largest number of events of a run. A run that exceeds it makes no progress.
 const EVENTS_MAX: u64 = 200_000_000;
 
@@ -76,8 +90,10 @@ pub(crate) enum Event {
     /// An event of the socket with this number.
     Socket(Link, u64, SocketEvent),
     BeginOperation(usize),
-    /// The client of this operation in a partition does not wait any longer.
-    GiveUp(usize, usize),
+    /// The client of this operation does not wait any longer.
+    GiveUp(usize),
+    /// The client of this operation sends it again, although it has a result.
+    Repeat(usize),
     QueryRequestStatus(usize, RequestId),
     GatewayTick(usize),
     Operator,
@@ -88,6 +104,10 @@ pub(crate) enum Event {
     /// The action of a dispatcher reaches its destination.
     Action(Box<(Origin, Action)>),
     ActionCompleted(Box<(Origin, Completion)>),
+    /// A search for events takes its next step.
+    Search(Box<Search>),
+    /// The backup sends its next request.
+    Backup,
     InjectFault(usize),
     EndFault(usize),
 }
@@ -98,18 +118,21 @@ pub(crate) enum Event {
 pub(crate) enum Packet {
     /// To the replica of this partition.
     Peer(usize, Box<PeerMessage>),
-    Attempt(Box<Attempt>),
-    Read(Box<(u64, ReadRequest)>),
+    Attempt(usize, Box<Attempt>),
+    Read(usize, Box<(u64, ReadRequest)>),
     Reply(Box<(RequestId, ReplicaReply)>),
     ReadReply(Box<(u64, ReplicaReply)>),
     /// To the replica of this partition: a request runs too long on the sender.
     SlowRequest(usize, Box<SlowRequest>),
-    /// The sender has become the leader.
-    NewLeader,
+    /// The sender has become the leader of this partition.
+    NewLeader(usize),
+    Move(usize, Box<(Mover, MoveCommand)>),
+    MoveReply(Box<(Mover, Outcome<MoveCommand>)>),
 }
 
 #[derive(Clone)]
 pub(crate) struct ReplicaReply {
+    pub(crate) partition: usize,
     pub(crate) reply: Reply,
     /// The log index of the state from which the reply was computed.
     pub(crate) position: LogIndex,
@@ -167,6 +190,21 @@ pub(crate) struct Simulation {
     pub(crate) connections: Connections,
     pub(crate) fault_counts: Counts,
     pub(crate) partitions: Vec<Partition>,
+    pub(crate) tenants: Tenants,
+    pub(crate) timeline: TimelineId,
+    /// The time of the last disaster, or 0.
+    pub(crate) restored_at: u64,
+    /// The number of terms with a leader before that time.
+    pub(crate) earlier_leaders: usize,
+    pub(crate) backup: Option<Backup>,
+    /// The partitions of the last complete backup.
+    pub(crate) last_backup: Option<MemoryDisk>,
+    pub(crate) mirrors: Option<Mirrors>,
+    pub(crate) second_site: Option<SecondSite>,
+    pub(crate) second_service: Option<SecondService>,
+    pub(crate) tally: Tally,
+    /// The time before which the run does not check again whether it is complete.
+    pub(crate) next_check_at: u64,
     pub(crate) trace: Trace,
     pub(crate) options: Options,
     pub(crate) service: Arc<dyn Service>,
@@ -178,6 +216,8 @@ pub(crate) struct Simulation {
     /// True if the newest version of apply replaces tables.
     pub(crate) migrates: bool,
     pub(crate) migration_counts: MigrationCounts,
+    /// The tenants of each partition, as the operator of a migration has last listed them.
+    pub(crate) listed: Vec<Vec<ListedTenant>>,
     pub(crate) gateways: Vec<Gateway>,
     events: BinaryHeap<Reverse<Scheduled>>,
     events_scheduled: u64,
@@ -198,10 +238,11 @@ pub(crate) struct Simulation {
     pub(crate) verdict: Option<Verdict>,
     pub(crate) undecided: u64,
     pub(crate) needs_recovery: bool,
+    /// True if the run has ended without a majority.
+    pub(crate) is_unfinished: bool,
     /// The time until which new leaders fail.
     pub(crate) leaders_fail_until: u64,
-    /// A gateway that only sends requests that change nothing, and the time until which it does.
-    pub(crate) ineffective_until: (usize, u64),
+    pub(crate) ineffective: Ineffective,
     /// The machines that stay broken after the other faults.
     pub(crate) broken: Vec<usize>,
     /// The time at which a machine last started with a clock that is months or years wrong.
@@ -216,6 +257,12 @@ pub(crate) struct Simulation {
 pub struct Report {
     /// Whether the invariants held.
     pub verdict: Verdict,
+    /// The capabilities that have had an effect.
+    pub capabilities: Mix,
+    /// How often the run has reached each path of these capabilities.
+    pub paths: tally::Counts,
+    /// The checks that the run has omitted, with their reasons.
+    pub skipped: tally::Counts,
     /// The number of machines.
     pub machines: usize,
     /// The length of the run in virtual microseconds.
@@ -240,7 +287,7 @@ pub struct Report {
     pub methods: BTreeMap<&'static str, (u64, u64)>,
     /// The number of histories whose linearizability could not be decided within the step limit.
     pub undecided: u64,
-    /// True if the run ended because too few replicas could vote after unclean stops.
+    /// True if too few replicas could vote after unclean stops.
     pub needs_recovery: bool,
     /// The number of committed entries, of all partitions.
     pub entries: u64,
@@ -262,11 +309,12 @@ pub struct Report {
     pub trace: Trace,
 }
 
-/// Executes the run of a seed. `workload` returns the workload of each tenant of each partition.
+/// Executes the run of a seed. `workload` returns the workload of each tenant.
 pub fn run(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -> Report {
     if !options.is_without_faults() {
         buggify::begin(options.seed);
     }
+    crate::endless::allow(true);
     let mut simulation = Simulation::new(options, workload);
     let _in_run = InRun::begin();
     let mut begun = false;
@@ -275,7 +323,7 @@ pub fn run(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -
             break verdict;
         }
         let step = if std::mem::replace(&mut begun, true) {
-            catch(|| simulation.step())
+            catch(|| simulation.step(workload))
         } else {
             catch(|| simulation.begin())
         };
@@ -311,20 +359,20 @@ pub(crate) fn previous_build(workload: &dyn Workload) -> Option<Arc<dyn Service>
 }
 
 impl Simulation {
-    fn new(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -> Simulation {
+    fn new(options: &Options, workload: &mut NewWorkload<'_>) -> Simulation {
         let first = workload();
         let (service, previous_service) = (first.service(), previous_build(&*first));
-        let mut plan = Plan::draw(options, previous_service.is_some());
-        let migrates = migrations::of(&*service).is_some();
-        plan.upgrades |= migrates;
-        let mut workloads = std::iter::once(first).chain(std::iter::repeat_with(workload));
+        let (plan, seed) = (Plan::draw(options, &*first), options.seed);
+        let (migrates, tenants) = (plan.has(Capability::Migration), Tenants::new(&plan, workload));
         let mut random = Random::stream(options.seed, "world", 0);
         let nodes: Vec<NodeId> = (0..plan.machines)
             .map(|_| NodeId(u128::from(random.next_u64()) << 64 | u128::from(random.next_u64())))
             .collect();
         let voters: Vec<PeerId> = nodes.iter().map(|node| PeerId::of(*node)).collect();
         let build = if plan.upgrades { Build::Old } else { Build::New };
-        let archive = plan.has_archive.then(|| ClusterArchive::draw(options.seed, plan.partitions));
+        let archive = plan
+            .has(Capability::Archive)
+            .then(|| ClusterArchive::draw(options.seed, plan.partitions));
         let keyring = Keyring::create(plan.is_encrypted);
         let machine = |(number, node): (usize, &NodeId)| Machine {
             build,
@@ -342,19 +390,30 @@ impl Simulation {
             fault_counts: Counts::default(),
             partitions: (0..plan.partitions)
                 .map(|number| {
-                    let workloads = workloads.by_ref().take(TENANTS.len()).collect();
                     let members = Membership::of_voters(voters.clone());
-                    let mut partition = Partition::new(members, workloads, keyring.keys(number));
+                    let has_default = number == tenants.home_of(TENANTS[0]);
+                    let mut partition =
+                        Partition::new(number, has_default, members, keyring.keys(number));
                     partition.checker.formats.allow_activation(!plan.upgrades_format);
-                    partition.checker.history = migrates.then(Vec::new);
                     partition
                 })
                 .collect(),
-            erasures: Erasures::new(
-                options.seed,
-                keyring,
-                workloads.next().expect("the workloads never end"),
-            ),
+            tenants,
+            timeline: FIRST_TIMELINE,
+            restored_at: 0,
+            earlier_leaders: 0,
+            backup: None,
+            last_backup: None,
+            mirrors: plan.has(Capability::Mirror).then(|| Mirrors::new(seed)),
+            second_site: plan
+                .has(Capability::SecondSite)
+                .then(|| SecondSite::new(seed, keyring.original())),
+            second_service: plan
+                .has(Capability::SecondService)
+                .then(|| SecondService::new(seed, service.schema().name, &plan)),
+            tally: Tally::default(),
+            next_check_at: 0,
+            erasures: Erasures::new(seed, keyring),
             trace: Trace::new(options.trace),
             service: Arc::clone(&service),
             previous_service,
@@ -362,6 +421,7 @@ impl Simulation {
             release_upgrade: ReleaseUpgrade::new(options.seed),
             migrates,
             migration_counts: MigrationCounts::new(),
+            listed: Vec::new(),
             gateways: (0..plan.gateways)
                 .map(|number| Gateway::new(options.seed, number, &plan, &service))
                 .collect(),
@@ -382,8 +442,9 @@ impl Simulation {
             verdict: None,
             undecided: 0,
             needs_recovery: false,
+            is_unfinished: false,
             leaders_fail_until: 0,
-            ineffective_until: (0, 0),
+            ineffective: Ineffective::default(),
             broken: Vec::new(),
             wrong_year_at: 0,
             lagging: Vec::new(),
@@ -411,9 +472,14 @@ impl Simulation {
         self.events.push(Reverse(Scheduled(when.max(self.now), self.events_scheduled, event)));
     }
 
+    /// Cancels the events that `is_kept` rejects.
+    pub(crate) fn retain_events(&mut self, is_kept: impl Fn(&Event) -> bool) {
+        self.events.retain(|Reverse(Scheduled(_, _, event))| is_kept(event));
+    }
+
     /// Processes the next event.
-    fn step(&mut self) {
-        self.update_phase();
+    fn step(&mut self, new_workload: &mut NewWorkload<'_>) {
+        self.update_phase(new_workload);
         let Some(Reverse(Scheduled(when, _, event))) = self.events.pop() else { return };
         self.now = when;
         self.events_processed += 1;
@@ -430,12 +496,15 @@ impl Simulation {
             Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
             Event::Socket(link, socket, event) => self.handle_socket_event(link, socket, event),
             Event::BeginOperation(gateway) => self.begin_operation(gateway),
-            Event::GiveUp(partition, operation) => self.give_up(partition, operation),
+            Event::GiveUp(operation) => self.give_up(operation),
+            Event::Repeat(operation) => self.repeat_operation(operation),
+            Event::Search(search) => self.continue_search(search),
+            Event::Backup => self.continue_backup(),
             Event::QueryRequestStatus(partition, id) => self.query_request_status(partition, id),
             Event::GatewayTick(gateway) => self.gateway_tick(gateway),
             Event::Action(action) => self.perform_action(action.0, action.1),
             Event::ActionCompleted(done) => self.complete_action(done.0, done.1),
-            Event::Operator => self.run_operator(),
+            Event::Operator => self.run_operator(new_workload),
             Event::Migrate(leader, command) => self.send_migration_command(leader, *command),
             Event::Function(replica, command) => self.send_function_command(replica, command),
             Event::InjectFault(index) => self.inject_fault(index),
@@ -448,7 +517,7 @@ impl Simulation {
     }
 
     /// Returns true if the process that an event is meant for is still running.
-    fn is_running(&self, machine: usize, incarnation: u64) -> bool {
+    pub(crate) fn is_running(&self, machine: usize, incarnation: u64) -> bool {
         let machine = &self.machines[machine];
         machine.incarnation == incarnation && machine.process.is_some()
     }
@@ -514,6 +583,9 @@ impl Simulation {
         self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
         for replica in self.replicas_of(machine) {
             self.request_entries(replica);
+            if self.plan.has(Capability::Moves) {
+                self.poll_mover(replica);
+            }
             if polls {
                 self.poll_dispatcher(replica);
             }
@@ -597,9 +669,11 @@ impl Simulation {
                 entry.term.0,
                 entry.chain as u64,
             ]);
-            let Partition { checker, workloads, .. } = &mut self.partitions[partition];
+            let checker = &mut self.partitions[partition].checker;
             checker.positions.add(self.machines[machine].id(), entry.index);
-            if let Err((invariant, message)) = checker.entry_applied(machine, entry, workloads) {
+            if let Err((invariant, message)) =
+                checker.entry_applied((machine, self.now), entry, &mut self.tenants)
+            {
                 return self.violated(invariant, message);
             }
         }
@@ -608,8 +682,7 @@ impl Simulation {
         }
         if let Some(view) = effects.view.take()
             && self.random.one_in(512)
-            && let Err((invariant, message)) =
-                self.partitions[partition].check_state(&view, self.plan.limits.query_budget)
+            && let Err((invariant, message)) = self.check_state(partition, &view, false)
         {
             return self.violated(invariant, message);
         }
@@ -661,7 +734,7 @@ impl Simulation {
     }
 
     /// Returns true if a fault may have changed rows on a disk or in memory.
-    fn may_have_wrong_rows(&self) -> bool {
+    pub(crate) fn may_have_wrong_rows(&self) -> bool {
         self.fault_counts.contains_key(&Fault::CorruptCheckpoint)
             || self.fault_counts.contains_key(&Fault::CorruptCluster)
             || buggify::happened("memory fails")
@@ -693,6 +766,7 @@ impl Simulation {
                 self.trace.add(self.now, location, note);
                 let known = &mut self.partitions[partition];
                 if at > known.members.0 {
+                    known.checker.memberships.add(at, &members);
                     known.checker.positions.set_membership(members.clone());
                     known.members = (at, members);
                 }
@@ -805,7 +879,8 @@ impl Simulation {
         let tenant = match onebox_replica::tenant(&view, &tenant) {
             Ok(Some(tenant)) => tenant,
             Ok(None) => {
-                return Reply::refused(Code::NotFound, "the replica does not know the tenant yet");
+                let absent = onebox_replica::absent_tenant(&view, &tenant);
+                return absent.map_or(Reply::Retry("a row could not be read"), Reply::Refused);
             }
             Err(fault) => return Reply::refused(Code::Unavailable, fault.to_string()),
         };

@@ -11,6 +11,7 @@ use crate::workload::{Call, Workload};
 
 /// The requests of all specs of a service. The events in the `given` part of the specs are not
 /// created, so the service refuses many of the requests.
+#[derive(Clone)]
 pub struct SpecWorkload {
     service: Arc<dyn Service>,
     calls: Vec<Call>,

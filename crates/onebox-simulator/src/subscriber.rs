@@ -48,18 +48,12 @@ impl Simulation {
         self.give(replica, Input::Peer(Box::new(request)));
     }
 
-    /// Checks the entries that a replica sends to the subscriber. Returns false if the message is for
-    /// another replica.
-    pub(crate) fn receive_entries(&mut self, sender: ReplicaId, message: &PeerMessage) -> bool {
-        if message.to != SUBSCRIBER {
-            return false;
+    /// Checks the entries in a message, if it is for the subscriber.
+    pub(crate) fn receive_entries(&mut self, sender: ReplicaId, message: &PeerMessage) {
+        if let (SUBSCRIBER, Some(PeerBody::EntriesChunk(chunk))) = (message.to, &message.body) {
+            let checked = self.check_entries(sender, chunk);
+            self.require(checked);
         }
-        if let Some(PeerBody::EntriesChunk(chunk)) = &message.body
-            && let Err((invariant, what)) = self.check_entries(sender, chunk)
-        {
-            self.violated(invariant, what);
-        }
-        true
     }
 
     fn check_entries(&mut self, sender: ReplicaId, chunk: &EntriesChunk) -> Result<(), Violation> {

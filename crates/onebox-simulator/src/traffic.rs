@@ -1,58 +1,39 @@
-//! Delivers the messages between machines, and between gateways and machines. Performs the
-//! operations of the gateways' clients.
+//! Delivers the messages between machines, and between gateways and machines.
 
-use onebox_replica::request_ids::RequestOwner;
-use onebox_replica::{AckPolicy, Consistency, Input, PeerMessage, Read, Token};
-use onebox_service::TenantId;
+use onebox_replica::dispatcher::Completion;
+use onebox_replica::peer::PeerBody;
+use onebox_replica::{Input, PeerMessage, Read, Token};
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
+use onebox_service::delivery::DeliveryResponse;
 use onebox_store::LogIndex;
 use prost::Message;
 
+use crate::checker::Checker;
 use crate::deliveries::Origin;
-use crate::gateway::{Completion, GatewayAction, ReadRequest, caller_of};
-use crate::invariants::{
-    Violation, reads_never_go_back, requests_take_effect_once, statuses_are_private,
-    wrong_results_fail,
-};
+use crate::gateway::{GatewayAction, GatewayActions, Purpose, ReadRequest, Request};
+use crate::invariants::wrong_results_fail;
 use crate::machine::{PendingCaller, ReplicaId};
-use crate::partition::Partition;
-use crate::simulation::{Event, Packet, Phase, ReplicaReply, Simulation};
+use crate::simulation::{Event, Packet, ReplicaReply, Simulation};
 use crate::trace::TraceEventKind;
-use crate::workload::{CallResult, Operation, TENANTS};
+use crate::workload::CallResult;
 
 /// Microseconds between two ticks of a gateway.
 pub(crate) const GATEWAY_TICK: u64 = 20_000;
 /// Microseconds between two ticks of a gateway without pending requests.
 const GATEWAY_IDLE_TICK: u64 = 1_000_000;
-/// Microseconds between two requests of a client that only sends requests that change nothing.
-const INEFFECTIVE_INTERVAL: u64 = 100;
-/// The largest number of pending requests of a gateway.
-const PENDING_MAX: usize = 64;
-/// On average, one in this many writes has an idempotency key.
-const KEYED_ONE_IN: u64 = 8;
-/// On average, one in this many requests belongs to the second tenant.
-const OTHER_TENANT_ONE_IN: u64 = 4;
-/// Half of the clients with an idempotency key do not wait longer than this many microseconds. They
-/// repeat the request at another gateway while the first one continues.
-const PATIENCE_MAX: u64 = 1_000_000;
-/// The status of a request with an unknown outcome is queried within this many microseconds.
-const STATUS_QUERY_DELAY_MAX: u64 = 8_000_000;
-/// Other callers query the status of one in this many requests.
-const FOREIGN_QUERY_ONE_IN: u64 = 16;
-/// The lowest request rate of a partition per virtual second while the cluster recovers. Only an
-/// acknowledged request proves the recovery.
-const RECOVERY_RATE_MIN: u64 = 20;
 
 impl Simulation {
     // ---- messages ----
 
     pub(crate) fn send_to_peer(&mut self, sender: ReplicaId, message: Box<PeerMessage>) {
         let ReplicaId { machine, partition } = sender;
-        if self.receive_entries(sender, &message) {
-            return;
+        if let Some(PeerBody::SnapshotChunk(chunk)) = &message.body {
+            let memberships = &self.partitions[partition].checker.memberships;
+            self.require(memberships.check(LogIndex(chunk.snapshot_index), &chunk.membership));
         }
         let Some(to) = self.machines.iter().position(|other| other.id().0 == message.to) else {
-            return;
+            self.receive_entries(sender, &message);
+            return self.receive_backup_part(partition, *message);
         };
         if let Some(left) = &mut self.machines[machine].messages_left {
             let Some(fewer) = left.checked_sub(1) else { return };
@@ -94,7 +75,7 @@ impl Simulation {
     }
 
     /// Returns the network endpoint of a gateway. The endpoint of a machine is its number.
-    fn endpoint_of(&self, gateway: usize) -> usize {
+    pub(crate) fn endpoint_of(&self, gateway: usize) -> usize {
         self.machines.len() + gateway
     }
 
@@ -116,26 +97,22 @@ impl Simulation {
             Packet::SlowRequest(partition, report) => {
                 self.receive_report(ReplicaId { machine: to, partition }, *report)
             }
-            Packet::Attempt(attempt) => {
-                let gateway = from - machines;
-                let replica =
-                    ReplicaId { machine: to, partition: self.gateways[gateway].partition };
+            Packet::Attempt(partition, attempt) => {
+                let (gateway, replica) = (from - machines, ReplicaId { machine: to, partition });
                 let caller = PendingCaller::Attempt { gateway, id: attempt.id };
                 if let Some(token) = self.register(replica, caller) {
                     self.give(replica, Input::Attempt(token, *attempt));
                 }
             }
-            Packet::Read(read) => {
+            Packet::Read(partition, read) => {
                 let (number, ReadRequest { tenant, call, consistency }) = *read;
-                let gateway = from - machines;
-                let replica =
-                    ReplicaId { machine: to, partition: self.gateways[gateway].partition };
+                let (gateway, replica) = (from - machines, ReplicaId { machine: to, partition });
                 if let Some(token) = self.register(replica, PendingCaller::Read { gateway, number })
                 {
                     let deadline = self.machines[to].uptime(self.now) + self.plan.request_timeout;
                     let read = Read {
                         token,
-                        tenant: tenant.to_owned(),
+                        tenant,
                         method: call.method,
                         body: call.body,
                         consistency,
@@ -145,23 +122,32 @@ impl Simulation {
                 }
             }
             Packet::Reply(reply) => {
-                let (id, reply) = *reply;
-                let gateway = to - machines;
-                let actions = self.gateways[gateway].reply(self.now, from as u64, id, reply);
+                let ((id, reply), gateway) = (*reply, to - machines);
+                let actions = self.gateways[gateway].receive(self.now, reply, |it, now, reply| {
+                    it.reply(now, from as u64, id, reply)
+                });
                 self.perform_actions(gateway, actions);
             }
             Packet::ReadReply(reply) => {
-                let (number, reply) = *reply;
-                let gateway = to - machines;
-                let actions =
-                    self.gateways[gateway].read_reply(self.now, from as u64, number, reply);
+                let ((number, reply), gateway) = (*reply, to - machines);
+                let actions = self.gateways[gateway].receive(self.now, reply, |it, now, reply| {
+                    it.read_reply(now, from as u64, number, reply)
+                });
                 self.perform_actions(gateway, actions);
             }
-            Packet::NewLeader => {
-                let gateway = to - machines;
-                let actions = self.gateways[gateway].new_leader(self.now, from as u64);
-                self.perform_actions(gateway, actions);
+            Packet::NewLeader(partition) => {
+                let actions = self.gateways[to - machines]
+                    .step(self.now, partition, |it, now| it.leader_changed(now, from as u64));
+                self.perform_actions(to - machines, actions);
             }
+            Packet::Move(partition, command) => {
+                self.receive_move_command(
+                    ReplicaId { machine: to, partition },
+                    command.0,
+                    command.1,
+                );
+            }
+            Packet::MoveReply(reply) => self.continue_move(reply.0, reply.1),
         }
     }
 
@@ -195,11 +181,11 @@ impl Simulation {
         reply: Reply,
         position: LogIndex,
     ) {
-        let machine = replica.machine;
-        let running = self.machines[machine]
-            .running_mut(replica.partition)
-            .expect("only a running replica replies");
+        let ReplicaId { machine, partition } = replica;
+        let running =
+            self.machines[machine].running_mut(partition).expect("only a running replica replies");
         let time = running.replica.status().time;
+        let is_growing = self.restored_at > 0 && running.replica.membership().voters.len() < 3;
         let Some(caller) = running.callers.remove(&token) else {
             return self.violated(
                 "one reply per request",
@@ -208,7 +194,7 @@ impl Simulation {
         };
         let incarnation = self.machines[machine].incarnation;
         if let Err((invariant, message)) =
-            wrong_results_fail::check(&self.plan, incarnation, &reply)
+            wrong_results_fail::check(&self.plan, (incarnation, is_growing), &reply)
         {
             return self.violated(invariant, message);
         }
@@ -224,18 +210,22 @@ impl Simulation {
         };
         match caller {
             PendingCaller::Attempt { gateway, id } => {
-                let reply = ReplicaReply { reply, position, time };
+                let reply = ReplicaReply { partition, reply, position, time };
                 let packet = Packet::Reply(Box::new((id, reply)));
                 self.send(machine, self.endpoint_of(gateway), packet);
             }
             PendingCaller::Read { gateway, number } => {
-                let reply = ReplicaReply { reply, position, time };
+                let reply = ReplicaReply { partition, reply, position, time };
                 let packet = Packet::ReadReply(Box::new((number, reply)));
                 self.send(machine, self.endpoint_of(gateway), packet);
             }
             // The replica cannot report a status now. The query is not repeated.
             PendingCaller::RequestStatus(_) => {}
-            PendingCaller::ErasureStatus => self.erasure_reported(replica, &reply),
+            PendingCaller::ErasureStatus(tenant) => self.erasure_reported(replica, tenant, &reply),
+            PendingCaller::Mover(mover) => self.reply_to_mover(machine, mover, reply),
+            PendingCaller::Backup(round) => {
+                self.backup_confirmed((partition, round), &reply, position)
+            }
             PendingCaller::MigrationProgress => self.migration_reported(replica, &reply),
             PendingCaller::Functions { acts, revision } => {
                 self.functions_reported(replica, &reply, acts, revision)
@@ -287,139 +277,40 @@ impl Simulation {
 
     // ---- gateways ----
 
-    /// Begins an operation at a gateway, and schedules the next one.
-    pub(crate) fn begin_operation(&mut self, gateway: usize) {
-        let rate = match self.phase {
-            Phase::Faults => self.options.requests_per_second,
-            Phase::Degraded { .. } | Phase::Recovering { .. } => self
-                .options
-                .requests_per_second
-                .max(RECOVERY_RATE_MIN * self.partitions.len() as u64),
-            Phase::CatchingUp { .. } | Phase::Done => 0,
+    /// Sends a command through a gateway. Only a dispatcher, which `origin` names, gets the result.
+    pub(crate) fn send_command(&mut self, command: Command, origin: Option<Origin>) {
+        let (Command::Delivery { tenant, .. }
+        | Command::CreateTenant { name: tenant }
+        | Command::PlaceTenant { name: tenant, .. }) = &command
+        else {
+            unreachable!("the operator and the dispatchers do not send {command:?}")
         };
-        let is_ineffective = self.is_ineffective(gateway);
-        let sender = &mut self.gateways[gateway];
-        if rate == 0 || sender.next_operation_at != self.now {
-            return;
-        }
-        let interval = match is_ineffective {
-            true => INEFFECTIVE_INTERVAL,
-            false => 1_000_000 * self.plan.gateways as u64 / rate,
-        };
-        let next = self.now + 1 + sender.random.below(2 * interval + 1);
-        sender.next_operation_at = next;
-        self.at(next, Event::BeginOperation(gateway));
-        if !is_ineffective && self.gateways[gateway].pending() < PENDING_MAX {
-            self.call_short_lived_tenant(gateway);
-        }
-        let sender = &mut self.gateways[gateway];
-        if sender.pending() >= PENDING_MAX {
-            return;
-        }
-        let partition = &mut self.partitions[sender.partition];
-        let tenant = usize::from(
-            partition.has_second_tenant
-                && !is_ineffective
-                && sender.random.one_in(OTHER_TENANT_ONE_IN),
-        );
-        let (workload, operations) = (&mut partition.workloads[tenant], &mut partition.operations);
-        let ineffective = match is_ineffective {
-            true => workload.ineffective_call(&mut sender.random),
-            false => None,
-        };
-        let call = ineffective.unwrap_or_else(|| workload.next_call(gateway, &mut sender.random));
-        let operation = operations.len();
-        // A refusal with a key is stored in the log, which the old leader cannot commit.
-        let may_have_key = !call.read_only && !is_ineffective && !self.plan.has_short_retention;
-        let key = (may_have_key && sender.random.one_in(KEYED_ONE_IN)).then(|| {
-            partition.keys_used[tenant] += 1;
-            format!("key {}", partition.keys_used[tenant])
-        });
-        let consistency =
-            if call.read_only { sender.draw_consistency() } else { Consistency::Linearizable };
-        let gives_up = key.is_some() && sender.random.one_in(2);
-        let (partition, patience) = (sender.partition, sender.random.below(PATIENCE_MAX));
-        operations.push(Operation {
-            client: gateway,
-            tenant,
-            call,
-            key,
-            consistency,
-            invoked: self.now,
-            result: None,
-        });
-        self.send_operation(gateway, operation);
-        if gives_up {
-            self.at(self.now + patience, Event::GiveUp(partition, operation));
-        }
+        let request = (tenant.clone(), Request::Write(command));
+        let gateway = usize::from(self.is_ineffective(0));
+        self.begin_request(gateway, request, origin.map_or(Purpose::Operator, Purpose::Action));
     }
 
-    /// Returns true while the clients of a gateway only send requests that change nothing.
-    fn is_ineffective(&self, gateway: usize) -> bool {
-        self.ineffective_until.0 == gateway && self.now < self.ineffective_until.1
-    }
-
-    /// Creates the second tenant of a partition.
-    pub(crate) fn create_tenant(&mut self, partition: usize) {
-        let gateway = partition;
-        if self.is_ineffective(gateway) {
-            return;
+    /// Sends a request for a tenant.
+    pub(crate) fn begin_request(
+        &mut self,
+        gateway: usize,
+        request: (String, Request),
+        purpose: Purpose,
+    ) {
+        if self.gateways[gateway].next_tick_at > self.now + GATEWAY_TICK {
+            self.schedule_gateway_tick(gateway, self.now + GATEWAY_TICK);
         }
-        let actions = self.gateways[gateway].create_tenant(self.now, self.plan.request_timeout);
+        let times = (self.now, self.now + self.plan.request_timeout);
+        let actions = self.gateways[gateway].send(times, request, purpose);
         self.perform_actions(gateway, actions);
     }
 
-    /// Sends a command about messages or subscriptions through a gateway of the partition.
-    pub(crate) fn send_command(
-        &mut self,
-        partition: usize,
-        command: Command,
-        origin: Option<Origin>,
-    ) {
-        let mut gateways = (partition..self.gateways.len()).step_by(self.partitions.len());
-        let gateway = gateways.find(|gateway| !self.is_ineffective(*gateway)).unwrap_or(partition);
-        let timeout = self.plan.request_timeout;
-        let actions = self.gateways[gateway].send_command(self.now, command, origin, timeout);
-        self.begin_request(gateway, actions);
-    }
-
-    /// Sends a call that never returns. Returns false if the workload has none.
-    pub(crate) fn send_endless_call(&mut self, partition: usize) -> bool {
-        let gateway = partition;
-        if self.gateways[gateway].pending() >= PENDING_MAX {
-            return false;
-        }
-        let Partition { workloads, operations, .. } = &mut self.partitions[partition];
-        let Some(call) = workloads[0].endless_call(&mut self.gateways[gateway].random) else {
-            return false;
-        };
-        let operation = operations.len();
-        operations.push(Operation {
-            client: gateway,
-            tenant: 0,
-            call,
-            key: None,
-            consistency: Consistency::Linearizable,
-            invoked: self.now,
-            result: None,
-        });
-        self.send_operation(gateway, operation);
-        true
-    }
-
-    /// Schedules the next operation of every gateway for the same time.
-    pub(crate) fn wake_gateways(&mut self, when: u64) {
-        for gateway in 0..self.gateways.len() {
-            self.gateways[gateway].next_operation_at = when;
-            self.at(when, Event::BeginOperation(gateway));
-        }
-    }
-
-    /// Notifies gateways of a new leader. On a real node, the replica notifies the gateway.
+    /// Notifies half of the gateways of a new leader. On a real cluster, only the gateway on the
+    /// leader's node is notified.
     pub(crate) fn announce_leader(&mut self, ReplicaId { machine, partition }: ReplicaId) {
-        for gateway in (partition..self.gateways.len()).step_by(self.partitions.len()) {
-            if self.gateways[gateway].is_notified_of_leader() {
-                self.send(machine, self.endpoint_of(gateway), Packet::NewLeader);
+        for gateway in 0..self.gateways.len() {
+            if self.gateways[gateway].random.one_in(2) {
+                self.send(machine, self.endpoint_of(gateway), Packet::NewLeader(partition));
             }
         }
     }
@@ -440,189 +331,39 @@ impl Simulation {
         self.at(when, Event::GatewayTick(gateway));
     }
 
-    fn perform_actions(&mut self, gateway: usize, actions: Vec<GatewayAction>) {
+    fn perform_actions(&mut self, gateway: usize, actions: GatewayActions) {
         let from = self.endpoint_of(gateway);
-        for action in actions {
+        for (partition, action) in actions {
             match action {
                 GatewayAction::SendAttempt { to, attempt } => {
-                    self.send(from, to as usize, Packet::Attempt(Box::new(attempt)))
+                    self.send(from, to as usize, Packet::Attempt(partition, Box::new(attempt)))
                 }
                 GatewayAction::SendRead { to, number, read } => {
-                    self.send(from, to as usize, Packet::Read(Box::new((number, read))))
+                    self.send(from, to as usize, Packet::Read(partition, Box::new((number, read))))
                 }
-                GatewayAction::Complete(completion) => self.complete(gateway, completion),
-                GatewayAction::CompleteAction(origin, completion) => {
-                    self.schedule_completion(origin, completion)
+                GatewayAction::Redirected(id) => {
+                    self.tally.reach("moves: redirected writes");
+                    let Checker { refused, committed, .. } =
+                        &mut self.partitions[partition].checker;
+                    let checked = refused.add(id, committed);
+                    self.require(checked);
                 }
-                GatewayAction::TenantCreated => {
-                    let partition = self.gateways[gateway].partition;
-                    self.partitions[partition].has_second_tenant = true;
+                GatewayAction::Complete(Purpose::Operation(sent), completion) => {
+                    let checked = self.complete_operation((gateway, partition), &sent, completion);
+                    self.require(checked);
                 }
+                GatewayAction::Complete(Purpose::Action(origin), completion) => {
+                    let completion = match completion.result {
+                        CallResult::Done(response) => Completion::Executed(
+                            DeliveryResponse::decode(&response[..]).expect("the response is valid"),
+                        ),
+                        CallResult::Refused(refusal) => refusal.into(),
+                        CallResult::Unknown => Completion::Failed("timeout".to_owned()),
+                    };
+                    self.schedule_completion(origin, completion);
+                }
+                GatewayAction::Complete(Purpose::Operator, _) => {}
             }
         }
-    }
-
-    /// Checks and records the result of an operation. Half of the operations with an idempotency
-    /// key are then repeated.
-    fn complete(&mut self, gateway: usize, completion: Completion) {
-        let Completion { operation, id, ref result, .. } = completion;
-        let partition = self.gateways[gateway].partition;
-        let Operation { key, invoked, result: earlier, call, .. } =
-            &self.partitions[partition].operations[operation];
-        let is_first = earlier.is_none();
-        let began = if is_first { *invoked } else { self.now };
-        let request = (self.service.schema().info(call.method).name, &call.body[..]);
-        self.trace.add_operation(gateway, request, (began, self.now), result);
-        // The platform refuses for temporary reasons.
-        let is_final = match result {
-            CallResult::Refused(refusal) => !refusal.kind.is_empty(),
-            CallResult::Done(_) | CallResult::Unknown => true,
-        };
-        let repeats = is_first && key.is_some() && is_final && self.random.one_in(2);
-        let unknown = id.filter(|_| *result == CallResult::Unknown);
-        if let Err((invariant, message)) = self.check_completion(partition, completion) {
-            return self.violated(invariant, message);
-        }
-        if let Some(id) = unknown {
-            let delay = self.random.below(STATUS_QUERY_DELAY_MAX);
-            self.at(self.now + delay, Event::QueryRequestStatus(partition, id));
-        }
-        if repeats {
-            self.repeat_operation(partition, operation);
-        }
-    }
-
-    fn check_completion(
-        &mut self,
-        partition: usize,
-        completion: Completion,
-    ) -> Result<(), Violation> {
-        let Completion { operation, id, result, finished, required, position } = completion;
-        let Partition {
-            workloads,
-            operations,
-            given_up,
-            checker,
-            has_recovered,
-            last_response,
-            ..
-        } = &mut self.partitions[partition];
-        let Operation { call, key, tenant, invoked, result: earlier, .. } =
-            &mut operations[operation];
-        if let Some(id) = id.filter(|id| id.sequence.0.is_multiple_of(FOREIGN_QUERY_ONE_IN)) {
-            let owner = RequestOwner { tenant: TENANTS[*tenant], caller: caller_of(operation) };
-            statuses_are_private::check(owner, partition as u32, id)?;
-        }
-        let workload = &mut workloads[*tenant];
-        let tenant = TenantId(TenantId::DEFAULT.0 + *tenant as u64);
-        let began_in_recovery = match self.phase {
-            Phase::Degraded { since } | Phase::Recovering { since } => *invoked >= since,
-            Phase::Faults | Phase::CatchingUp { .. } | Phase::Done => false,
-        };
-        let key = key.as_deref().map(|key| (tenant, key));
-        let is_from_service = match &result {
-            CallResult::Done(_) => true,
-            CallResult::Refused(refusal) => !refusal.kind.is_empty(),
-            CallResult::Unknown => false,
-        };
-        if is_from_service {
-            reads_never_go_back::check(required, position)?;
-            *last_response = (*last_response).max(position);
-        }
-        match (&result, id) {
-            (CallResult::Done(response), Some(id)) => {
-                *has_recovered |= began_in_recovery;
-                if self.plan.ack_policy != AckPolicy::Committed {
-                    checker.positions.check(id, key, &checker.committed)?;
-                }
-                checker.request_acknowledged(
-                    (id, key),
-                    (response, position),
-                    call.always_writes,
-                )?;
-            }
-            (CallResult::Refused(refusal), Some(id)) => {
-                *has_recovered |= began_in_recovery
-                    && workload.may_refuse_everything()
-                    && !refusal.kind.is_empty();
-                checker.request_refused(id, key.filter(|_| !refusal.kind.is_empty()))?;
-                match earlier {
-                    None => requests_take_effect_once::check_first_refusal(refusal)?,
-                    Some((_, CallResult::Done(_))) => {
-                        requests_take_effect_once::check_refused_repetition(refusal)?;
-                    }
-                    Some((_, CallResult::Refused(_) | CallResult::Unknown)) => {}
-                }
-            }
-            (CallResult::Done(_) | CallResult::Refused(_) | CallResult::Unknown, _) => {}
-        }
-        // If the platform refuses one of two simultaneous attempts, the other can still take
-        // effect.
-        let is_refused_by_platform =
-            matches!(&result, CallResult::Refused(refusal) if refusal.kind.is_empty());
-        let result = match is_refused_by_platform && given_up.contains(&operation) {
-            true => CallResult::Unknown,
-            false => result,
-        };
-        let result = finished.map_or(result, CallResult::Done);
-        // The result of a repetition is recorded only if the first result was unknown.
-        let reveals =
-            matches!((&*earlier, &result), (Some((_, CallResult::Unknown)), CallResult::Done(_)));
-        if earlier.is_none() || reveals {
-            match &result {
-                CallResult::Done(response) => {
-                    if id.is_some() {
-                        self.acknowledged += 1;
-                        let pause =
-                            self.now - std::mem::replace(&mut self.acknowledged_at, self.now);
-                        self.write_pause_max = self.write_pause_max.max(pause);
-                    }
-                    workload.completed(call, Ok(response));
-                }
-                CallResult::Refused(refusal) => workload.completed(call, Err(refusal)),
-                CallResult::Unknown => {}
-            }
-            *earlier = Some((self.now, result));
-        }
-        Ok(())
-    }
-
-    /// Repeats an operation that has no result yet.
-    pub(crate) fn give_up(&mut self, partition: usize, operation: usize) {
-        if self.partitions[partition].operations[operation].result.is_none() {
-            self.partitions[partition].given_up.insert(operation);
-            self.repeat_operation(partition, operation);
-        }
-    }
-
-    /// Repeats an operation under its idempotency key, at any gateway of the partition.
-    fn repeat_operation(&mut self, partition: usize, operation: usize) {
-        let partitions = self.partitions.len();
-        let gateways = (partition..self.gateways.len()).step_by(partitions).count();
-        let gateway = partition + partitions * self.random.index(gateways);
-        if self.gateways[gateway].pending() < PENDING_MAX && !self.is_ineffective(gateway) {
-            self.repeated += 1;
-            self.send_operation(gateway, operation);
-        }
-    }
-
-    fn send_operation(&mut self, gateway: usize, index: usize) {
-        let sender = &mut self.gateways[gateway];
-        let Partition { operations, last_response, .. } = &self.partitions[sender.partition];
-        let operation = &operations[index];
-        let required = match operation.consistency {
-            Consistency::Linearizable => *last_response,
-            Consistency::AtLeast(position) => position,
-            Consistency::Rerun => LogIndex(0),
-        };
-        let actions = sender.send(self.now, index, operation, required, self.plan.request_timeout);
-        self.begin_request(gateway, actions);
-    }
-
-    pub(crate) fn begin_request(&mut self, gateway: usize, actions: Vec<GatewayAction>) {
-        if self.gateways[gateway].next_tick_at > self.now + GATEWAY_TICK {
-            self.schedule_gateway_tick(gateway, self.now + GATEWAY_TICK);
-        }
-        self.perform_actions(gateway, actions);
     }
 }

@@ -11,8 +11,8 @@ use prost::Message;
 
 use crate::random::Random;
 
-/// The names of the simulated tenants. Each has its own workload. The second one is created during
-/// the run.
+/// The names of the tenants that every run has. The second one is created during the run. Each tenant
+/// has its own workload.
 pub const TENANTS: [&str; 2] = ["default", "other"];
 
 /// The workload of a service. Only [`service`](Workload::service) and
@@ -185,7 +185,7 @@ impl Call {
 pub struct Operation {
     /// The number of the client.
     pub client: usize,
-    /// The tenant, as a position in [`TENANTS`].
+    /// The number of the tenant. The first ones are those of [`TENANTS`].
     pub tenant: usize,
     /// The call.
     pub call: Call,

@@ -13,8 +13,9 @@ use std::collections::BTreeMap;
 
 use onebox_service::migration::Kind;
 use onebox_service::mutant::enable_mutant;
+use onebox_simulator::Capability::*;
 use onebox_simulator::register::RegisterWorkload;
-use onebox_simulator::{Durability, Fault, Options, Verdict, panics, run};
+use onebox_simulator::{Capability, Fault, Options, Verdict, panics, run};
 
 /// The mutants, each with the duration of a run in virtual seconds.
 const MUTANTS: &[(&str, u64)] = &[
@@ -115,7 +116,49 @@ const MEMORY_MUTANTS: &[(&str, u64)] = &[
     ("checkpoint ahead of the synced log", 30),
 ];
 
-/// The faults that reveal these mutants.
+/// The mutants of further capabilities.
+const CAPABILITY_MUTANTS: &[(&str, u64)] = &[
+    ("writes during the copy of a move lost", 10),
+    ("idempotency keys not moved", 10),
+    ("late command of a move accepted", 10),
+    ("cut without the sends", 10),
+    ("cut without the executions", 10),
+    ("cut without receipts", 10),
+    ("cut without the arrivals", 10),
+    ("cut without the departures", 10),
+    ("cut keeps a later checkpoint", 10),
+    ("cut without the followed events", 10),
+    ("mirror does not compare the positions", 20),
+    ("mirror ignores a gap", 20),
+    ("mirror follows a former owner", 20),
+    ("backup without later entries", 20),
+    ("backup accepts older rows", 10),
+    ("cut-off node reports the end", 5),
+    ("unavailable node kept", 5),
+    ("endless timer retried", 30),
+];
+
+/// The capabilities that mutants need, by a part of their names. The first match counts.
+const NEEDED_CAPABILITIES: &[(&str, &[Capability])] = &[
+    ("followed events lost", &[]),
+    ("without the followed events", &[SecondService, Disaster]),
+    ("cut-off node", &[SecondService]),
+    ("unavailable node", &[SecondService]),
+    ("mirror", &[Mirror, Moves]),
+    ("backup", &[Backups, Moves]),
+    ("move", &[Moves]),
+    ("cut without", &[Moves]),
+    ("cut keeps", &[Moves]),
+    ("lease", &[Webhooks]),
+    ("parked event", &[Webhooks]),
+    ("failed post", &[Webhooks]),
+    ("format", &[FormatUpgrade]),
+    ("version activated", &[Upgrade]),
+    ("index read before", &[Upgrade]),
+    ("dispute", &[Confirmation]),
+];
+
+/// The faults that reveal the mutants of a quorum in memory.
 const MEMORY_FAULTS: [Fault; 4] =
     [Fault::SlowDisk, Fault::Kill, Fault::PowerLossAtWork, Fault::Isolate];
 
@@ -138,10 +181,21 @@ const SAMPLE: &[&str] = &[
     "compaction rule drops a counted write",
     "private parts under the platform's key",
     "sessions refer to an erased tenant",
+    "writes during the copy of a move lost",
+    "idempotency keys not moved",
+    "cut without the sends",
+    "cut without the arrivals",
+    "cut without the followed events",
+    "mirror ignores a gap",
+    "backup accepts older rows",
+    "cut-off node reports the end",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.
-const NEEDED_FAULTS: [(&str, &[Fault]); 9] = [
+const NEEDED_FAULTS: [(&str, &[Fault]); 12] = [
+    ("endless timer retried", &[Fault::SlowRequest]),
+    ("cut-off node reports the end", &[Fault::BrokenMinority]),
+    ("unavailable node kept", &[Fault::BrokenMinority]),
     ("checkpoint archived without a part", &[Fault::StoreError]),
     ("history trimmed before its upload", &[Fault::StoreOutage]),
     ("dial without a timeout", &[Fault::HangingDial]),
@@ -157,12 +211,34 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
 }
 
+fn options_for(name: &str, seed: u64, seconds: u64) -> Options {
+    let is_among = |mutants: &[(&str, u64)]| mutants.iter().any(|(mutant, _)| *mutant == name);
+    let needed = NEEDED_CAPABILITIES.iter().find(|(part, _)| name.contains(part));
+    let capabilities: &[Capability] = match needed {
+        _ if is_among(ERASURE_MUTANTS) => &[Erasures, Archive],
+        _ if is_among(ARCHIVE_MUTANTS) => &[Archive],
+        _ if is_among(MEMORY_MUTANTS) => &[MemoryQuorum],
+        Some((_, capabilities)) => capabilities,
+        None => &[],
+    };
+    let mut options = Options { micros: seconds * 1_000_000, ..Options::only(seed, capabilities) };
+    if let Some((_, faults)) = NEEDED_FAULTS.iter().find(|(mutant, _)| *mutant == name) {
+        options.faults = faults.to_vec();
+    } else if is_among(MEMORY_MUTANTS) {
+        options.faults = MEMORY_FAULTS.to_vec();
+    }
+    options
+}
+
 #[test]
 fn the_simulator_finds_every_mutant() {
     let (searches, seeds_max) = (setting("MUTANT_RUNS", 1), setting("MUTANT_SEEDS", 2_000));
     let (only, wants_all) = (std::env::var("MUTANT").ok(), setting("MUTANT_ALL", 0) == 1);
-    let mutants =
-        || MUTANTS.iter().chain(MEMORY_MUTANTS).chain(ARCHIVE_MUTANTS).chain(ERASURE_MUTANTS);
+    let mutants = || {
+        [MUTANTS, MEMORY_MUTANTS, ARCHIVE_MUTANTS, ERASURE_MUTANTS, CAPABILITY_MUTANTS]
+            .into_iter()
+            .flatten()
+    };
     let is_selected = |name: &str| match &only {
         Some(only) => only == name,
         None => wants_all || SAMPLE.contains(&name),
@@ -181,19 +257,7 @@ fn the_simulator_finds_every_mutant() {
         let mut found_by: BTreeMap<&str, u64> = BTreeMap::new();
         for search in 0..searches {
             let found = (1..=seeds_max).find_map(|number| {
-                let mut options = Options::of_seed(1_000_000 * (search + 1) + number);
-                options.micros = seconds * 1_000_000;
-                let erases = ERASURE_MUTANTS.iter().any(|(mutant, _)| mutant == name);
-                options.erasures = Some(erases);
-                options.archive =
-                    erases || ARCHIVE_MUTANTS.iter().any(|(mutant, _)| mutant == name);
-                if let Some((_, faults)) = NEEDED_FAULTS.iter().find(|(mutant, _)| mutant == name) {
-                    options.faults = faults.to_vec();
-                }
-                if MEMORY_MUTANTS.iter().any(|(mutant, _)| mutant == name) {
-                    options.durability = Durability::Memory;
-                    options.faults = MEMORY_FAULTS.to_vec();
-                }
+                let options = options_for(name, 1_000_000 * (search + 1) + number, *seconds);
                 match run(&options, &mut || Box::<RegisterWorkload>::default()).verdict {
                     Verdict::Passed => None,
                     Verdict::Violated(failed) | Verdict::Stuck(failed) => {
@@ -240,9 +304,12 @@ fn the_simulation_of_migrations_finds_its_mutants() {
     ] {
         let run = |seed| {
             let (faults, micros) = (vec![Fault::Transfer], 12_000_000);
-            let (erasures, partitions) = (Some(false), Some(1));
-            let options =
-                Options { faults, micros, erasures, partitions, ..Options::of_seed(seed) };
+            let options = Options {
+                faults,
+                micros,
+                partitions: Some(1),
+                ..Options::only(seed, &[Migration])
+            };
             run(&options, &mut || Box::new(RegisterWorkload::with_migration(kind))).verdict
         };
         enable_mutant(name);
@@ -252,46 +319,6 @@ fn the_simulation_of_migrations_finds_its_mutants() {
         enable_mutant("");
         assert_eq!(run(seed), Verdict::Passed, "seed {seed}");
     }
-}
-
-#[test]
-fn the_simulation_of_moves_finds_its_mutants() {
-    let run = |seed| onebox_simulator::moves::run(seed, &mut BTreeMap::new());
-    for name in [
-        "writes during the copy of a move lost",
-        "idempotency keys not moved",
-        "late command of a move accepted",
-        "cut without the sends",
-        "cut without the executions",
-        "cut without receipts",
-        "cut without the arrivals",
-        "cut without the departures",
-        "cut keeps a later checkpoint",
-    ] {
-        enable_mutant(name);
-        let mut verdicts = (1..=100).map(|seed| (seed, run(seed)));
-        let (seed, verdict) = verdicts.find(|(_, it)| *it != Verdict::Passed).expect(name);
-        println!("{name}: seed {seed}: {verdict}");
-        enable_mutant("");
-        assert_eq!(run(seed), Verdict::Passed, "seed {seed}");
-    }
-}
-
-#[test]
-fn the_simulation_of_a_mirror_finds_its_mutants() {
-    for name in [
-        "mirror does not compare the positions",
-        "mirror ignores a gap",
-        "mirror follows a former owner",
-    ] {
-        enable_mutant(name);
-        // The test `seeds` runs the first seeds without a mutant.
-        let run = |seed| (seed, onebox_simulator::mirror::run(seed, &mut BTreeMap::new()));
-        let (seed, verdict) =
-            (34..=35).map(run).find(|(_, it)| *it != Verdict::Passed).expect(name);
-        println!("{name}: seed {seed}: {verdict}");
-    }
-    enable_mutant("");
 }
 
 #[test]

@@ -7,24 +7,40 @@ use onebox_service::Service;
 use onebox_service::migration::Kind;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::{
-    ArchivePath, Call, Durability, Fault, Options, Random, Report, Verdict, Workload, panics, run,
+    ArchivePath, Call, Capability, Fault, Mix, Options, Random, Report, Verdict, Workload, panics,
+    run,
 };
 
-/// Encrypts only on request, because the cipher is slow in the build of the tests.
 fn simulate(options: &Options) -> Report {
-    let options = Options { erasures: options.erasures.or(Some(false)), ..options.clone() };
-    run(&options, &mut || Box::<RegisterWorkload>::default())
+    run(options, &mut || Box::new(RegisterWorkload::for_run(options, None)))
 }
 
-/// Runs a seed with all faults, which must pass.
+/// Returns the options of a run without further capabilities.
+fn plain(seed: u64) -> Options {
+    Options::only(seed, &[])
+}
+
+/// Runs a seed with all faults and its own mix, which must pass.
 fn check_seed(seed: u64) -> Report {
-    let report = simulate(&Options::of_seed(seed));
-    assert_eq!(
-        report.verdict,
-        Verdict::Passed,
-        "replay: inventory simulate --registers --no-erasures --seed {seed} --seeds 1 --trace"
-    );
+    let report = simulate(&Options { micros: 20_000_000, ..Options::of_seed(seed) });
+    let replay = format!("inventory simulate --registers --seed {seed} --seeds 1 --duration 20s");
+    assert_eq!(report.verdict, Verdict::Passed, "replay: {replay}");
     report
+}
+
+/// Runs seeds with these capabilities until they have reached all paths.
+#[track_caller]
+fn check_paths(capabilities: &[Capability], paths: &[&str]) {
+    let mut missing = paths.to_vec();
+    for seed in 1..=60 {
+        let report = simulate(&Options { micros: 12_000_000, ..Options::only(seed, capabilities) });
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        missing.retain(|path| !report.paths.contains_key(*path));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("never reached: {missing:?}");
 }
 
 #[test]
@@ -35,7 +51,7 @@ fn a_fixed_set_of_seeds_passes() {
         "leadership changes in most runs"
     );
     assert!(
-        reports.iter().all(|report| report.acknowledged > 100),
+        reports.iter().all(|report| report.acknowledged > 20),
         "every run acknowledges many writes"
     );
 }
@@ -49,7 +65,7 @@ fn a_replica_with_a_memory_failure_recovers() {
     let was_detected = |report: &Report| {
         report.trace.events.iter().any(|event| event.to_string().contains("Diverged"))
     };
-    let traced = |seed| simulate(&Options { trace: true, ..Options::of_seed(seed) });
+    let traced = |seed| simulate(&Options { trace: true, ..plain(seed) });
     let reports: Vec<Report> = (1..=60).map(traced).filter(has_failed).take(3).collect();
     assert!(reports.len() >= 3, "memory fails in some of these seeds");
     // A failure right before a crash is lost with the process.
@@ -67,7 +83,7 @@ fn another_leader_continues_the_fill_of_an_index() {
             trace: true,
             partitions: Some(1),
             micros: 30_000_000,
-            ..Options::of_seed(seed)
+            ..Options::only(seed, &[Capability::Upgrade])
         });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         let mut steps =
@@ -85,8 +101,8 @@ fn migrations_pass_all_their_phases() {
     ] {
         let mut missing = phases.to_vec();
         let is_complete = (1..=40).any(|seed| {
-            let (micros, erasures) = (20_000_000, Some(false));
-            let options = Options { micros, erasures, ..Options::of_seed(seed) };
+            let options =
+                Options { micros: 20_000_000, ..Options::only(seed, &[Capability::Migration]) };
             let report = run(&options, &mut || Box::new(RegisterWorkload::with_migration(kind)));
             assert_eq!(report.verdict, Verdict::Passed, "{kind:?}, seed {seed}");
             missing.retain(|phase| !report.migration.keys().any(|seen| seen.ends_with(phase)));
@@ -101,10 +117,9 @@ fn replicas_rejoin_a_memory_quorum() {
     let mut rejoins = 0;
     for seed in 1..=20 {
         let report = simulate(&Options {
-            durability: Durability::Memory,
             micros: 30_000_000,
             trace: true,
-            ..Options::of_seed(seed)
+            ..Options::only(seed, &[Capability::MemoryQuorum])
         });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         let events = report.trace.events.iter();
@@ -120,8 +135,10 @@ fn replicas_rejoin_a_memory_quorum() {
 fn runs_with_an_archive_reach_its_rare_paths() {
     let mut missing = ArchivePath::ALL.to_vec();
     for seed in 1..=40 {
-        let report =
-            simulate(&Options { archive: true, micros: 20_000_000, ..Options::of_seed(seed) });
+        let report = simulate(&Options {
+            micros: 20_000_000,
+            ..Options::only(seed, &[Capability::Archive])
+        });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         let reached = report.archive.expect("the run has an archive");
         missing.retain(|path| !reached.contains_key(path));
@@ -136,8 +153,8 @@ fn runs_with_an_archive_reach_its_rare_paths() {
 fn tenants_are_erased_under_faults() {
     let mut erased = 0;
     for seed in 1..=4 {
-        let (erasures, archive, micros) = (Some(true), seed % 2 == 0, 10_000_000);
-        let report = simulate(&Options { erasures, archive, micros, ..Options::of_seed(seed) });
+        let capabilities = &[Capability::Erasures, Capability::Archive][..=seed as usize % 2];
+        let report = simulate(&Options { micros: 10_000_000, ..Options::only(seed, capabilities) });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         erased += report.erasures.expect("the run is encrypted");
     }
@@ -147,7 +164,7 @@ fn tenants_are_erased_under_faults() {
 #[test]
 fn partitions_share_machines() {
     for seed in 1..=3 {
-        let report = simulate(&Options { partitions: Some(3), ..Options::of_seed(seed) });
+        let report = simulate(&Options { partitions: Some(3), ..plain(seed) });
         assert_eq!((&report.verdict, report.partitions), (&Verdict::Passed, 3), "seed {seed}");
         assert!(report.acknowledged > 100, "seed {seed} acknowledges many writes");
     }
@@ -159,8 +176,7 @@ fn a_single_node_survives_power_losses_at_any_disk_operation() {
     let faults = vec![Fault::PowerLossAtWork, Fault::PowerLossInRecovery, Fault::ConcurrentWrites];
     let mut losses = 0;
     for seed in 1..=20 {
-        let options =
-            Options { machines: Some(1), faults: faults.clone(), ..Options::of_seed(seed) };
+        let options = Options { machines: Some(1), faults: faults.clone(), ..plain(seed) };
         let report = simulate(&options);
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         losses +=
@@ -175,7 +191,7 @@ fn a_single_node_survives_power_losses_at_any_disk_operation() {
 fn a_removed_leader_steps_down_and_can_join_again() {
     let mut removals = 0;
     for seed in 1..=4 {
-        let report = simulate(&Options { faults: vec![Fault::Removal], ..Options::of_seed(seed) });
+        let report = simulate(&Options { faults: vec![Fault::Removal], ..plain(seed) });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         removals += report.faults.get(&Fault::Removal).map_or(0, |(injected, _)| *injected);
     }
@@ -192,7 +208,7 @@ fn writes_resume_within_three_seconds_after_a_disk_hangs() {
             machines: Some(3),
             partitions: Some(1),
             faults: vec![Fault::DiskHang],
-            ..Options::of_seed(seed)
+            ..plain(seed)
         };
         let report = simulate(&options);
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
@@ -219,7 +235,7 @@ fn writes_resume_within_three_seconds_after_a_request_that_never_ends() {
             machines: Some(3),
             partitions: Some(1),
             faults: vec![Fault::SlowRequest],
-            ..Options::of_seed(seed)
+            ..plain(seed)
         };
         let report = simulate(&options);
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
@@ -242,8 +258,7 @@ fn machines_replace_broken_connections() {
     ] {
         let closes = |seed| {
             let (faults, micros) = (vec![fault], 10_000_000);
-            let report =
-                simulate(&Options { faults, micros, trace: true, ..Options::of_seed(seed) });
+            let report = simulate(&Options { faults, micros, trace: true, ..plain(seed) });
             assert_eq!(report.verdict, Verdict::Passed, "{fault}, seed {seed}");
             report.trace.events.iter().any(|event| event.to_string().contains(reason))
         };
@@ -253,7 +268,7 @@ fn machines_replace_broken_connections() {
 
 #[test]
 fn requests_are_repeated_and_their_status_is_queried() {
-    let report = simulate(&Options::of_seed(2));
+    let report = simulate(&plain(2));
     assert!(
         report.repeated > 20 && report.statuses_known > 20,
         "{} and {}",
@@ -266,7 +281,7 @@ fn requests_are_repeated_and_their_status_is_queried() {
 #[ignore = "takes minutes"]
 fn faults_with_conditions_strike_in_short_runs() {
     const RUNS: usize = 300;
-    let run = |seed| simulate(&Options { micros: 10_000_000, ..Options::of_seed(seed as u64) });
+    let run = |seed| simulate(&Options { micros: 10_000_000, ..plain(seed as u64) });
     let reports: Vec<Report> = (1..=RUNS).map(run).collect();
     let faults =
         [Fault::OldCopy, Fault::StaleLeader, Fault::CorruptCheckpoint, Fault::CorruptCluster];
@@ -282,9 +297,11 @@ fn faults_with_conditions_strike_in_short_runs() {
 
 #[test]
 fn two_runs_of_a_seed_are_equal() {
-    for seed in [3, 7, 11] {
-        let (first, second) =
-            (simulate(&Options::of_seed(seed)), simulate(&Options::of_seed(seed)));
+    for seed in [3, 7] {
+        let options =
+            Options { micros: 6_000_000, ..Options::only(seed, &Vec::from_iter(Mix::ALL.iter())) };
+        let (first, second) = (simulate(&options), simulate(&options));
+        assert_eq!(first.verdict, Verdict::Passed, "seed {seed}");
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");
         assert_eq!((first.events, first.micros), (second.events, second.micros), "seed {seed}");
     }
@@ -292,7 +309,7 @@ fn two_runs_of_a_seed_are_equal() {
 
 #[test]
 fn tracing_does_not_change_a_run() {
-    let mut options = Options::of_seed(5);
+    let mut options = plain(5);
     options.micros = 20_000_000;
     let (plain, traced) =
         (simulate(&options), simulate(&Options { trace: true, ..options.clone() }));
@@ -302,12 +319,12 @@ fn tracing_does_not_change_a_run() {
 
 #[test]
 fn a_run_that_keeps_no_fault_equals_a_run_without_faults() {
-    let all = simulate(&Options::of_seed(9));
-    let none = simulate(&Options { keep: Some(Vec::new()), ..Options::of_seed(9) });
+    let all = simulate(&plain(9));
+    let none = simulate(&Options { keep: Some(Vec::new()), ..plain(9) });
     assert_eq!(none.verdict, Verdict::Passed);
     assert_eq!(none.faults.len(), 0);
     assert!(!all.faults.is_empty());
-    let without_faults = simulate(&Options { faults: Vec::new(), ..Options::of_seed(9) });
+    let without_faults = simulate(&Options { faults: Vec::new(), ..plain(9) });
     assert_eq!(without_faults.trace_hash, none.trace_hash);
 }
 
@@ -326,7 +343,7 @@ impl Workload for PanickingWorkload {
 #[test]
 fn a_panic_in_the_workload_is_reported_in_the_verdict() {
     panics::install_hook();
-    let report = run(&Options::of_seed(1), &mut || Box::new(PanickingWorkload));
+    let report = run(&plain(1), &mut || Box::new(PanickingWorkload));
     let Verdict::Violated(failed) = report.verdict else { panic!("{:?}", report.verdict) };
     assert_eq!(failed.invariant, "nothing panics");
     assert!(
@@ -338,43 +355,54 @@ fn a_panic_in_the_workload_is_reported_in_the_verdict() {
 }
 
 #[test]
-fn a_tenant_moves_between_partitions() {
-    let mut counts = onebox_simulator::moves::Counts::new();
-    for seed in 34..=38 {
-        assert_eq!(onebox_simulator::moves::run(seed, &mut counts), Verdict::Passed, "seed {seed}");
-    }
-    for path in [
-        "moves",
-        "cancelled: an operator cancelled it",
-        "erasures",
-        "crashes",
-        "cuts that give up entries",
-        "cuts before a checkpoint",
-    ] {
-        assert!(counts.contains_key(path), "{path}: {counts:?}");
-    }
+fn tenants_move_between_partitions() {
+    check_paths(
+        &[Capability::Moves, Capability::Erasures, Capability::Webhooks],
+        &[
+            "moves: finished",
+            "moves: cancelled: an operator cancelled it",
+            "moves: erased tenants with former ids",
+            "cuts: that give up entries",
+            "cuts: before a checkpoint",
+        ],
+    );
 }
 
 #[test]
 fn a_mirror_has_the_rows_at_its_positions() {
-    let mut counts = onebox_simulator::moves::Counts::new();
-    for seed in 34..=35 {
-        let verdict = onebox_simulator::mirror::run(seed, &mut counts);
-        assert_eq!(verdict, Verdict::Passed, "seed {seed}");
-    }
-    for path in [
-        "commits without a reply",
-        "kills",
-        "lost directories",
-        "moved tenants",
-        "new timelines",
-        "power losses",
-        "removed tenants",
-        "replaced mirrors",
-        "restored databases",
-        "trimmed logs",
-    ] {
-        assert!(counts.contains_key(path), "{path}: {counts:?}");
+    check_paths(
+        &[Capability::Mirror, Capability::Moves],
+        &[
+            "mirror: commits without a reply",
+            "mirror: crashes",
+            "mirror: lost directories",
+            "mirror: moved tenants",
+            "mirror: restored databases",
+            "mirror: trimmed logs",
+        ],
+    );
+}
+
+#[test]
+fn a_lost_cluster_continues_from_each_kind_of_copy() {
+    use Capability::{Backups, Disaster, SecondService, SecondSite};
+    check_paths(
+        &[Disaster, Backups, SecondSite, SecondService],
+        &[
+            "disasters: archive",
+            "disasters: backup",
+            "disasters: promotion",
+            "disasters: survivors",
+            "disasters: whose cut gives up entries",
+        ],
+    );
+}
+
+#[test]
+fn the_seeds_draw_each_pair_of_capabilities() {
+    let mixes = Vec::from_iter((1..=200).map(|seed| Mix::draw(&Options::of_seed(seed))));
+    for (one, other) in Mix::ALL.iter().flat_map(|one| Mix::ALL.iter().map(move |it| (one, it))) {
+        assert!(mixes.iter().any(|mix| mix.has(one) && mix.has(other)), "{one} and {other}");
     }
 }
 

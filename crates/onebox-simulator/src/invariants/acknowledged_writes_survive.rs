@@ -1,21 +1,21 @@
 //! An acknowledged write is in the committed log, with the response that its client received.
 
 use onebox_service::attempt::RequestId;
+use onebox_store::LogIndex;
 
 use super::Violation;
-use super::requests_take_effect_once::{CommittedRequests, Key};
 
 const INVARIANT: &str = "acknowledged writes survive";
 
-/// Checks a response that a client received.
+/// Checks a response that a client received. `logged` is the entry of the request, and the hash of
+/// its response.
 pub(crate) fn check(
     id: RequestId,
-    key: Option<Key<'_>>,
+    logged: Option<(LogIndex, u64)>,
     response: &[u8],
     always_writes: bool,
-    committed: &CommittedRequests,
 ) -> Result<(), Violation> {
-    match committed.find(id, key) {
+    match logged {
         Some((_, logged)) if logged == xxhash_rust::xxh3::xxh3_64(response) => Ok(()),
         Some(_) => Err((
             INVARIANT,

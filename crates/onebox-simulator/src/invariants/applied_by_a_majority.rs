@@ -8,7 +8,6 @@ use onebox_service::attempt::RequestId;
 use onebox_store::LogIndex;
 
 use super::Violation;
-use super::requests_take_effect_once::{CommittedRequests, Key};
 
 const INVARIANT: &str = "applied by a majority before the response";
 
@@ -36,14 +35,8 @@ impl AppliedPositions {
         }
     }
 
-    /// Checks a response that a client received.
-    pub(crate) fn check(
-        &self,
-        id: RequestId,
-        key: Option<Key<'_>>,
-        committed: &CommittedRequests,
-    ) -> Result<(), Violation> {
-        let Some((index, _)) = committed.find(id, key) else { return Ok(()) };
+    /// Checks the response to a request in an entry.
+    pub(crate) fn check(&self, id: RequestId, index: LogIndex) -> Result<(), Violation> {
         let has_applied =
             |voter: &&u64| self.last.get(&PeerId(**voter)).is_some_and(|applied| *applied >= index);
         let majority = |voters: &[u64]| {

@@ -19,7 +19,6 @@ pub(crate) struct ArchivedEntries {
     archive: Option<Archive>,
     /// The log time as of each entry.
     times: Vec<Time>,
-    chunks: usize,
 }
 
 impl ArchivedEntries {
@@ -40,7 +39,6 @@ impl ArchivedEntries {
             if entries.is_empty() {
                 return Ok(());
             }
-            self.chunks += 1;
             for entry in entries {
                 let (index, term) = (entry.index, entry.term.0);
                 let has_requests = entry.kind == KIND_DATA && !entry.data.is_empty();
@@ -59,14 +57,30 @@ impl ArchivedEntries {
         }
     }
 
-    /// Checks that the store has no chunks besides the consecutive ones that were read.
+    /// Continues with the archive of the next timeline, which has the same entries up to `last`.
+    pub(crate) fn end_timeline(&mut self, last: LogIndex) {
+        self.times.truncate(last.0 as usize);
+        self.archive = None;
+    }
+
+    /// Checks that the store has no chunks besides the consecutive ones.
     pub(crate) fn check_chunks(&self, config: &ArchiveConfig) -> Result<(), Violation> {
+        let Some(mut archive) = config.open().map_err(violation)? else { return Ok(()) };
+        let (mut last, mut read) = (LogIndex(archive.descriptor().first.saturating_sub(1)), 0);
+        while let Some(entry) = archive.entries(last.next(), usize::MAX).map_err(violation)?.pop() {
+            (last, read) = (entry.index, read + 1);
+        }
         let names = config.store.list(&config.descriptor.path("entries"), "", usize::MAX);
-        let (stored, read) = (names.map_err(violation)?.len(), self.chunks);
+        let stored = names.map_err(violation)?.len();
         if stored == read {
             return Ok(());
         }
         Err((INVARIANT, format!("{read} chunks contain all entries, but the store has {stored}")))
+    }
+
+    /// Returns true if the present timeline has an archive.
+    pub(crate) fn exists(&self) -> bool {
+        self.archive.is_some()
     }
 
     pub(crate) fn last(&self) -> LogIndex {

@@ -1,128 +1,118 @@
 //! An erased tenant runs no request, has no rows, and is unreadable in all entries and archived
 //! checkpoints. The keys of all other tenants stay.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use onebox_replica::archive::ArchiveConfig;
 use onebox_replica::encryption::{decrypt_entry, decrypt_rows};
-use onebox_replica::entry::{Entry, Private, Record, RecordKind};
+use onebox_replica::entry::{Entry, KIND_DATA, Record, RecordKind};
 use onebox_replica::peer::SnapshotChunk;
 use onebox_service::{Keyspace, TenantId, keyspace};
 use onebox_store::keys::{Keys, owner_of, placeholder};
+use onebox_store::log::LogEntry;
 use onebox_store::{LogIndex, objects};
 use prost::Message;
 
 use super::Violation;
 use crate::machine::Machine;
-use crate::workload::TENANTS;
 
-/// A part of each idempotency key of the short-lived tenants.
+/// A part of each idempotency key.
 pub(crate) const SECRET: &str = "top secret";
-/// The id of the first short-lived tenant.
-pub(crate) const FIRST_SHORT_LIVED: TenantId = TenantId(TenantId::DEFAULT.0 + TENANTS.len() as u64);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
-    Serving,
-    Erasing,
-    /// The removal has ended in this entry.
-    Erased(LogIndex),
-}
-
-/// The short-lived tenants of a partition in the committed log.
+/// The erasures in the committed log of a partition.
 #[derive(Debug, Default)]
-pub(crate) struct ShortLivedTenants {
-    stages: BTreeMap<TenantId, Stage>,
-    ids: BTreeMap<Vec<u8>, TenantId>,
-    /// The encrypted entries with records of these tenants.
-    entries: BTreeMap<LogIndex, Vec<u8>>,
+pub(crate) struct ErasedIds {
+    pub(crate) names: BTreeSet<String>,
+    /// All ids that these names have had, each with the entry in which its removal has ended.
+    ids: BTreeMap<TenantId, Option<LogIndex>>,
+    /// The last entry of each ended timeline, and the keys that were destroyed by then.
+    pub(crate) restores: BTreeMap<LogIndex, Vec<TenantId>>,
 }
 
 /// See the replica's FORMAT.md.
 #[derive(Message)]
 struct RemovalChange {
-    #[prost(bytes = "vec", tag = "1")]
-    name: Vec<u8>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    name: Option<Vec<u8>>,
     #[prost(uint64, optional, tag = "3")]
     finished: Option<u64>,
 }
 
-impl ShortLivedTenants {
+impl ErasedIds {
+    /// Reads a record of the kind `Removal`. Returns the name whose erasure it begins.
+    pub(crate) fn add_removal(&mut self, index: LogIndex, request: &[u8]) -> Option<Vec<u8>> {
+        let change = RemovalChange::decode(request).expect("a replica has applied the record");
+        if let Some(end) = change.finished.and_then(|id| self.ids.get_mut(&TenantId(id))) {
+            *end = Some(index);
+        }
+        change.name
+    }
+
+    pub(crate) fn begin(&mut self, name: &str, ids: impl Iterator<Item = TenantId>) {
+        self.names.insert(name.to_owned());
+        ids.for_each(|id| _ = self.ids.entry(id).or_default());
+    }
+
+    /// A new timeline erases the ids without a key again.
+    pub(crate) fn begin_timeline(&mut self, index: LogIndex) {
+        let destroyed = self.restores.range(..index).flat_map(|(_, ids)| ids);
+        destroyed.for_each(|id| _ = self.ids.entry(*id).or_default());
+    }
+
     /// Checks a record of a committed entry.
-    pub(crate) fn add(
-        &mut self,
-        (index, encrypted): (LogIndex, &[u8]),
-        record: &Record<'_>,
-        private: &Private<'_>,
-    ) -> Result<(), Violation> {
+    pub(crate) fn check(&self, index: LogIndex, record: &Record<'_>) -> Result<(), Violation> {
         let Record { kind, tenant, .. } = *record;
-        if kind == RecordKind::CreateTenant && private.response == self.next_id().0.to_be_bytes() {
-            self.ids.insert(private.request.to_vec(), self.next_id());
-            self.stages.insert(self.next_id(), Stage::Serving);
-        }
-        if kind == RecordKind::Removal {
-            let change = RemovalChange::decode(private.request).map_err(violation)?;
-            self.stages.extend(self.ids.remove(&change.name).map(|id| (id, Stage::Erasing)));
-            self.stages.extend(change.finished.map(|id| (TenantId(id), Stage::Erased(index))));
-        }
-        let Some(stage) = self.stages.get(&tenant) else { return Ok(()) };
-        self.entries.entry(index).or_insert_with(|| encrypted.to_vec());
-        match stage {
-            Stage::Serving => Ok(()),
-            Stage::Erasing if matches!(kind, RecordKind::RemoveRows | RecordKind::FillIndex) => {
-                Ok(())
-            }
-            Stage::Erasing | Stage::Erased(_) => {
-                Err(violation(format!("entry {index} has a record {kind:?} of {tenant}")))
-            }
+        match self.ids.get(&tenant) {
+            None => Ok(()),
+            Some(None) if matches!(kind, RecordKind::RemoveRows | RecordKind::FillIndex) => Ok(()),
+            Some(_) => Err(violation(format!("entry {index} has a record {kind:?} of {tenant}"))),
         }
     }
 
-    pub(crate) fn next_id(&self) -> TenantId {
-        TenantId(FIRST_SHORT_LIVED.0 + self.stages.len() as u64)
+    /// Returns true if the state after an entry is before the end of the removal of an id.
+    fn has(&self, index: LogIndex, id: &TenantId) -> bool {
+        self.ids.get(id).is_none_or(|end| end.is_none_or(|end| end > index))
     }
 
-    pub(crate) fn select(&self, is_selected: impl Fn(Stage) -> bool) -> Vec<TenantId> {
-        self.stages.iter().filter(|(_, stage)| is_selected(**stage)).map(|(id, _)| *id).collect()
-    }
-
-    /// Returns the tenants whose removal has ended after an entry.
-    pub(crate) fn erased_after(&self, index: LogIndex) -> Vec<TenantId> {
-        self.select(|stage| matches!(stage, Stage::Erased(at) if at > index))
+    /// Returns true if some keyring can rebuild only a part of the state after an entry.
+    pub(crate) fn ends_after(&self, index: LogIndex) -> bool {
+        let ended = self.ids.iter().filter(|(_, end)| end.is_some()).map(|(id, _)| id);
+        ended.chain(self.restores.values().flatten()).any(|id| self.has(index, id))
     }
 
     /// Returns true if these keys can rebuild only a part of the state after an entry.
     pub(crate) fn is_partial(&self, keys: &Keys, index: LogIndex) -> bool {
-        self.erased_after(index).into_iter().any(|tenant| keys.is_destroyed(tenant))
+        keys.destroyed().any(|id| self.has(index, &id))
     }
 
-    /// Checks that a machine lacks exactly the erased tenants.
+    /// Checks that a machine lacks exactly the erased ids.
     pub(crate) fn check_keys(&self, machine: &Machine, partition: usize) -> Result<(), Violation> {
-        let destroyed: Vec<_> = machine.keyring.keys(partition).destroyed().collect();
-        let (node, erased) = (machine.id(), self.erased_after(LogIndex(0)));
+        let destroyed = Vec::from_iter(machine.keyring.keys(partition).destroyed());
+        let (node, erased) = (machine.id(), Vec::from_iter(self.ids.keys().copied()));
         if destroyed != erased {
             return Err(violation(format!("node {node} lacks {destroyed:?}, not {erased:?}")));
         }
         erased.into_iter().try_for_each(|tenant| check_machine(machine, partition, tenant))
     }
+}
 
-    /// Checks that exactly the records of the erased tenants are unreadable.
-    pub(crate) fn check_entries(&self, keys: &Keys) -> Result<(), Violation> {
-        for (index, encrypted) in &self.entries {
-            check_encrypted(index, encrypted)?;
-            let data = decrypt_entry(keys, encrypted).map_err(violation)?;
-            for record in Entry::decode(&data).map_err(violation)?.records() {
-                let record @ Record { kind, tenant, .. } = record.map_err(violation)?;
-                if kind != RecordKind::FillIndex && record.is_erased() != keys.is_destroyed(tenant)
-                {
-                    let state = if record.is_erased() { "unreadable" } else { "readable" };
-                    return Err(violation(format!("{tenant} is {state} in entry {index}")));
-                }
-            }
-        }
-        Ok(())
+/// Checks that exactly the records of the erased tenants are unreadable.
+pub(crate) fn check_entry(keys: &Keys, entry: &LogEntry) -> Result<(), Violation> {
+    let LogEntry { index, kind: KIND_DATA, data, .. } = entry else { return Ok(()) };
+    if data.is_empty() {
+        return Ok(());
     }
+    check_encrypted(index, data)?;
+    let data = decrypt_entry(keys, data).map_err(violation)?;
+    for record in Entry::decode(&data).map_err(violation)?.records() {
+        let record @ Record { kind, tenant, .. } = record.map_err(violation)?;
+        if kind != RecordKind::FillIndex && record.is_erased() != keys.is_destroyed(tenant) {
+            let state = if record.is_erased() { "unreadable" } else { "readable" };
+            return Err(violation(format!("{kind:?} of {tenant} is {state} in entry {index}")));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that a running machine has neither the key nor a row of a tenant.
@@ -186,7 +176,8 @@ pub(crate) fn check_files(machine: &Machine) -> Result<(), Violation> {
 }
 
 fn check_encrypted(place: &impl std::fmt::Debug, bytes: &[u8]) -> Result<(), Violation> {
-    match String::from_utf8_lossy(bytes).contains(SECRET) {
+    let secret = SECRET.as_bytes();
+    match bytes.windows(secret.len()).any(|part| part[0] == secret[0] && part == secret) {
         true => Err(violation(format!("{place:?} has an idempotency key without encryption"))),
         false => Ok(()),
     }

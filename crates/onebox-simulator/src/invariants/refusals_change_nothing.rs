@@ -1,37 +1,28 @@
-//! A refused request never takes effect, even if an earlier attempt of it arrives late, or another
-//! gateway still repeats it under the same idempotency key.
+//! A refused request never takes effect, even if an earlier attempt of it arrives late.
 
 use std::collections::BTreeSet;
 
 use onebox_replica::entry::Record;
-use onebox_service::TenantId;
 use onebox_service::attempt::RequestId;
 
 use super::Violation;
-use super::requests_take_effect_once::{CommittedRequests, Key};
+use super::requests_take_effect_once::CommittedRequests;
 
 const INVARIANT: &str = "refusals change nothing";
 
-/// The refused requests: their clients received the response that the request has no effect.
+/// The session and sequence numbers of the requests whose clients were told that they have no effect.
 #[derive(Debug, Default)]
-pub(crate) struct RefusedRequests {
-    /// Session and sequence numbers.
-    ids: BTreeSet<(u64, u64)>,
-    /// Idempotency keys.
-    keys: BTreeSet<(TenantId, String)>,
-}
+pub(crate) struct RefusedRequests(BTreeSet<(u64, u64)>);
 
 impl RefusedRequests {
     /// Checks a refusal that a client received.
     pub(crate) fn add(
         &mut self,
         id: RequestId,
-        key: Option<Key<'_>>,
         committed: &CommittedRequests,
     ) -> Result<(), Violation> {
-        self.ids.insert((id.session.0, id.sequence.0));
-        self.keys.extend(key.map(|(tenant, key)| (tenant, key.to_owned())));
-        match committed.find(id, key) {
+        self.0.insert((id.session.0, id.sequence.0));
+        match committed.find(id) {
             None => Ok(()),
             Some(_) => {
                 Err((INVARIANT, format!("request {id} was refused after it had taken effect")))
@@ -40,15 +31,11 @@ impl RefusedRequests {
     }
 
     /// Checks a request that took effect.
-    pub(crate) fn check_committed(&self, record: &Record<'_>, key: &str) -> Result<(), Violation> {
+    pub(crate) fn check_committed(&self, record: &Record<'_>) -> Result<(), Violation> {
         let (session, sequence) = (record.session, record.sequence);
-        if self.ids.contains(&(session, sequence))
-            || self.keys.contains(&(record.tenant, key.to_owned()))
-        {
-            let message = format!(
-                "request {sequence} of session {session} with the key {key:?} took effect after it \
-                 was refused"
-            );
+        if self.0.contains(&(session, sequence)) {
+            let message =
+                format!("request {sequence} of session {session} took effect after it was refused");
             return Err((INVARIANT, message));
         }
         Ok(())

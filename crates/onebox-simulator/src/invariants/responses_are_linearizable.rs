@@ -4,16 +4,30 @@
 use onebox_replica::Consistency;
 
 use super::Violation;
-use crate::workload::{Operation, Workload};
+use crate::tenants::Tenants;
+use crate::workload::{CallResult, Operation};
 
-/// Checks the operations of a tenant in a whole run. Returns the number of histories that the workload could not decide.
-pub(crate) fn check(
-    (tenant, workload): (usize, &dyn Workload),
-    operations: &[Operation],
-) -> Result<u64, Violation> {
-    let is_checked = |operation: &&Operation| {
-        operation.tenant == tenant && operation.consistency == Consistency::Linearizable
-    };
-    let checked: Vec<Operation> = operations.iter().filter(is_checked).cloned().collect();
-    workload.check_history(&checked).map_err(|message| ("responses are linearizable", message))
+/// Checks the operations of a whole run. Returns the number of histories that the workloads could
+/// not decide.
+pub(crate) fn check(tenants: &Tenants) -> Result<u64, Violation> {
+    let mut histories = vec![Vec::new(); tenants.all.len()];
+    for (number, operation) in tenants.operations.iter().enumerate() {
+        if operation.consistency != Consistency::Linearizable || tenants.lost.contains(&number) {
+            continue;
+        }
+        let Operation { tenant, key, result, .. } = operation;
+        histories[*tenant].push(operation.clone());
+        // A repetition after the expiry of its key is another operation.
+        let uses = key.iter().flat_map(|key| tenants.all[*tenant].history.keys.of(key));
+        let own = usize::from(!matches!(result, Some((_, CallResult::Refused(_)))));
+        for _ in uses.filter(|it| it.response.is_some()).skip(own) {
+            histories[*tenant].push(Operation { result: None, ..operation.clone() });
+        }
+    }
+    let undecided = tenants.all.iter().zip(histories).map(|(tenant, history)| {
+        let failed =
+            |message| ("responses are linearizable", format!("{}: {message}", tenant.name));
+        tenant.workload.check_history(&history).map_err(failed)
+    });
+    undecided.sum()
 }

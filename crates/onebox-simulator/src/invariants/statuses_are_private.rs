@@ -4,8 +4,8 @@
 use onebox_replica::request_ids::{RequestIds, RequestOwner};
 use onebox_service::attempt::RequestId;
 
-use crate::gateway::CALLERS;
 use crate::invariants::Violation;
+use crate::operations::CALLERS;
 use crate::workload::TENANTS;
 
 /// Issues the id of a request as a node does, and presents it as each caller of each tenant.
@@ -16,8 +16,10 @@ pub(crate) fn check(
 ) -> Result<(), Violation> {
     let ids = RequestIds([7; 32]);
     let text = ids.write(owner, partition, id);
-    for (tenant, caller) in
-        TENANTS.into_iter().flat_map(|tenant| CALLERS.map(|caller| (tenant, caller)))
+    for (tenant, caller) in TENANTS
+        .into_iter()
+        .chain([owner.tenant])
+        .flat_map(|tenant| CALLERS.map(|caller| (tenant, caller)))
     {
         let is_owner = (tenant, caller) == (owner.tenant, owner.caller);
         let admitted = ids.read(RequestOwner { tenant, caller }, &text);

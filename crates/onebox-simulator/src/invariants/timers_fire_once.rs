@@ -1,5 +1,5 @@
-//! The request of a timer executes exactly once, and not before it is due. When the cluster has
-//! recovered, no timer is overdue.
+//! The request of a timer executes exactly once for each of its times, and not before it is due. When
+//! the cluster has recovered, no timer is overdue.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::timer::{
     AnyRequest, TimerCancelled, TimerFailed, TimerFired, TimerId, TimerSet,
 };
-use onebox_service::{Event, TenantId, Time};
+use onebox_service::{Event, Time};
 
 use super::Violation;
 
@@ -19,9 +19,28 @@ const LATE_MAX: u64 = 3_000_000;
 /// A timer that waits for an operator.
 const NEVER: Time = Time(u64::MAX);
 
-/// The timers that are set in the committed log, with their due times.
+/// The timers of a tenant that are set in the committed logs.
 #[derive(Debug, Default)]
-pub(crate) struct Timers(BTreeMap<(TenantId, TimerId), Time>);
+pub(crate) struct Timers(BTreeMap<TimerId, Timer>);
+
+#[derive(Debug, Clone, Copy)]
+struct Timer {
+    due: Time,
+    /// The time for which the request executes next. A failure delays only `due`.
+    planned: u64,
+    /// The interval of a repeating timer, or 0.
+    every: u64,
+    catches_up: bool,
+}
+
+impl Timer {
+    /// Returns the time that follows an execution at `now`, or 0.
+    fn next(self, now: Time) -> u64 {
+        let since = if self.catches_up { 0 } else { now.0.saturating_sub(self.planned) };
+        let steps = since.checked_div(self.every);
+        steps.map_or(0, |steps| self.planned.saturating_add((steps + 1).saturating_mul(self.every)))
+    }
+}
 
 impl Timers {
     /// Records the events of a committed request.
@@ -31,24 +50,31 @@ impl Timers {
         record: &Record<'_>,
         private: &Private<'_>,
     ) -> Result<(), Violation> {
-        let id = |request: Option<AnyRequest>| {
-            (record.tenant, TimerId::of(&request.unwrap_or_default()))
-        };
+        let id = |request: Option<AnyRequest>| TimerId::of(&request.unwrap_or_default());
         for event in private.events() {
             if event.id == TimerSet::ID {
-                let set = decode::<TimerSet>(event.data)?;
-                let at = set.at.and_then(|at| at.to_log_time()).unwrap_or_default();
-                self.0.insert(id(set.request), at.max(time));
+                let TimerSet { at, request, every_micros: every, catches_up } = decode(event.data)?;
+                let at = at.and_then(|at| at.to_log_time()).unwrap_or_default();
+                self.0.insert(
+                    id(request),
+                    Timer { due: at.max(time), planned: at.0, every, catches_up },
+                );
             } else if event.id == TimerCancelled::ID {
                 self.0.remove(&id(decode::<TimerCancelled>(event.data)?.request));
             } else if event.id == TimerFired::ID {
-                let fired = decode::<TimerFired>(event.data)?;
-                let next = (fired.planned > 0).then_some(Time(fired.planned).max(time));
-                self.fired(time, id(fired.request), next)?;
+                let TimerFired { request, planned } = decode(event.data)?;
+                let (id, due) = (id(request), Time(planned).max(time));
+                let timer = self.take(time, id)?;
+                check_next(timer, time, planned)?;
+                self.0.extend((planned > 0).then_some((id, Timer { due, planned, ..timer })));
             } else if event.id == TimerFailed::ID {
-                let failed = decode::<TimerFailed>(event.data)?;
-                let next = if failed.due > 0 { Time(failed.due) } else { NEVER };
-                self.fired(time, id(failed.request), Some(next))?;
+                let TimerFailed { request, due, planned, .. } = decode(event.data)?;
+                let (id, due) = (id(request), if due > 0 { Time(due) } else { NEVER });
+                let timer = self.take(time, id)?;
+                if planned != timer.planned {
+                    check_next(timer, time, planned)?;
+                }
+                self.0.insert(id, Timer { due, planned, ..timer });
             }
         }
         if record.kind == RecordKind::Timer && record.event_count == 0 {
@@ -57,35 +83,32 @@ impl Timers {
         Ok(())
     }
 
-    /// Checks a timer that has fired, and moves it to its next time.
-    fn fired(
-        &mut self,
-        time: Time,
-        id: (TenantId, TimerId),
-        next: Option<Time>,
-    ) -> Result<(), Violation> {
-        let Some(due) = self.0.remove(&id) else {
-            let message = format!("a timer of {} fired twice, or was never set", id.0);
-            return Err((INVARIANT, message));
-        };
-        if due > time {
-            let early = due.0 - time.0;
-            return Err((INVARIANT, format!("a timer of {} fired {early} µs early", id.0)));
+    /// Checks and removes a timer that has fired.
+    fn take(&mut self, time: Time, id: TimerId) -> Result<Timer, Violation> {
+        match self.0.remove(&id) {
+            None => Err((INVARIANT, "a timer fired twice, or was never set".to_owned())),
+            Some(Timer { due, .. }) if due > time => {
+                Err((INVARIANT, format!("a timer fired {} µs early", due.0 - time.0)))
+            }
+            Some(timer) => Ok(timer),
         }
-        self.0.extend(next.map(|next| (id, next)));
-        Ok(())
     }
 
     /// Checks that no timer is overdue at the end of a run.
-    pub(crate) fn check_overdue(&self, now: Time) -> Result<(), Violation> {
-        let overdue = self.0.iter().find(|(_, due)| due.0.saturating_add(LATE_MAX) < now.0);
-        match overdue {
+    pub(crate) fn check_overdue(&self, tenant: &str, now: Time) -> Result<(), Violation> {
+        match self.0.values().find(|timer| timer.due.0.saturating_add(LATE_MAX) < now.0) {
             None => Ok(()),
-            Some(((tenant, _), due)) => {
-                let late = now.0 - due.0;
-                Err((INVARIANT, format!("a timer of {tenant} is {late} µs late")))
+            Some(Timer { due, .. }) => {
+                Err((INVARIANT, format!("a timer of {tenant} is {} µs late", now.0 - due.0)))
             }
         }
+    }
+}
+
+fn check_next(timer: Timer, now: Time, planned: u64) -> Result<(), Violation> {
+    match timer.next(now) {
+        next if next == planned => Ok(()),
+        next => Err((INVARIANT, format!("{timer:?} continues at {planned} instead of {next}"))),
     }
 }
 

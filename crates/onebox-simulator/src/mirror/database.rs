@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use onebox_replica::mirror::{self, Commit, Header, Position, Row, Target, Tenants};
 
-use super::cluster::{Cluster, TenantRows};
+use super::source::{Expected, TenantRows};
 use crate::invariants::Violation;
-use crate::moves::Counts;
 use crate::random::Random;
 
 const HAS_ROWS: &str = "a mirror has the rows at its positions";
@@ -29,14 +28,15 @@ pub(super) struct Database {
     pub(super) has_faults: bool,
     /// A tenant that was copied although its owner stayed the same.
     pub(super) needless_copy: Option<String>,
-    pub(super) counts: Counts,
+    /// The paths that were reached, until the caller takes them.
+    pub(super) paths: Vec<&'static str>,
 }
 
 impl Database {
     pub(super) fn new(random: Random) -> Database {
-        let (content, unchecked, backup, open, needless_copy, counts) = Default::default();
+        let (content, unchecked, backup, open, needless_copy, paths) = Default::default();
         let has_faults = true;
-        Database { content, unchecked, backup, open, random, has_faults, needless_copy, counts }
+        Database { content, unchecked, backup, open, random, has_faults, needless_copy, paths }
     }
 
     /// Returns to an earlier content, like a failover to an asynchronous standby. The connections
@@ -49,19 +49,15 @@ impl Database {
         &self.content.header.positions
     }
 
-    /// Returns true if the database has all entries of the cluster.
-    pub(super) fn is_at(&self, cluster: &Cluster<'_>) -> bool {
-        let last = cluster.last_entries().map(|entry| (cluster.timeline(), entry));
-        self.positions().values().map(|position| (position.timeline, position.entry)).eq(last)
+    pub(super) fn has_unchecked_commit(&self) -> bool {
+        self.unchecked.is_some()
     }
 
-    /// Checks the last commit.
-    pub(super) fn check(&mut self, cluster: &Cluster<'_>) -> Result<(), Violation> {
+    /// Checks the last commit against the state of each partition at its position.
+    pub(super) fn check(&mut self, expected: &[Expected<'_>]) -> Result<(), Violation> {
         let Some(before) = self.unchecked.take() else { return Ok(()) };
         let (Content { tenants, rows, .. }, positions) = (&self.content, self.positions());
         let fail = |invariant, what: String| Err((invariant, format!("{what} at {positions:?}")));
-        let expected =
-            Vec::from_iter(positions.iter().map(|(at, it)| cluster.expected(*at, it.entry)));
         let is_erased = |name: &str| expected.iter().any(|it| it.erased.contains(&name));
         for (name, owner) in tenants {
             let Some(owner) = owner else { continue };
@@ -99,7 +95,7 @@ impl Database {
     }
 
     /// Sometimes ends the open transaction with an error.
-    fn reach(&mut self, path: &str) -> Result<(), String> {
+    fn reach(&mut self, path: &'static str) -> Result<(), String> {
         if !self.has_faults || !self.random.one_in(40) {
             return Ok(());
         }
@@ -113,8 +109,8 @@ impl Database {
         Ok(self.open.as_mut().expect("a transaction has begun"))
     }
 
-    fn count(&mut self, path: &str) {
-        *self.counts.entry(path.to_owned()).or_default() += 1;
+    fn count(&mut self, path: &'static str) {
+        self.paths.push(path);
     }
 }
 

@@ -1,7 +1,7 @@
 //! The part of the register service that sends messages, receives replies, and follows events.
 
 use onebox_service::{
-    Code, Method, MethodId, Outcome, Refusal, ReplyRequest, Request, Sendable, To, Tx, refuse,
+    Code, Method, MethodId, Outcome, Read, Refusal, ReplyRequest, Request, Sendable, To, Tx, refuse,
 };
 use prost::Message;
 
@@ -13,9 +13,13 @@ use crate::workload::{Call, TENANTS};
 pub(super) const SEND: MethodId = MethodId(6);
 /// Executes an event of another service.
 pub(super) const FOLLOW: MethodId = MethodId(8);
-pub(super) const FOLLOWED_EVENT: &str = "source.v1.Noted";
+pub(crate) const FOLLOWED_EVENT: &str = "source.v1.Noted";
 /// The service refuses a note whose number is a multiple of this one.
 const REFUSED: u64 = 5;
+/// A note whose number is a multiple of this one fails during one in three periods of this length.
+const DELAYED: (u64, u64) = (7, 170_000);
+/// Notes whose first number is a multiple of this one go to a tenant that does not exist.
+const LOST: u64 = 31;
 
 /// A message, its reply, or a followed event.
 #[derive(Clone, PartialEq, Message)]
@@ -24,6 +28,8 @@ pub(super) struct Note {
     number: u64,
     #[prost(bool, tag = "2")]
     is_reply: bool,
+    #[prost(bool, tag = "3")]
+    is_lost: bool,
     #[prost(message, optional, tag = "4")]
     response: Option<Value>,
     #[prost(string, tag = "5")]
@@ -61,6 +67,11 @@ pub(super) fn call(method: MethodId, random: &mut Random) -> Call {
     Call { method, body, read_only: false, always_writes: true }
 }
 
+/// Returns the encoded note that stands for an event with this hash.
+pub(crate) fn of_hash(hash: u64) -> Vec<u8> {
+    Note { number: 1 + (hash >> 16), ..Note::default() }.encode_to_vec()
+}
+
 pub(super) fn execute(method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
     let note = Note::decode(request).expect("the request is a note");
     let value = Value { value: note.number };
@@ -71,7 +82,11 @@ pub(super) fn execute(method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outc
     // No client uses this register. A refusal must undo the event.
     tx.record(Written { key: REGISTERS + TIMERS, value: note.number });
     let is_refused = note.number.is_multiple_of(REFUSED);
-    if note.is_reply {
+    if note.number.is_multiple_of(DELAYED.0) && (tx.now().0 / DELAYED.1).is_multiple_of(3) {
+        return refuse(Refusal::platform(Code::Unavailable, "the number is delayed"));
+    } else if note.is_lost {
+        assert!(note.is_reply && !note.refusal.is_empty(), "a lost note returns as refused");
+    } else if note.is_reply {
         let expected = if is_refused { (None, "OUT_OF_RANGE") } else { (Some(value), "") };
         assert_eq!((note.response, &note.refusal[..]), expected, "the result in a reply");
     } else if is_refused {
@@ -83,8 +98,10 @@ pub(super) fn execute(method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outc
 /// Sends up to four notes with consecutive numbers.
 fn send(tx: &mut Tx<'_>, first: u64) {
     let to = TENANTS.get(first as usize % 3).map_or(To::SameTenant, |name| To::Tenant(name));
+    let is_lost = first.is_multiple_of(LOST);
+    let to = if is_lost { To::Tenant("nobody") } else { to };
     for number in first..=first + first % 4 {
-        let note = Note { number, ..Note::default() };
+        let note = Note { number, is_lost, ..Note::default() };
         match tx.random() % 2 {
             0 => tx.send(to, &note),
             _ => tx.send_with_reply(to, &note, &Note { is_reply: true, ..note.clone() }),

@@ -1,9 +1,9 @@
 //! `simulate`: runs the service on a simulated cluster with faults, seed after seed, until a run
 //! fails.
 
-use std::collections::BTreeMap;
+mod summary;
+
 use std::fmt::Write as _;
-use std::io::{IsTerminal, Write as _};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -13,45 +13,28 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_service::Service;
 use onebox_service::buggify::IS_COMPILED;
 use onebox_service::migration::Kind;
+use onebox_simulator::capabilities::NEEDS;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
 use onebox_simulator::{
-    ArchiveCounts, ArchivePath, Durability, FAULTS, Fault, Options, PARTITIONS_MAX, Report,
-    Verdict, Workload, moves, panics, run, shrink, trace_page,
+    Capability, FAULTS, Fault, Mix, Options, PARTITIONS_MAX, Report, Verdict, Workload, panics,
+    run, shrink, trace_page,
 };
 use onebox_spec::{Catalogue, catalogue, text};
 
+use self::summary::Summary;
 use crate::commands::terminal::print;
 
-/// Makes a new workload for each run.
+/// Makes a new workload for each tenant.
 pub(crate) type NewWorkload<'w> = dyn Fn() -> Box<dyn Workload> + Sync + 'w;
+/// Makes a new workload for each tenant of a run.
+type WorkloadOfRun<'w> = dyn Fn(&Options) -> Box<dyn Workload> + Sync + 'w;
 
-/// The command fails if the simulator drew a fault at least this often, but could never inject it.
-const NOT_APPLICABLE_MAX: u64 = 100;
 /// The wall time without `--seeds` and `--budget`.
 const BUDGET_DEFAULT: Duration = Duration::from_secs(30);
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
-/// The options that the simulation of moves does not have.
-const NOT_WITH_MOVES: [&str; 16] = [
-    "migration",
-    "duration",
-    "nodes",
-    "partitions",
-    "durability",
-    "archive",
-    "rate",
-    "jobs",
-    "twice",
-    "faults",
-    "keep",
-    "specs",
-    "hash",
-    "trace",
-    "shrink",
-    "html",
-];
 /// The units of durations, in seconds.
 const UNITS: [(char, u64); 4] = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
 /// The longest duration. Sums of such durations in microseconds do not overflow.
@@ -80,14 +63,15 @@ pub(crate) fn command() -> Command {
             "N",
             "Number of partitions [default: drawn from the seed, mostly 1]",
         ))
+        .arg(value("with", "LIST", "Capabilities of every run, separated by commas, or all [default: drawn from the seed]"))
+        .arg(value("without", "LIST", "Capabilities of no run, separated by commas, or all the others"))
         .arg(
-            value("durability", "MODE", "Durability of the nodes; memory draws 4 or 5 nodes")
-                .value_parser(["disk", "memory"])
-                .default_value("disk"),
+            value("durability", "MODE", "memory is --with memory-quorum, and disk is --without it")
+                .value_parser(["disk", "memory"]),
         )
-        .arg(flag("archive", "Give every run an archive [default: a third of the seeds]"))
-.arg(flag("erasures", "Encrypt every run, and erase tenants [default: a quarter of the seeds]"))
-.arg(flag("no-erasures", "Encrypt no run").conflicts_with("erasures"))
+        .arg(flag("archive", "Like --with archive"))
+        .arg(flag("erasures", "Like --with erasures"))
+        .arg(flag("no-erasures", "Like --without erasures"))
         .arg(number("rate", "N", "Requests per virtual second").default_value("60"))
         .arg(number("jobs", "N", "Number of seeds to run in parallel").default_value("1"))
         .arg(
@@ -108,15 +92,8 @@ pub(crate) fn command() -> Command {
                 .value_parser(["conversion", "rebuild"])
                 .requires("registers"),
         )
-        .arg(
-            flag("moves", "Simulate a tenant of the register service that moves between partitions")
-                .conflicts_with_all(NOT_WITH_MOVES),
-        )
-        .arg(
-            flag("mirror", "Simulate a SQL mirror of the register service")
-                .conflicts_with_all(NOT_WITH_MOVES)
-                .conflicts_with("moves"),
-        )
+        .arg(flag("moves", "Like --registers --with moves"))
+        .arg(flag("mirror", "Like --registers --with mirror"))
         .arg(flag("specs", "Send the requests of the service's specs instead of its workload"))
         .arg(flag(
             "hash",
@@ -133,7 +110,7 @@ enum Source {
     /// The workload of the binary, or the specs if it has none.
     Workload,
     Specs,
-    /// The register service, with or without a migration.
+    /// The register service, and the kind of its migration unless the seed draws it.
     Registers(Option<Kind>),
 }
 
@@ -167,33 +144,28 @@ pub(crate) fn run_command(
 ) -> Result<ExitCode, String> {
     let name = service.schema().name;
     let job = parse(arguments)?;
-    if arguments.get_flag("moves") {
-        return simulate_apart(name, &job, "moves", moves::run);
-    }
-    if arguments.get_flag("mirror") {
-        return simulate_apart(name, &job, "mirror", onebox_simulator::mirror::run);
-    }
-    let registers = || -> Box<dyn Workload> {
-        match job.source {
-            Source::Registers(Some(kind)) => Box::new(RegisterWorkload::with_migration(kind)),
-            Source::Registers(None) | Source::Workload | Source::Specs => {
-                Box::<RegisterWorkload>::default()
-            }
-        }
+    let registers = |options: &Options| -> Box<dyn Workload> {
+        let kind = if let Source::Registers(kind) = job.source { kind } else { None };
+        Box::new(RegisterWorkload::for_run(options, kind))
     };
-    let specs =
-        || SpecWorkload::new(Arc::clone(service)).map(|specs| Box::new(specs) as Box<dyn Workload>);
-    let existing_specs = || specs().expect("the specs contain a write");
-    let workload: &NewWorkload<'_> = match (job.source, workload) {
+    let workload: &WorkloadOfRun<'_> = match (job.source, workload) {
         (Source::Registers(_), _) => &registers,
-        (Source::Workload, Some(workload)) => workload,
-        (Source::Specs, _) | (Source::Workload, None) if specs().is_some() => &existing_specs,
+        (Source::Workload, Some(workload)) => &move |_| workload(),
         (Source::Specs, _) | (Source::Workload, None) => {
-            return Err("no spec of this service sends a write: define a workload \
-                        (docs/simulation.md) or use --registers"
-                .to_owned());
+            let specs = SpecWorkload::new(Arc::clone(service)).ok_or(
+                "no spec of this service sends a write: define a workload (docs/simulation.md) or \
+                 use --registers",
+            )?;
+            &move |_| Box::new(specs.clone())
         }
     };
+    let wants_all = arguments.get_one::<String>("with").is_some_and(|list| list == "all");
+    if let Some(capability) = job.options.lacking(&*workload(&job.options)).filter(|_| !wants_all) {
+        return Err(format!(
+            "--with {capability}: the workload does not offer it; see docs/simulation.md, or use \
+             --registers"
+        ));
+    }
     panics::install_hook();
     let began = Instant::now();
     let summary = simulate(&job, workload, began);
@@ -235,7 +207,7 @@ pub(crate) fn run_command(
     };
     print(&failure_text(name, &job, options, report, summary.second_hash))?;
     if arguments.get_flag("shrink") && report.verdict != Verdict::Passed {
-        let shrunk = shrink::shrink(options, &mut || workload(), SHRINK_RUNS_MAX);
+        let shrunk = shrink::shrink(options, &mut || workload(options), SHRINK_RUNS_MAX);
         let mut out = format!(
             "\nshrunk to {} of {} faults in {} runs:\n",
             shrunk.keep.len(),
@@ -254,30 +226,8 @@ pub(crate) fn run_command(
     Ok(ExitCode::FAILURE)
 }
 
-/// Runs a simulation that has a flag of its own.
-fn simulate_apart(
-    name: &str,
-    job: &Job,
-    flag: &str,
-    run: fn(u64, &mut moves::Counts) -> Verdict,
-) -> Result<ExitCode, String> {
-    panics::install_hook();
-    let (began, mut counts) = (Instant::now(), moves::Counts::new());
-    for index in (0..job.seeds).take_while(|_| !job.is_over_budget(began)) {
-        let seed = job.options.seed.wrapping_add(index);
-        let verdict = run(seed, &mut counts);
-        if verdict != Verdict::Passed {
-            let replay = format!("{name} simulate --{flag} --seed {seed} --seeds 1");
-            print(&format!("seed {seed}: {verdict}\nreplay: {replay}\n"))?;
-            return Ok(ExitCode::FAILURE);
-        }
-    }
-    counts.iter().try_for_each(|(what, count)| print(&format!("{count:>9} {what}\n")))?;
-    Ok(ExitCode::SUCCESS)
-}
-
 /// Runs seeds in parallel until one fails, all are done, or the budget is used up.
-fn simulate(job: &Job, workload: &NewWorkload<'_>, began: Instant) -> Summary {
+fn simulate(job: &Job, workload: &WorkloadOfRun<'_>, began: Instant) -> Summary {
     let summary = Mutex::new(Summary::default());
     let next = AtomicU64::new(0);
     std::thread::scope(|scope| {
@@ -295,10 +245,10 @@ fn simulate(job: &Job, workload: &NewWorkload<'_>, began: Instant) -> Summary {
                         seed: job.options.seed.wrapping_add(index),
                         ..job.options.clone()
                     };
-                    let report = run(&options, &mut || workload());
+                    let report = run(&options, &mut || workload(&options));
                     let second_hash = job
                         .runs_twice(options.seed)
-                        .then(|| run(&options, &mut || workload()).trace_hash);
+                        .then(|| run(&options, &mut || workload(&options)).trace_hash);
                     let mut summary = lock(&summary);
                     summary.add(options, report, second_hash);
                     summary.print_progress(began, job.seeds);
@@ -326,12 +276,10 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     }
     options.machines = number("nodes").map(|nodes| nodes as usize);
     options.partitions = number("partitions").map(|partitions| partitions as usize);
-    if arguments.get_one::<String>("durability").is_some_and(|mode| mode == "memory") {
-        options.durability = Durability::Memory;
+    (options.with, options.without) = parse_capabilities(arguments)?;
+    if options.with.has(Capability::Moves) && options.partitions == Some(1) {
+        return Err("--partitions 1: moves need two partitions".to_owned());
     }
-    options.archive = arguments.get_flag("archive");
-    let erases = arguments.get_flag("erasures");
-    options.erasures = (erases || arguments.get_flag("no-erasures")).then_some(erases);
     options.requests_per_second = number("rate").unwrap_or(60);
     options.trace = arguments.get_flag("trace") || arguments.get_one::<String>("html").is_some();
     match arguments.get_one::<String>("faults").map_or("all", String::as_str) {
@@ -353,7 +301,8 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     if options.partitions.is_some_and(|partitions| !(1..=PARTITIONS_MAX).contains(&partitions)) {
         return Err(format!("--partitions: expected a number from 1 to {PARTITIONS_MAX}"));
     }
-    let source = match (arguments.get_flag("registers"), arguments.get_flag("specs")) {
+    let registers = ["registers", "moves", "mirror"].into_iter().any(|it| arguments.get_flag(it));
+    let source = match (registers, arguments.get_flag("specs")) {
         (false, false) => Source::Workload,
         (false, true) => Source::Specs,
         (true, false) => Source::Registers(
@@ -380,6 +329,52 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     })
 }
 
+/// Returns the capabilities of every run, and those that no seed draws.
+fn parse_capabilities(arguments: &ArgMatches) -> Result<(Mix, Mix), String> {
+    let text = |name: &str| arguments.get_one::<String>(name).map(String::as_str);
+    let list = |name| match text(name) {
+        None | Some("all") => Ok(Mix::default()),
+        Some(list) => list.split(',').map(|word| Capability::named(word).ok_or(word)).collect(),
+    };
+    let unknown = |word| format!("unknown capability {word:?}; expected some of {}", Mix::ALL);
+    let (mut with, mut without): (Mix, Mix) =
+        (list("with").map_err(unknown)?, list("without").map_err(unknown)?);
+    for (capability, is_wanted, is_excluded) in [
+        (
+            Capability::MemoryQuorum,
+            text("durability") == Some("memory"),
+            text("durability") == Some("disk"),
+        ),
+        (Capability::Erasures, arguments.get_flag("erasures"), arguments.get_flag("no-erasures")),
+        (Capability::Archive, arguments.get_flag("archive"), false),
+        (Capability::Moves, arguments.get_flag("moves"), false),
+        (Capability::Mirror, arguments.get_flag("mirror"), false),
+        (Capability::Migration, text("migration").is_some(), false),
+    ] {
+        with.set(capability, with.has(capability) || is_wanted);
+        without.set(capability, without.has(capability) || is_excluded);
+    }
+    if let Some(both) = with.iter().find(|it| without.has(*it)) {
+        return Err(format!("the options both select and exclude {both}"));
+    }
+    if let Some((one, needed)) = NEEDS.into_iter().find(|it| with.has(it.0) && without.has(it.1)) {
+        return Err(format!("{one} needs {needed}, which the options exclude"));
+    }
+    let is_possible =
+        |it: &Capability| !NEEDS.iter().any(|(one, needed)| one == it && without.has(*needed));
+    match (text("with"), text("without")) {
+        (Some("all"), Some("all")) => {
+            Err("--with all and --without all exclude each other".to_owned())
+        }
+        (Some("all"), _) => Ok((
+            Mix::ALL.iter().filter(|it| !without.has(*it)).filter(is_possible).collect(),
+            without,
+        )),
+        (_, Some("all")) => Ok((with, Mix::ALL)),
+        (_, _) => Ok((with, without)),
+    }
+}
+
 /// Parses a whole number of seconds, minutes, hours or days.
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
     let with_unit =
@@ -398,202 +393,6 @@ fn fault_named(name: &str) -> Result<Fault, String> {
         let names: Vec<&str> = FAULTS.iter().map(|(_, name)| *name).collect();
         format!("unknown fault {name:?}; expected one of {}", names.join(", "))
     })
-}
-
-/// The results of all runs.
-#[derive(Default)]
-struct Summary {
-    /// The number of seeds.
-    runs: u64,
-    /// The number of seeds that were run twice.
-    twice: u64,
-    micros: u64,
-    undecided: u64,
-    /// The number of runs that needed `cluster recover`.
-    recoveries: u64,
-    repeated: u64,
-    statuses_known: u64,
-    leaders: Vec<usize>,
-    acknowledged: Vec<u64>,
-    methods: BTreeMap<&'static str, (u64, u64)>,
-    faults: BTreeMap<Fault, (u64, u64)>,
-    buggified: BTreeMap<&'static str, u64>,
-    /// The number of runs with an archive.
-    archive_runs: u64,
-    archive: ArchiveCounts,
-    encrypted_runs: u64,
-    erasures: u64,
-    migration: onebox_simulator::MigrationCounts,
-    /// The hash of each seed's run.
-    hashes: BTreeMap<u64, u64>,
-    failed: Option<(Options, Report)>,
-    /// The hash of the failed seed's second run, if it differs from the first.
-    second_hash: Option<u64>,
-    last: Option<(Options, Report)>,
-    /// The time of the last progress line, in seconds.
-    printed_at: u64,
-}
-
-impl Summary {
-    /// Adds a run, and the hash of the same seed's second run if there was one.
-    fn add(&mut self, options: Options, report: Report, second_hash: Option<u64>) {
-        self.runs += 1;
-        self.twice += u64::from(second_hash.is_some());
-        self.micros += report.micros * if second_hash.is_some() { 2 } else { 1 };
-        self.hashes.insert(options.seed, report.trace_hash);
-        self.undecided += report.undecided;
-        self.recoveries += u64::from(report.needs_recovery);
-        self.encrypted_runs += u64::from(report.erasures.is_some());
-        self.erasures += report.erasures.unwrap_or(0);
-        self.archive_runs += u64::from(report.archive.is_some());
-        for (path, count) in report.archive.iter().flatten() {
-            *self.archive.entry(*path).or_default() += count;
-        }
-        for (state, count) in &report.migration {
-            *self.migration.entry(state.clone()).or_default() += count;
-        }
-        self.repeated += report.repeated;
-        self.statuses_known += report.statuses_known;
-        self.leaders.push(report.leaders);
-        self.acknowledged.push(report.acknowledged);
-        for (method, (done, refused)) in &report.methods {
-            let sum = self.methods.entry(method).or_default();
-            *sum = (sum.0 + done, sum.1 + refused);
-        }
-        for (fault, (injected, not_applicable)) in &report.faults {
-            let sum = self.faults.entry(*fault).or_default();
-            *sum = (sum.0 + injected, sum.1 + not_applicable);
-        }
-        for (place, count) in &report.buggified {
-            *self.buggified.entry(place).or_default() += count;
-        }
-        let different = second_hash.filter(|hash| *hash != report.trace_hash);
-        if (report.verdict == Verdict::Passed && different.is_none()) || self.failed.is_some() {
-            self.last = Some((options, report));
-        } else {
-            self.failed = Some((options, report));
-            self.second_hash = different;
-        }
-    }
-
-    /// Prints the progress at most once per second, if standard error is a terminal.
-    fn print_progress(&mut self, began: Instant, seeds: u64) {
-        let seconds = began.elapsed().as_secs();
-        if seconds > self.printed_at && std::io::stderr().is_terminal() {
-            self.printed_at = seconds;
-            eprint!(
-                "\r{} of {seeds} seeds, {:.1} seeds/s ",
-                self.runs,
-                self.runs as f64 / began.elapsed().as_secs_f64()
-            );
-            let _ = std::io::stderr().flush();
-        }
-    }
-
-    /// Returns one line for each seed, ordered by seed.
-    fn hashes_text(&self) -> String {
-        let mut out = String::new();
-        for (seed, hash) in &self.hashes {
-            let _ = writeln!(out, "seed {seed} trace {hash:016x}");
-        }
-        out
-    }
-
-    fn text(&self, job: &Job, began: Instant) -> String {
-        let elapsed = began.elapsed().as_secs_f64();
-        let mut leaders = self.leaders.clone();
-        let mut acknowledged = self.acknowledged.clone();
-        leaders.sort_unstable();
-        acknowledged.sort_unstable();
-        let twice = if job.twice_percent > 0 {
-            format!(" ({} of them twice)", self.twice)
-        } else {
-            String::new()
-        };
-        let mut out = String::new();
-        let _ = writeln!(
-            out,
-            "{} seeds{twice} in {elapsed:.1} s: {:.1} seeds/s, {:.0} times real time",
-            self.runs,
-            self.runs as f64 / elapsed,
-            self.micros as f64 / 1e6 / elapsed
-        );
-        if let Some(budget) = job.budget {
-            let _ = writeln!(
-                out,
-                "{} of {} seeds within the budget of {} s",
-                self.runs,
-                job.seeds,
-                budget.as_secs()
-            );
-        }
-        let median = leaders.len() / 2;
-        let _ = writeln!(
-            out,
-            "leaders per run: median {}, minimum {}; acknowledged writes: median {}, minimum {}",
-            leaders.get(median).unwrap_or(&0),
-            leaders.first().unwrap_or(&0),
-            acknowledged.get(median).unwrap_or(&0),
-            acknowledged.first().unwrap_or(&0)
-        );
-        let _ = writeln!(
-            out,
-            "{} requests repeated under their key, {} unknown outcomes resolved by a query",
-            self.repeated, self.statuses_known
-        );
-        if self.recoveries > 0 {
-            let _ = writeln!(out, "{} runs needed a recovery after unclean stops", self.recoveries);
-        }
-        if self.undecided > 0 {
-            let _ = writeln!(
-                out,
-                "{} histories with too many unknown outcomes to decide their linearizability",
-                self.undecided
-            );
-        }
-        for (method, (done, refused)) in &self.methods {
-            let _ = writeln!(out, "{done:>9} {method} (and {refused} refused)");
-        }
-        for (fault, (injected, not_applicable)) in &self.faults {
-            let _ = writeln!(
-                out,
-                "{injected:>9} {fault}{}",
-                if *not_applicable > 0 {
-                    format!(" (and {not_applicable} not applicable)")
-                } else {
-                    String::new()
-                }
-            );
-        }
-        if self.encrypted_runs > 0 {
-            let (runs, erasures) = (self.encrypted_runs, self.erasures);
-            let _ =
-                writeln!(out, "{runs:>9} runs with encryption, which erased {erasures} tenants");
-        }
-        for (state, count) in &self.migration {
-            let _ = writeln!(out, "{count:>9} migration: {state}");
-        }
-        if self.archive_runs > 0 {
-            let _ = writeln!(out, "{:>9} runs with an archive", self.archive_runs);
-            for path in ArchivePath::ALL {
-                let count = self.archive.get(&path).unwrap_or(&0);
-                let _ = writeln!(out, "{count:>9} archive: {path}");
-            }
-        }
-        for (place, count) in &self.buggified {
-            let _ = writeln!(out, "{count:>9} buggified: {place}");
-        }
-        out
-    }
-
-    /// Returns the faults that the simulator drew often but could never inject. The runs therefore
-    /// did not test these faults.
-    fn never_injected(&self) -> Vec<Fault> {
-        let never = |(injected, not_applicable): &(u64, u64)| {
-            *injected == 0 && *not_applicable >= NOT_APPLICABLE_MAX
-        };
-        self.faults.iter().filter(|(_, counts)| never(counts)).map(|(fault, _)| *fault).collect()
-    }
 }
 
 /// Returns the request of an operation as text. Requests to the registers have none.
@@ -627,6 +426,7 @@ fn failure_text(
     }
     if report.verdict != Verdict::Passed {
         let _ = writeln!(out, "seed {seed}: {}", report.verdict);
+        let _ = writeln!(out, "capabilities so far: {}", report.capabilities);
     }
     let build = if IS_COMPILED { " (in a build with the feature `buggify`)" } else { "" };
     let _ = writeln!(out, "replay{build}: {command}");
@@ -644,14 +444,12 @@ fn replay_command(name: &str, job: &Job, options: &Options) -> String {
     if let Some(machines) = options.machines {
         let _ = write!(out, " --nodes {machines}");
     }
-    if options.durability == Durability::Memory {
-        out.push_str(" --durability memory");
-    }
-    if let Some(erases) = options.erasures {
-        out.push_str(if erases { " --erasures" } else { " --no-erasures" });
-    }
-    if options.archive {
-        out.push_str(" --archive");
+    for (flag, mix) in [("with", options.with), ("without", options.without)] {
+        if mix == Mix::ALL {
+            let _ = write!(out, " --{flag} all");
+        } else if mix != Mix::default() {
+            let _ = write!(out, " --{flag} {mix}");
+        }
     }
     if let Some(partitions) = options.partitions {
         let _ = write!(out, " --partitions {partitions}");
@@ -765,6 +563,28 @@ mod tests {
             replay_command("inventory", &job, &job.options),
             "inventory simulate --seed 7 --seeds 1 --duration 300s --rate 60 --trace"
         );
+    }
+
+    #[test]
+    fn the_former_flags_select_capabilities() {
+        let job = job("simulate --seed 7 --moves --erasures --durability disk --with backups");
+        let command = replay_command("inventory", &job, &job.options);
+        let expected = "--with moves,erasures,backups --without memory-quorum --registers --trace";
+        assert!(command.ends_with(expected), "{command}");
+    }
+
+    #[test]
+    fn capabilities_that_contradict_each_other_are_refused() {
+        for (line, expected) in [
+            ("--with moves --partitions 1", "moves need two partitions"),
+            ("--with second-site --without archive", "second-site needs archive"),
+            ("--erasures --no-erasures", "both select and exclude erasures"),
+            ("--with move", "unknown capability \"move\"; expected some of moves,archive"),
+        ] {
+            let arguments = command().get_matches_from(format!("simulate {line}").split(' '));
+            let error = parse(&arguments).err().expect(line);
+            assert!(error.contains(expected), "{line}: {error}");
+        }
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 use depot::DepotWorkload;
 use onebox_service::mutant::enable_mutant;
-use onebox_simulator::{Options, Report, Verdict, run};
+use onebox_simulator::{Capability, Options, Report, Verdict, run};
 
 fn simulate(seed: u64) -> Report {
-    let options = Options { micros: 8_000_000, ..Options::of_seed(seed) };
+    let options = Options { micros: 8_000_000, ..Options::only(seed, &[Capability::Functions]) };
     run(&options, &mut || Box::<DepotWorkload>::default())
 }
 

@@ -1,0 +1,149 @@
+//! The capabilities that a run can switch on. Each seed draws its own mix.
+
+use std::fmt;
+
+use crate::plan::Options;
+use crate::random::Random;
+
+/// A part of onebox, or a condition of its cluster, that only some runs have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Capability {
+    /// Tenants move between partitions.
+    Moves,
+    /// The cluster has an archive.
+    Archive,
+    /// The data is encrypted, and the operator erases tenants.
+    Erasures,
+    /// The quorum is in memory.
+    MemoryQuorum,
+    /// Followers execute each request again before its response.
+    Confirmation,
+    /// The machines begin with the previous build of the service.
+    Upgrade,
+    /// The upgrade of the service replaces tables.
+    Migration,
+    /// The machines begin with the previous release of onebox.
+    FormatUpgrade,
+    /// The operator activates and rolls back functions.
+    Functions,
+    /// Tenants have webhooks.
+    Webhooks,
+    /// A tenant has tight quotas.
+    Quotas,
+    /// A SQL mirror follows the cluster.
+    Mirror,
+    /// The operator takes backups.
+    Backups,
+    /// A second site follows the cluster.
+    SecondSite,
+    /// Another service follows the events of two tenants.
+    SecondService,
+    /// The cluster is lost, and continues from one of its copies.
+    Disaster,
+    /// There are hundreds of tenants.
+    ManyTenants,
+    /// All clocks skip days.
+    SkippedDays,
+}
+
+/// All capabilities with their names.
+pub const CAPABILITIES: [(Capability, &str); 18] = [
+    (Capability::Moves, "moves"),
+    (Capability::Archive, "archive"),
+    (Capability::Erasures, "erasures"),
+    (Capability::MemoryQuorum, "memory-quorum"),
+    (Capability::Confirmation, "confirmation"),
+    (Capability::Upgrade, "upgrade"),
+    (Capability::Migration, "migration"),
+    (Capability::FormatUpgrade, "format-upgrade"),
+    (Capability::Functions, "functions"),
+    (Capability::Webhooks, "webhooks"),
+    (Capability::Quotas, "quotas"),
+    (Capability::Mirror, "mirror"),
+    (Capability::Backups, "backups"),
+    (Capability::SecondSite, "second-site"),
+    (Capability::SecondService, "second-service"),
+    (Capability::Disaster, "disaster"),
+    (Capability::ManyTenants, "many-tenants"),
+    (Capability::SkippedDays, "skipped-days"),
+];
+
+/// Each capability that needs another one, and that one.
+pub const NEEDS: [(Capability, Capability); 2] =
+    [(Capability::SecondSite, Capability::Archive), (Capability::Migration, Capability::Upgrade)];
+
+/// A run has one in so many capabilities. Few of them leave room for each to reach its rare paths.
+const ONE_IN: [u64; 4] = [8, 8, 4, 2];
+
+/// A set of capabilities.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Mix(u32);
+
+impl Capability {
+    /// Returns the capability with this name.
+    pub fn named(name: &str) -> Option<Capability> {
+        CAPABILITIES.iter().find(|(_, known)| *known == name).map(|(capability, _)| *capability)
+    }
+}
+
+impl fmt::Display for Capability {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(CAPABILITIES[*self as usize].1)
+    }
+}
+
+impl Mix {
+    /// All capabilities.
+    pub const ALL: Mix = Mix((1 << CAPABILITIES.len()) - 1);
+
+    /// Returns true if the set contains a capability.
+    pub fn has(self, capability: Capability) -> bool {
+        self.0 >> capability as u32 & 1 == 1
+    }
+
+    /// Adds or removes a capability.
+    pub fn set(&mut self, capability: Capability, is_member: bool) {
+        self.0 = self.0 & !(1 << capability as u32) | u32::from(is_member) << capability as u32;
+    }
+
+    /// Returns the capabilities in the order of [`CAPABILITIES`].
+    pub fn iter(self) -> impl Iterator<Item = Capability> {
+        CAPABILITIES.into_iter().map(|(capability, _)| capability).filter(move |it| self.has(*it))
+    }
+
+    /// Draws the capabilities of a run, whatever its workload offers.
+    pub fn draw(options: &Options) -> Mix {
+        let mut random = Random::stream(options.seed, "capabilities", 0);
+        let one_in = random.choose(&ONE_IN);
+        let is_drawn = |it: &Capability| random.one_in(one_in) && !options.without.has(*it);
+        let mut mix = Mix::from_iter(Mix::ALL.iter().filter(is_drawn));
+        if options.is_without_faults() {
+            mix.set(Capability::Disaster, false);
+        }
+        if options.partitions == Some(1) {
+            mix.set(Capability::Moves, false);
+        }
+        mix.0 |= options.with.0;
+        for (capability, needed) in NEEDS {
+            if mix.has(capability) && !mix.has(needed) {
+                match options.without.has(needed) && !options.with.has(capability) {
+                    true => mix.set(capability, false),
+                    false => mix.set(needed, true),
+                }
+            }
+        }
+        mix
+    }
+}
+
+impl FromIterator<Capability> for Mix {
+    fn from_iter<I: IntoIterator<Item = Capability>>(capabilities: I) -> Mix {
+        Mix(capabilities.into_iter().fold(0, |bits, capability| bits | 1 << capability as u32))
+    }
+}
+
+impl fmt::Display for Mix {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&Vec::from_iter(self.iter().map(|it| it.to_string())).join(","))
+    }
+}
