@@ -158,10 +158,11 @@ pub fn preceding_entry(
     options: LogOptions,
 ) -> Result<Option<(LogIndex, Term)>, Fault> {
     let found = Found::in_log(disk, &options)?;
-    let before = |header: &SegmentHeader| {
-        (LogIndex(header.first_index.0.saturating_sub(1)), header.term_below)
-    };
-    Ok(found.headers.values().next().map(before))
+    let Some((&oldest, header)) = found.headers.first_key_value() else { return Ok(None) };
+    let before = LogIndex(header.first_index.0.saturating_sub(1));
+    // A later frame may have replaced the entry that the header describes.
+    let index = read_segments(disk, &options, &found, oldest, None)?.replay.index;
+    Ok(Some((before, index.term(before).unwrap_or(header.term_below))))
 }
 
 /// The segments of the log.
