@@ -44,7 +44,9 @@ pub(crate) struct Backup {
 impl Simulation {
     /// Begins a backup, repeats its last request, or gives it up.
     pub(crate) fn operate_backup(&mut self) {
-        self.backup.take_if(|backup| self.now > backup.heard_at + SILENCE_MAX);
+        if self.backup.take_if(|backup| self.now > backup.heard_at + SILENCE_MAX).is_some() {
+            self.tally.reach("backups: without a response");
+        }
         let is_due = self.plan.has(Capability::Backups) && self.phase == Phase::Faults;
         if is_due && self.backup.is_none() && self.random.one_in(BEGINS_ONE_IN) {
             self.backup = Some(Backup {
@@ -139,7 +141,10 @@ impl Simulation {
                 self.violated(INVARIANT, what)
             }
             // A machine that has replaced another one lacks the old entries for a while.
-            Ok(Some(_)) | Err(_) => self.backup = None,
+            Ok(Some(_)) | Err(_) => {
+                self.tally.reach("backups: from a machine that lacks entries");
+                self.backup = None;
+            }
         }
     }
 
@@ -173,7 +178,7 @@ impl Simulation {
             ));
         }
         self.tally.meet(Capability::Backups);
-        self.tally.reach("backups");
+        self.tally.reach("backups: complete");
         self.last_backup = Some(machine.disk);
         Ok(())
     }

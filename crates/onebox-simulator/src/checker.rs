@@ -248,9 +248,10 @@ impl Checker {
         }
         if record.kind == RecordKind::Call {
             self.committed.add(commit.index, record, private)?;
-            self.committed
-                .erasable
-                .extend((*role == Role::ShortLived).then_some((record.session, record.sequence)));
+            self.committed.erasable.extend(
+                (*role == Role::ShortLived)
+                    .then_some(((record.session, record.sequence), record.tenant)),
+            );
             self.refused.check_committed(record)?;
         }
         self.compare_with_model(commit.time, (record, private), tenant).map_err(|message| {
@@ -288,16 +289,13 @@ impl Checker {
         id: RequestId,
         status: &RequestStatus,
     ) -> Result<(), Violation> {
+        let tenant = self.committed.erasable.get(&(id.session.0, id.sequence.0));
         match status {
             RequestStatus::TookEffect { response, .. } => {
                 acknowledged_writes_survive::check(id, self.committed.find(id), response, true)
             }
             // An erasure deletes the response. A node admits no query of an erased tenant.
-            RequestStatus::NoEffect
-                if self.committed.erasable.contains(&(id.session.0, id.sequence.0)) =>
-            {
-                Ok(())
-            }
+            RequestStatus::NoEffect if tenant.is_some_and(|it| self.erased.contains(*it)) => Ok(()),
             RequestStatus::NoEffect => self.refused.add(id, &self.committed),
             RequestStatus::Pending | RequestStatus::Forgotten => Ok(()),
         }

@@ -19,6 +19,7 @@ use onebox_store::log::LogEntry;
 use onebox_store::state::State;
 use prost::Message;
 
+use crate::history::History;
 use crate::invariants::Violation;
 use crate::random::Random;
 use crate::reference::{READABLE, Reference};
@@ -205,12 +206,11 @@ impl Simulation {
             let switched =
                 states.iter().filter_map(|it| it.switched.as_ref()).find(|it| it.0 == number);
             let found = serving.first().copied().or(switched.map(|(_, messages)| messages));
-            let mut commits =
-                tenant.history.commits.iter().skip(usize::from(tenant.history.is_placed));
-            let exists = commits.next().is_some_and(|it| it.index <= cut.ends[it.partition].last);
-            if serving.len() > 1
-                || (exists && found.is_none() && !tenant.is_doomed && !tenant.history.is_placed)
-            {
+            let History { ids, commits, .. } = &tenant.history;
+            let creation =
+                commits.iter().find(|it| ids.first().is_some_and(|id| id.0 == it.partition));
+            let exists = creation.is_some_and(|it| it.index <= cut.ends[it.partition].last);
+            if serving.len() > 1 || (exists && found.is_none() && !tenant.is_doomed) {
                 return Err(format!("{} partitions serve {}", serving.len(), tenant.name));
             }
             let Some(Messages { outboxes, inboxes }) = found.filter(|_| !tenant.is_doomed) else {

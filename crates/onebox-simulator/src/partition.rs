@@ -68,18 +68,24 @@ impl Simulation {
         let checker = &self.partitions[partition].checker;
         let one_in = if is_complete { 1 } else { 1 + checker.ids.len() as u64 / SAMPLED_TENANTS };
         let is_late = !is_complete && checker.is_after_leap(view.position().time);
+        let is_final = is_complete && !self.is_unfinished;
         let is_migrating = !PartitionProgress::read(view).is_ok_and(|it| it.stage() == Stage::Idle);
         for (id, tenant) in checker.ids.iter().map(|(id, tenant)| (*id, &self.tenants.all[*tenant]))
         {
-            if tenant.is_doomed
-                || !self.random.one_in(one_in)
-                || onebox_replica::tenant(view, &tenant.name) != Ok(Some(id))
-            {
+            if tenant.is_doomed || !self.random.one_in(one_in) {
+                continue;
+            }
+            let found = onebox_replica::tenant(view, &tenant.name);
+            if found != Ok(Some(id)) {
+                if is_final && tenant.history.served == Some((partition, id)) && found.is_ok() {
+                    return Err(("tenants stay", format!("{} has the id {found:?}", tenant.name)));
+                }
                 continue;
             }
             bytes_are_counted::check(view, id)?;
-            if !is_migrating {
-                index_entries_have_rows::check(self.service.schema(), view, id)?;
+            match is_migrating {
+                true => self.tally.skip("the check of a state's indexes", "a migration runs"),
+                false => index_entries_have_rows::check(self.service.schema(), view, id)?,
             }
             match is_late {
                 true => {

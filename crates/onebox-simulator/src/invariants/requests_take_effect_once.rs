@@ -1,10 +1,10 @@
 //! The committed log contains each request at most once, identified by session and sequence number.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use onebox_replica::entry::{Private, Record};
 use onebox_service::attempt::{RequestId, SessionId};
-use onebox_service::{Code, Refusal};
+use onebox_service::{Code, Refusal, TenantId};
 use onebox_store::LogIndex;
 
 use super::Violation;
@@ -16,8 +16,8 @@ const INVARIANT: &str = "requests take effect once";
 #[derive(Debug, Default)]
 pub(crate) struct CommittedRequests {
     by_id: BTreeMap<(u64, u64), (LogIndex, u64)>,
-    /// The requests whose retained responses an erasure may delete.
-    pub(crate) erasable: BTreeSet<(u64, u64)>,
+    /// The requests whose retained responses an erasure may delete, with their tenants.
+    pub(crate) erasable: BTreeMap<(u64, u64), TenantId>,
 }
 
 /// Checks the refusal of a write. No other request of the tenant has its idempotency key, and
@@ -68,7 +68,7 @@ impl CommittedRequests {
     ) -> impl Iterator<Item = ((u64, u64), u64)> + '_ {
         let until = self.by_id.iter().rev().filter(move |(_, (index, _))| *index <= last);
         until
-            .filter(|(id, _)| !self.erasable.contains(id))
+            .filter(|(id, _)| !self.erasable.contains_key(id))
             .map(|(id, (_, response))| (*id, *response))
     }
 

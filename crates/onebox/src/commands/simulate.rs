@@ -143,9 +143,10 @@ pub(crate) fn run_command(
     arguments: &ArgMatches,
 ) -> Result<ExitCode, String> {
     let name = service.schema().name;
-    let job = parse(arguments)?;
+    let mut job = parse(arguments)?;
+    let source = job.source;
     let registers = |options: &Options| -> Box<dyn Workload> {
-        let kind = if let Source::Registers(kind) = job.source { kind } else { None };
+        let kind = if let Source::Registers(kind) = source { kind } else { None };
         Box::new(RegisterWorkload::for_run(options, kind))
     };
     let workload: &WorkloadOfRun<'_> = match (job.source, workload) {
@@ -160,11 +161,14 @@ pub(crate) fn run_command(
         }
     };
     let wants_all = arguments.get_one::<String>("with").is_some_and(|list| list == "all");
-    if let Some(capability) = job.options.lacking(&*workload(&job.options)).filter(|_| !wants_all) {
-        return Err(format!(
-            "--with {capability}: the workload does not offer it; see docs/simulation.md, or use \
-             --registers"
-        ));
+    while let Some(capability) = job.options.lacking(&*workload(&job.options)) {
+        if !wants_all {
+            return Err(format!(
+                "--with {capability}: the workload does not offer it; see docs/simulation.md, or \
+                 use --registers"
+            ));
+        }
+        job.options.with.set(capability, false);
     }
     panics::install_hook();
     let began = Instant::now();
