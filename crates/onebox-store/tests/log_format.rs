@@ -7,7 +7,10 @@ use std::path::PathBuf;
 use fastrand::Rng;
 use log_model::{Model, copy_to_history, open_all, options, read_content, shorten};
 use onebox_service::FaultKind;
-use onebox_store::log::{Batch, HardState, LogEntry, preallocate_segment, remove_segments};
+use onebox_store::log::{
+    Batch, HardState, LogEntry, SegmentNumber, preallocate_segment, preceding_entry,
+    remove_segments,
+};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::{LogIndex, Term};
 
@@ -281,4 +284,23 @@ fn opening_reports_progress_in_bytes() {
             && reports.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 == pair[1].1),
         "{reports:?}"
     );
+}
+
+#[test]
+fn the_entry_before_the_log_has_the_term_of_its_replacement() {
+    let disk = MemoryDisk::new();
+    let mut opened = open_all(&disk, SEGMENT_BYTES).expect("opens");
+    let mut append = |index, term, bytes| {
+        let (index, term) = (LogIndex(index), Term(term));
+        let entries = vec![LogEntry { index, term, kind: 0, data: vec![7; bytes] }];
+        opened.reader.extend(opened.writer.append(&Batch { entries, ..Batch::default() }).unwrap());
+    };
+    // The second segment begins after an entry of term 3, which a leader then replaces.
+    for (index, term, bytes) in [(1, 1, 10), (2, 3, 6_000), (2, 2, 6_000), (3, 4, 10)] {
+        append(index, term, bytes);
+    }
+    drop(opened);
+    remove_segments(&disk, &[SegmentNumber(1)]).unwrap();
+    let preceding = preceding_entry(&disk, options(SEGMENT_BYTES));
+    assert_eq!(preceding, Ok(Some((LogIndex(2), Term(2)))));
 }
