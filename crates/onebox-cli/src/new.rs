@@ -181,6 +181,16 @@ debug = "line-tables-only"
 # Build scripts use some dependencies, too. With equal profiles, cargo compiles these once.
 [profile.dev.package."*"]
 debug = false
+
+# The crates that `simulate` runs. Your own code stays quick to compile.
+[profile.dev.package]
+onebox-client = {{ opt-level = 1 }}
+onebox-replica = {{ opt-level = 1, debug-assertions = false }}
+onebox-service = {{ opt-level = 1 }}
+onebox-simulator = {{ opt-level = 1 }}
+onebox-store = {{ opt-level = 2, debug-assertions = false }}
+raft = {{ opt-level = 1 }}
+redb = {{ opt-level = 1, debug-assertions = false }}
 "#,
         origin.dependency("onebox"),
         origin.dependency("onebox-schema"),

@@ -33,6 +33,8 @@ type WorkloadOfRun<'w> = dyn Fn(&Options) -> Box<dyn Workload> + Sync + 'w;
 
 /// The wall time without `--seeds` and `--budget`.
 const BUDGET_DEFAULT: Duration = Duration::from_secs(30);
+/// The virtual time with faults within that budget. Many short runs meet more capabilities.
+const FIRST_LOOK_MICROS: u64 = 10_000_000;
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
 /// The units of durations, in seconds.
@@ -55,7 +57,7 @@ pub(crate) fn command() -> Command {
         .about("Runs the service on a simulated cluster with faults and checks all invariants")
         .arg(number("seed", "S", "First seed [default: from the clock]"))
         .arg(number("seeds", "N", "Number of seeds [default: as many as 30 s allow, at most 100; 1 with --trace or --html]"))
-        .arg(time("duration", "Virtual time with faults: 90, 90s, 5m, 1h, 1d").default_value("60s"))
+        .arg(time("duration", "Virtual time with faults: 90, 90s, 5m, 1h, 1d [default: 60s; 10s without --seed, --seeds and --budget]"))
         .arg(time("budget", "Start no new seed after this wall time: 90, 90s, 5m, 1h, 1d"))
         .arg(number("nodes", "N", "Number of nodes [default: drawn from the seed, mostly 3]"))
         .arg(number(
@@ -277,6 +279,8 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     let mut options = Options::of_seed(number("seed").unwrap_or_else(from_clock));
     if let Some(duration) = arguments.get_one::<Duration>("duration") {
         options.micros = duration.as_secs() * 1_000_000;
+    } else if !["seed", "seeds", "budget"].into_iter().any(|name| arguments.contains_id(name)) {
+        options.micros = FIRST_LOOK_MICROS;
     }
     options.machines = number("nodes").map(|nodes| nodes as usize);
     options.partitions = number("partitions").map(|partitions| partitions as usize);
