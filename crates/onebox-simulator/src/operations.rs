@@ -28,7 +28,9 @@ const KEYED_ONE_IN: u64 = 8;
 /// repeat the request at another gateway while the first one continues.
 const PATIENCE_MAX: u64 = 1_000_000;
 /// The longest microseconds between a result and the repetition of its request.
-const REPETITION_DELAYS: [u64; 4] = [1, 1, 4_000_000, 20_000_000];
+const REPETITION_DELAY_MAX: u64 = 20_000_000;
+/// Microseconds around the expiry of a key within which some repetitions arrive.
+const AROUND_EXPIRY: u64 = 40_000;
 /// The status of a request with an unknown outcome is queried within this many microseconds.
 const STATUS_QUERY_DELAY_MAX: u64 = 8_000_000;
 /// Other callers query the status of one in this many requests.
@@ -150,8 +152,8 @@ impl Simulation {
         }
     }
 
-    /// Checks and records the result of an operation. Half of the operations with an idempotency
-    /// key are then repeated.
+    /// Checks and records the result of an operation. After half of the results of an operation
+    /// with an idempotency key, its client repeats it.
     pub(crate) fn complete_operation(
         &mut self,
         (gateway, partition): (usize, usize),
@@ -172,7 +174,9 @@ impl Simulation {
         let began = if is_first { *invoked } else { self.now };
         self.trace.add_operation(gateway, request, (began, self.now), &result);
         let is_by_platform = matches!(&result, CallResult::Refused(it) if it.kind.is_empty());
-        let repeats = is_first && key.is_some() && !is_by_platform && self.random.one_in(2);
+        let is_open =
+            is_first || matches!(earlier, Some((_, CallResult::Done(_) | CallResult::Unknown)));
+        let repeats = is_open && key.is_some() && !is_by_platform && self.random.one_in(2);
         // If the platform refuses one of two simultaneous attempts, the other can still take effect.
         // An erasure deletes the retained response to a write whose first reply was lost.
         let result = match is_by_platform && (given_up.contains(&sent.number) || tenant.is_doomed) {
@@ -199,8 +203,14 @@ impl Simulation {
             *earlier = Some((self.now, result));
         }
         if repeats {
-            let delay_max = self.random.choose(&REPETITION_DELAYS);
-            let when = self.now + self.random.below(delay_max);
+            let expiry = self.now + self.tenants.key_retention;
+            let when = match self.random.below(4) {
+                0 => self.now + self.random.below(REPETITION_DELAY_MAX),
+                1 if self.plan.has_short_retention => {
+                    expiry - AROUND_EXPIRY / 2 + self.random.below(AROUND_EXPIRY)
+                }
+                _ => self.now + self.random.below(AROUND_EXPIRY),
+            };
             self.at(when, Event::Repeat(sent.number));
         }
         Ok(())

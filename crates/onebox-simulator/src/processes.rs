@@ -86,6 +86,13 @@ impl Simulation {
             FaultKind::Io | FaultKind::DiskFull => {
                 self.at(self.now + 300_000, Event::Start(machine))
             }
+            // The node has lost its checkpoint, and a fault of the store has prevented the import.
+            FaultKind::Corruption
+                if fault.detail.contains("when its archive is reachable")
+                    && self.archive.is_some() =>
+            {
+                self.at(self.now + 300_000, Event::Start(machine))
+            }
             FaultKind::Corruption => self.repair(replica, fault),
             FaultKind::Version => self.violated("a build reads its own files", fault.to_string()),
             FaultKind::Archive => self.violated("the archive stops no node", fault.to_string()),

@@ -42,10 +42,14 @@ const LATER: MethodId = MethodId(4);
 const TIMERS: u64 = 16;
 /// The longest time until a timer is due, in milliseconds.
 const TIMER_MILLIS_MAX: u64 = 8_000;
+/// Milliseconds by which a timer may be set in the past.
+const TIMER_MILLIS_PAST: i64 = 500;
 /// The interval of repeating timers, in seconds.
 const INTERVAL_SECONDS: i64 = 2;
 /// A repeating timer cancels itself at one in so many of its times.
 const TIMER_ENDS_ONE_IN: u64 = 16;
+/// One in so many timers sends notes.
+const TIMER_SENDS_ONE_IN: u64 = 4;
 /// The first timer whose request never returns.
 const ENDLESS_TIMERS: u64 = 1 << 32;
 /// The number of registers.
@@ -109,6 +113,10 @@ impl Feature for Fire {
         tx.record(Written { key: REGISTERS + timer, value: tx.now().0 });
         if tx.random().is_multiple_of(TIMER_ENDS_ONE_IN) {
             tx.cancel(&Fired { timer });
+        }
+        if tx.random().is_multiple_of(TIMER_SENDS_ONE_IN) {
+            let first = 1 + (tx.random() >> 16);
+            notes::send(tx, first);
         }
         Ok(Value::default())
     }
@@ -352,7 +360,8 @@ impl Service for Registers {
             if request.value == 0 {
                 tx.cancel(&fired);
             } else {
-                let first = tx.now() + Duration::from_millis(request.value as i64);
+                let first =
+                    tx.now() + Duration::from_millis(request.value as i64 - TIMER_MILLIS_PAST);
                 let interval = Duration::from_secs(INTERVAL_SECONDS);
                 match request.remainder {
                     0 => tx.schedule(first, &fired),

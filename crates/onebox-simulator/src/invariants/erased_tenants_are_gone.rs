@@ -111,7 +111,12 @@ pub(crate) fn check_entry(keys: &Keys, entry: &LogEntry) -> Result<(), Violation
     let data = decrypt_entry(keys, data).map_err(violation)?;
     for record in Entry::decode(&data).map_err(violation)?.records() {
         let record @ Record { kind, tenant, .. } = record.map_err(violation)?;
-        if kind != RecordKind::FillIndex && record.is_erased() != keys.is_destroyed(tenant) {
+        // The batch of a tenant without rows has no private part.
+        let is_empty = kind == RecordKind::ImportRows && record.request_bytes == 0;
+        if kind != RecordKind::FillIndex
+            && !is_empty
+            && record.is_erased() != keys.is_destroyed(tenant)
+        {
             let state = if record.is_erased() { "unreadable" } else { "readable" };
             return Err(violation(format!("{kind:?} of {tenant} is {state} in entry {index}")));
         }

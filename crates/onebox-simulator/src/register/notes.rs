@@ -96,7 +96,7 @@ pub(super) fn execute(method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outc
 }
 
 /// Sends up to four notes with consecutive numbers.
-fn send(tx: &mut Tx<'_>, first: u64) {
+pub(super) fn send(tx: &mut Tx<'_>, first: u64) {
     let to = TENANTS.get(first as usize % 3).map_or(To::SameTenant, |name| To::Tenant(name));
     let is_lost = first.is_multiple_of(LOST);
     let to = if is_lost { To::Tenant("nobody") } else { to };
