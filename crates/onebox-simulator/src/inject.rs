@@ -274,6 +274,11 @@ impl Simulation {
             // Other machines remember a clock for a while.
             return false;
         }
+        let is_growing = |it: &Partition| it.members.1.voters.len() < self.machines.len();
+        if self.restored_at > 0 && self.partitions.iter().any(is_growing) {
+            // The clocks of the machines that have not joined yet do not count.
+            return false;
+        }
         let is_wrong = |(number, other): &(usize, &Machine)| {
             *number == machine || other.clock_ahead.unsigned_abs() > DAY
         };

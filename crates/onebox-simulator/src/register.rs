@@ -451,6 +451,7 @@ pub struct RegisterWorkload {
     last_value: u64,
     migration: Option<Kind>,
     has_functions: bool,
+    has_endless_timers: bool,
     /// The active module.
     module: Option<usize>,
 }
@@ -469,7 +470,13 @@ impl RegisterWorkload {
             Random::stream(options.seed, "migration", 0).choose(&[Kind::Conversion, Kind::Rebuild]);
         let migration = kind.or(mix.has(Capability::Migration).then_some(drawn));
         let has_functions = mix.has(Capability::Functions);
-        RegisterWorkload { migration, has_functions, ..RegisterWorkload::default() }
+        let has_endless_timers = Random::stream(options.seed, "endless timers", 0).one_in(2);
+        RegisterWorkload {
+            migration,
+            has_functions,
+            has_endless_timers,
+            ..RegisterWorkload::default()
+        }
     }
 
     fn newest_version(&self) -> u32 {
@@ -556,7 +563,7 @@ impl Workload for RegisterWorkload {
 
     fn endless_call(&mut self, random: &mut Random) -> Option<Call> {
         self.last_value += 1;
-        let (method, key, value) = match random.one_in(3) {
+        let (method, key, value) = match self.has_endless_timers && random.one_in(2) {
             true => (LATER, ENDLESS_TIMERS + self.last_value, 1),
             false => (ENDLESS, random.below(REGISTERS), self.last_value),
         };

@@ -141,7 +141,7 @@ const CAPABILITY_MUTANTS: &[(&str, u64)] = &[
 /// The capabilities that mutants need, by a part of their names. The first match counts.
 const NEEDED_CAPABILITIES: &[(&str, &[Capability])] = &[
     ("followed events lost", &[]),
-    ("without the followed events", &[SecondService, Disaster]),
+    ("without the followed events", &[SecondService, Disaster, Archive]),
     ("cut-off node", &[SecondService]),
     ("unavailable node", &[SecondService]),
     ("mirror", &[Mirror, Moves]),
@@ -258,11 +258,15 @@ fn the_simulator_finds_every_mutant() {
         for search in 0..searches {
             let found = (1..=seeds_max).find_map(|number| {
                 let options = options_for(name, 1_000_000 * (search + 1) + number, *seconds);
-                match run(&options, &mut || Box::<RegisterWorkload>::default()).verdict {
+                match run(&options, &mut || Box::new(RegisterWorkload::for_run(&options, None)))
+                    .verdict
+                {
                     Verdict::Passed => None,
                     Verdict::Violated(failed) | Verdict::Stuck(failed) => {
                         enable_mutant("");
-                        let control = run(&options, &mut || Box::<RegisterWorkload>::default());
+                        let control = run(&options, &mut || {
+                            Box::new(RegisterWorkload::for_run(&options, None))
+                        });
                         assert_eq!(control.verdict, Verdict::Passed, "seed {}", options.seed);
                         enable_mutant(name);
                         Some((number, failed.invariant))

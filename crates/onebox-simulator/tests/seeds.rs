@@ -237,7 +237,8 @@ fn writes_resume_within_three_seconds_after_a_request_that_never_ends() {
             faults: vec![Fault::SlowRequest],
             ..plain(seed)
         };
-        let report = simulate(&options);
+        // Endless requests of two methods can stop two nodes, so no timer is endless here.
+        let report = run(&options, &mut || Box::<RegisterWorkload>::default());
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         let pause = report.write_pause_max;
         assert!(pause < 3_000_000, "seed {seed}: no write was acknowledged for {pause} µs");
