@@ -123,11 +123,9 @@ impl PartitionFetch {
             PeerBody::EntriesRequest(EntriesRequest { from: from.0, last: last.0 })
         };
         if !self.rows.is_complete() {
-            let index_min =
-                if mutant("backup accepts older rows") { 1 } else { self.goal.0.max(1) };
             return Some(PeerBody::SnapshotRequest(SnapshotRequest {
                 snapshot_index: self.snapshot.0,
-                index_min,
+                index_min: self.goal.0.max(1),
                 after_key: self.rows.last_key().to_vec().into(),
                 diverged_at: 0,
                 is_acknowledgement: false,

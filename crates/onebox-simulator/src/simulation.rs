@@ -36,7 +36,7 @@ use crate::erasures::Erasures;
 use crate::event_feed::Search;
 use crate::faults::{Counts, Fault};
 use crate::gateway::{Gateway, ReadRequest};
-use crate::invariants::Verdict;
+use crate::invariants::{Verdict, Violation};
 use crate::keyring::Keyring;
 use crate::machine::{Build, Machine, ReplicaId, RunningReplica};
 use crate::migrations::{self, MigrationCounts};
@@ -618,6 +618,9 @@ impl Simulation {
             Ok(Err((invariant, message))) => self.violated(invariant, message),
             Ok(Ok(again)) => {
                 if let Some(call) = take_endless_call() {
+                    // These entries are committed, and the dispatcher sees them.
+                    let checked = self.check_applied(replica, &mut effects);
+                    self.require(checked);
                     effects.clear();
                     self.effects = Some(effects);
                     return self.begin_endless_turn(replica, call);
@@ -661,21 +664,8 @@ impl Simulation {
             self.running_mut(replica).begin_frame(frame);
             self.at(when, Event::Persist(replica, incarnation));
         }
-        for entry in effects.applied.drain(..) {
-            self.trace.add_to_hash([
-                self.now,
-                machine as u64,
-                entry.index.0,
-                entry.term.0,
-                entry.chain as u64,
-            ]);
-            let checker = &mut self.partitions[partition].checker;
-            checker.positions.add(self.machines[machine].id(), entry.index);
-            if let Err((invariant, message)) =
-                checker.entry_applied((machine, self.now), entry, &mut self.tenants)
-            {
-                return self.violated(invariant, message);
-            }
+        if let Err((invariant, message)) = self.check_applied(replica, effects) {
+            return self.violated(invariant, message);
         }
         for message in effects.messages.drain(..) {
             self.send_to_peer(replica, message);
@@ -720,6 +710,20 @@ impl Simulation {
         if effects.drained && process.replicas.iter().all(|running| running.drained) {
             self.stopped(replica, None);
         }
+    }
+
+    fn check_applied(
+        &mut self,
+        replica: ReplicaId,
+        effects: &mut TurnEffects,
+    ) -> Result<(), Violation> {
+        let (machine, checker) = (replica.machine, &mut self.partitions[replica.partition].checker);
+        effects.applied.drain(..).try_for_each(|entry| {
+            let (index, term) = (entry.index.0, entry.term.0);
+            self.trace.add_to_hash([self.now, machine as u64, index, term, entry.chain as u64]);
+            checker.positions.add(self.machines[machine].id(), entry.index);
+            checker.entry_applied((machine, self.now), entry, &mut self.tenants)
+        })
     }
 
     /// Returns the replica that has just taken a turn.

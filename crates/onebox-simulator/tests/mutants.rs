@@ -132,7 +132,6 @@ const CAPABILITY_MUTANTS: &[(&str, u64)] = &[
     ("mirror ignores a gap", 20),
     ("mirror follows a former owner", 20),
     ("backup without later entries", 20),
-    ("backup accepts older rows", 10),
     ("cut-off node reports the end", 5),
     ("unavailable node kept", 5),
     ("endless timer retried", 30),
@@ -185,9 +184,11 @@ const SAMPLE: &[&str] = &[
     "idempotency keys not moved",
     "cut without the sends",
     "cut without the arrivals",
+    "cut without the departures",
+    "cut keeps a later checkpoint",
     "cut without the followed events",
     "mirror ignores a gap",
-    "backup accepts older rows",
+    "backup without later entries",
     "cut-off node reports the end",
 ];
 
