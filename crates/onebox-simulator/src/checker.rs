@@ -1,5 +1,6 @@
 //! Checks the invariants of one partition. The checker receives the entries of all replicas and the
-//! responses to all clients. It passes the records of each tenant to its [`history`](crate::history).
+//! responses to all clients. It passes the records of each tenant to its
+//! [`history`](crate::history).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -35,7 +36,8 @@ use crate::workload::Call;
 /// The platform's rows from a name to its serving id, and from each id to its name; see FORMAT.md.
 const SERVED_ROW: u32 = 16;
 const NAME_ROW: u32 = 33;
-/// Microseconds after a leap of log time in which timers may still be late. A smaller step is no leap.
+/// Microseconds after a leap of log time in which timers may still be late. A smaller step is no
+/// leap.
 const LEAP: u64 = 10_000_000;
 
 #[derive(Default)]
@@ -260,7 +262,8 @@ impl Checker {
         })
     }
 
-    /// Passes a record to the workload of its tenant, if the record is that of a successful feature.
+    /// Passes a record to the workload of its tenant, if the record is that of a successful
+    /// feature.
     fn compare_with_model(
         &self,
         time: Time,

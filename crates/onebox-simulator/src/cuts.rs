@@ -1,4 +1,5 @@
-//! Checks consistent cuts at the end of a run. Each partition ends at a random entry, as in a disaster.
+//! Checks consistent cuts at the end of a run. Each partition ends at a random entry, as in a
+//! disaster.
 //!
 //! The checks use the order of the commits and the rows of real states, which the search for a cut
 //! does not have.
@@ -138,7 +139,8 @@ impl Simulation {
         copies.collect()
     }
 
-    /// Checks that a cut has all entries that were committed before the first one that a copy lacks.
+    /// Checks that a cut has all entries that were committed before the first one that a copy
+    /// lacks.
     pub(crate) fn check_latest(
         &self,
         cut: &ConsistentCut,
@@ -196,7 +198,8 @@ impl Simulation {
         states.into_iter().map(record).collect()
     }
 
-    /// Checks that each tenant exists once, and that each inbox accepts the next batch of its outbox.
+    /// Checks that each tenant exists once, and that each inbox accepts the next batch of its
+    /// outbox.
     fn check_rows(&self, cut: &ConsistentCut, states: &[&Recorded]) -> Result<(), String> {
         let (service, mut channels) =
             (self.service.schema().name, BTreeMap::<_, (Outbox, Inbox)>::new());

@@ -187,7 +187,8 @@ impl Simulation {
         }
     }
 
-    /// Creates, pauses and resumes the subscriptions of some tenants, and resends their parked events.
+    /// Creates, pauses and resumes the subscriptions of some tenants, and resends their parked
+    /// events.
     pub(crate) fn operate_webhooks(&mut self) {
         if !self.plan.has(Capability::Webhooks) || !self.random.one_in(4) {
             return;

@@ -29,7 +29,8 @@ pub(crate) fn allow(is_allowed: bool) {
     IS_ALLOWED.set(is_allowed);
 }
 
-/// Like [`never_return`], but only while faults are injected. Nobody withdraws the request of a timer.
+/// Like [`never_return`], but only while faults are injected. Nobody withdraws the request of a
+/// timer.
 pub(crate) fn never_return_during_faults(method: MethodId, request: &[u8]) {
     if IS_ALLOWED.get() {
         ENDLESS.with_borrow_mut(|call| _ = call.get_or_insert((method, request.to_owned(), true)));

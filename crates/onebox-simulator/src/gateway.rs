@@ -1,5 +1,5 @@
-//! A gateway. It sends requests through the real client of each partition, and follows the redirects
-//! of tenants that have moved.
+//! A gateway. It sends requests through the real client of each partition, and follows the
+//! redirects of tenants that have moved.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,7 +5,8 @@
 //! simulator replaces only their environment: network, disks, clocks, processes and callers.
 //! [`run`] executes a seed and returns a [`Report`].
 //!
-//! Reading order: [`workload`], [`faults`], [`capabilities`], `plan`, `simulation`, `checker` and `invariants`.
+//! Reading order: [`workload`], [`faults`], [`capabilities`], `plan`, `simulation`, `checker` and
+//! `invariants`.
 
 mod archive;
 mod backups;

@@ -1,5 +1,5 @@
-//! A SQL mirror of the simulated cluster, with crashes, lost replies, gaps and a second mirror. After
-//! each commit, the rows in the database must be those at its positions.
+//! A SQL mirror of the simulated cluster, with crashes, lost replies, gaps and a second mirror.
+//! After each commit, the rows in the database must be those at its positions.
 
 mod database;
 mod source;

@@ -1,5 +1,5 @@
-//! Moves tenants between partitions: the operator starts and cancels moves, and each leader runs the
-//! mover of a node. Some commands of movers arrive a second time, seconds late.
+//! Moves tenants between partitions: the operator starts and cancels moves, and each leader runs
+//! the mover of a node. Some commands of movers arrive a second time, seconds late.
 
 use std::ops::ControlFlow;
 
@@ -20,8 +20,8 @@ use crate::tenants::{OTHER, Role};
 const MOVES_END: &str = "moves end, and leave one copy";
 /// Microseconds by which the repetition of a command is late at most.
 const DELAY_MAX: u64 = 2_000_000;
-/// The first platform rows of a tenant that must leave with it. Retained responses come before them,
-/// and expire later.
+/// The first platform rows of a tenant that must leave with it. Retained responses come before
+/// them, and expire later.
 const IDEMPOTENCY_KEYS: u32 = 3;
 
 /// A mover that waits for a response. It has stopped waiting if its replica has another deadline.

@@ -177,8 +177,8 @@ impl Simulation {
         let is_open =
             is_first || matches!(earlier, Some((_, CallResult::Done(_) | CallResult::Unknown)));
         let repeats = is_open && key.is_some() && !is_by_platform && self.random.one_in(2);
-        // If the platform refuses one of two simultaneous attempts, the other can still take effect.
-        // An erasure deletes the retained response to a write whose first reply was lost.
+        // If the platform refuses one of two simultaneous attempts, the other can still take
+        // effect. An erasure deletes the retained response to a write whose first reply was lost.
         let result = match is_by_platform && (given_up.contains(&sent.number) || tenant.is_doomed) {
             true => CallResult::Unknown,
             false => finished.map_or(result, CallResult::Done),

@@ -462,8 +462,8 @@ impl RegisterWorkload {
         RegisterWorkload { migration: Some(kind), ..RegisterWorkload::default() }
     }
 
-    /// Returns a workload that offers the capabilities which the seed draws. The seed also draws the
-    /// kind of a migration, unless it is given.
+    /// Returns a workload that offers the capabilities which the seed draws. The seed also draws
+    /// the kind of a migration, unless it is given.
     pub fn for_run(options: &Options, kind: Option<Kind>) -> RegisterWorkload {
         let mix = Mix::draw(options);
         let drawn =

@@ -39,7 +39,8 @@ pub(crate) struct SecondService {
     nodes: NodeChoice,
     /// For each of [`TENANTS`]: the entry and the request of each executed event.
     executed: [Vec<(LogIndex, Vec<u8>)>; 2],
-    /// For each of [`TENANTS`]: the number of events that it must execute while a minority is broken.
+    /// For each of [`TENANTS`]: the number of events that it must execute while a minority is
+    /// broken.
     pub(crate) goal: Option<[usize; 2]>,
 }
 

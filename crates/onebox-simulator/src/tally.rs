@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::capabilities::{Capability, Mix};
 
-/// The reason to omit the checks of a replica without peers, which cannot tell that the hashes are wrong.
+/// The reason to omit the checks of a replica without peers, which cannot tell that the hashes are
+/// wrong.
 pub(crate) const WRONG_HASHES: &str = "a leader with a memory failure has logged wrong hashes";
 /// The reason to omit the checks that need a cluster which has finished its work.
 pub(crate) const UNFINISHED: &str = "the majority is lost, and no recovery is possible";

@@ -11,8 +11,8 @@ use prost::Message;
 
 use crate::random::Random;
 
-/// The names of the tenants that every run has. The second one is created during the run. Each tenant
-/// has its own workload.
+/// The names of the tenants that every run has. The second one is created during the run. Each
+/// tenant has its own workload.
 pub const TENANTS: [&str; 2] = ["default", "other"];
 
 /// The workload of a service. Only [`service`](Workload::service) and

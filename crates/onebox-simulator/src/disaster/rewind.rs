@@ -82,7 +82,8 @@ impl Simulation {
         self.partitions.iter_mut().enumerate().map(replace).collect()
     }
 
-    /// Forgets the results that depend on lost entries. `lost_at` has the time of each tenant's first one.
+    /// Forgets the results that depend on lost entries. `lost_at` has the time of each tenant's
+    /// first one.
     fn forget_operations(&mut self, kept: &[Kept], lost_at: &[u64]) {
         let mut revived = BTreeSet::new();
         for (Kept { uncommitted, .. }, partition) in kept.iter().zip(&self.partitions) {

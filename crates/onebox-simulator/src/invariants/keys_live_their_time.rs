@@ -51,8 +51,8 @@ impl KeyUses {
         self.0.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the use that explains a response, or a refusal by the service. The tenant had reached
-    /// the log time `began` when the client sent the key.
+    /// Returns the use that explains a response, or a refusal by the service. The tenant had
+    /// reached the log time `began` when the client sent the key.
     pub(crate) fn explain(
         &self,
         (key, began): (&str, Time),

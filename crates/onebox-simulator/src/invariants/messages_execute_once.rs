@@ -74,8 +74,8 @@ pub(crate) fn check(tenants: &Tenants, schema: &Schema) -> Result<(), Violation>
     Ok(())
 }
 
-/// For each tenant and caller: sequences of requests, each of which keeps its order, and whether all
-/// of them must execute.
+/// For each tenant and caller: sequences of requests, each of which keeps its order, and whether
+/// all of them must execute.
 type Expected<'t> = BTreeMap<(usize, String), (Vec<Vec<&'t AnyRequest>>, bool)>;
 
 fn expected<'t>(tenants: &'t Tenants, service: &str) -> Expected<'t> {

@@ -10,7 +10,8 @@ use super::requests_take_effect_once::CommittedRequests;
 
 const INVARIANT: &str = "refusals change nothing";
 
-/// The session and sequence numbers of the requests whose clients were told that they have no effect.
+/// The session and sequence numbers of the requests whose clients were told that they have no
+/// effect.
 #[derive(Debug, Default)]
 pub(crate) struct RefusedRequests(BTreeSet<(u64, u64)>);
 

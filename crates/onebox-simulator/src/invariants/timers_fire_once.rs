@@ -1,5 +1,5 @@
-//! The request of a timer executes exactly once for each of its times, and not before it is due. When
-//! the cluster has recovered, no timer is overdue.
+//! The request of a timer executes exactly once for each of its times, and not before it is due.
+//! When the cluster has recovered, no timer is overdue.
 
 use std::collections::BTreeMap;
 

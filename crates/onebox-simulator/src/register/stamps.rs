@@ -1,5 +1,6 @@
-//! The part of the register service that functions implement. A module is a name, and stands for code
-//! whose response is its position among the modules. The runtime for WebAssembly has its own tests.
+//! The part of the register service that functions implement. A module is a name, and stands for
+//! code whose response is its position among the modules. The runtime for WebAssembly has its own
+//! tests.
 
 use std::sync::Arc;
 
