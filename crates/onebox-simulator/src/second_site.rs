@@ -73,6 +73,11 @@ impl SecondSite {
     ) -> Result<Vec<Survivor>, Fault> {
         self.lose_power();
         self.machine.keyring = keyring;
+        if self.open(simulation).is_err_and(|fault| fault.detail.contains("key is destroyed")) {
+            // The site has missed an erasure. As the error advises, it begins without its rows.
+            self.lose_power();
+            self.machine.replace();
+        }
         self.open(simulation)?;
         let mut leaders = Leaders { simulation, random: Random::stream(0, "", 0), are_lost: true };
         take_over(&mut self.followers, &mut leaders, DataLoss::Allowed)?;
