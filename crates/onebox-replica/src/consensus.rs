@@ -489,10 +489,10 @@ impl Consensus {
         Some(frame)
     }
 
-    /// Returns a frame that marks the end of the log, unless the log already ends with one. Called
-    /// when the partition is idle.
-    pub(crate) fn take_end_marker(&mut self) -> Option<PersistBatch> {
-        let frame = self.outbox.take_end_marker()?;
+    /// Returns a frame that marks the end of the log, unless the log already ends with one and
+    /// `repeats` is false. Called when the partition logs nothing else.
+    pub(crate) fn take_end_marker(&mut self, repeats: bool) -> Option<PersistBatch> {
+        let frame = self.outbox.take_end_marker(repeats)?;
         self.received_bytes = 0;
         Some(frame)
     }

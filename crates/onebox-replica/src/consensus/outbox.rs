@@ -173,9 +173,10 @@ impl Outbox {
         Some(self.start_frame())
     }
 
-    /// Returns a frame that marks the end of the log, unless the log already ends with one.
-    pub(super) fn take_end_marker(&mut self) -> Option<PersistBatch> {
-        if !self.end_marker_missing || !self.is_idle() {
+    /// Returns a frame that marks the end of the log, unless the log already ends with one and
+    /// `repeats` is false.
+    pub(super) fn take_end_marker(&mut self, repeats: bool) -> Option<PersistBatch> {
+        if !(self.end_marker_missing || repeats) || !self.is_idle() {
             return None;
         }
         self.end_marker_missing = false;

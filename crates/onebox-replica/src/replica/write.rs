@@ -205,10 +205,14 @@ impl Replica {
     /// Returns true while too many rows wait for a flush, or too many responses are held. Requests
     /// then fill the queue, and further requests are rejected.
     pub(super) fn must_pause_execution(&self) -> bool {
-        self.executor.state.dirty_bytes() > self.limits.dirty_bytes_max
+        self.has_too_many_dirty_rows()
             || self
                 .leader()
                 .is_some_and(|leader| leader.reads.held() >= self.limits.held_replies_max)
+    }
+
+    fn has_too_many_dirty_rows(&self) -> bool {
+        self.executor.state.dirty_bytes() > self.limits.dirty_bytes_max
     }
 
     fn execute(&mut self, clock: Clock, token: Token, attempt: &Attempt) -> Result<(), StopReason> {
@@ -311,13 +315,13 @@ impl Replica {
     }
 
     fn has_room_for_entry(&self) -> bool {
-        self.leader().is_some_and(|leader| {
-            (leader.entries_in_flight() < self.limits.entries_in_flight_max
-                || self.can_pipeline(leader))
-                // A follower may need the flush for its snapshot, and applies nothing until then.
-&& (leader.committed_unacknowledged() < self.limits.entries_unapplied_max || self.executor.state.is_flush_blocked())
-                && !self.consensus.is_disk_behind()
-        })
+        let Some(leader) = self.leader() else { return false };
+        let may_send = leader.entries_in_flight() < self.limits.entries_in_flight_max
+            || self.can_pipeline(leader);
+        // A follower may need the flush for its snapshot, and applies nothing until then.
+        let may_run_ahead = leader.committed_unacknowledged() < self.limits.entries_unapplied_max
+            || self.executor.state.is_flush_blocked();
+        may_send && may_run_ahead && !self.consensus.is_disk_behind()
     }
 
     /// Returns true if a further entry should be sent while earlier ones wait for distant followers.
@@ -374,10 +378,14 @@ impl Replica {
     }
 
     /// Marks the end of an idle log, so that a later corruption of its last frame is noticed.
+    ///
+    /// A leader that waits for a flush repeats the marker. It logs nothing else, and only the sync
+    /// of a frame shows whether the disk hangs or the flush is merely large.
     pub(super) fn persist_end_marker(&mut self) {
+        let awaits_flush = self.leader().is_some() && self.has_too_many_dirty_rows();
         if self.ticks - self.persisted_at >= END_MARKER_TICKS
-            && self.leader().is_none_or(|leader| leader.queue.is_empty())
-            && let Some(marker) = self.consensus.take_end_marker()
+            && (awaits_flush || self.leader().is_none_or(|leader| leader.queue.is_empty()))
+            && let Some(marker) = self.consensus.take_end_marker(awaits_flush)
         {
             self.effects.persist = Some(marker);
         }
@@ -402,7 +410,7 @@ impl Replica {
     /// log frame, commits entries, and publishes the new state.
     pub(super) fn commit(&mut self) -> Result<(), StopReason> {
         let is_replaying = self.is_replaying();
-        if is_replaying && self.executor.state.dirty_bytes() > self.limits.dirty_bytes_max {
+        if is_replaying && self.has_too_many_dirty_rows() {
             // The result of the running flush starts another turn, which continues.
             return Ok(());
         }

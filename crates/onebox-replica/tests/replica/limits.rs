@@ -240,6 +240,26 @@ fn dirty_bytes_max() {
 }
 
 #[test]
+fn a_leader_that_waits_for_a_flush_tells_a_hanging_disk_from_a_long_flush() {
+    let mut harness =
+        Harness::sized(Limits { dirty_bytes_max: 40_000, ..Limits::default() }, 4 << 20, 20_000);
+    let session = harness.session();
+    for sequence in 1..=200 {
+        harness.send(set(session, sequence, &format!("cell {sequence}"), &[1; 1000]));
+        harness.tick();
+        harness.turn();
+        harness.sync_frame();
+    }
+    let status = harness.replica.status();
+    assert!(status.queued > 20 && status.sync_stall.is_none(), "a long flush: {status:?}");
+    for _ in 0..50 {
+        harness.tick();
+        harness.turn();
+    }
+    assert!(harness.replica.status().sync_stall.is_some(), "no frame is synced");
+}
+
+#[test]
 fn log_replay_bytes_max() {
     let mut harness = Harness::new(Limits { log_replay_bytes_max: 10_000, ..Limits::default() });
     let session = harness.session();
