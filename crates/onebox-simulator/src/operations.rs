@@ -277,6 +277,12 @@ impl Simulation {
                 let commit = keys.explain((key, sent.began), Some(response))?.commit;
                 (commit.partition == partition).then_some(commit.index)
             }
+            // The stored response has arrived late, and another attempt came after its expiry.
+            (Some((index, _)), Some(key))
+                if keys.was_reused_after((key, sent.began), response, (partition, index)) =>
+            {
+                None
+            }
             (logged, _) => {
                 acknowledged_writes_survive::check(id, logged, response, call.always_writes)?;
                 logged.map(|(index, _)| index)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::Time;
+use onebox_store::LogIndex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Violation;
@@ -49,6 +50,19 @@ impl KeyUses {
 
     pub(crate) fn of(&self, key: &str) -> &[KeyUse] {
         self.0.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns true if an earlier use explains the response, and the entry at `reuse` used the key
+    /// again after that use had expired.
+    pub(crate) fn was_reused_after(
+        &self,
+        (key, began): (&str, Time),
+        response: &[u8],
+        reuse: (usize, LogIndex),
+    ) -> bool {
+        let Ok(first) = self.explain((key, began), Some(response)) else { return false };
+        let mut commits = self.of(key).iter().map(|it| it.commit);
+        commits.any(|it| (it.partition, it.index) == reuse && it.time >= first.expires)
     }
 
     /// Returns the use that explains a response, or a refusal by the service. The tenant had

@@ -16,7 +16,7 @@ pub(super) const FOLLOW: MethodId = MethodId(8);
 pub(crate) const FOLLOWED_EVENT: &str = "source.v1.Noted";
 /// The service refuses a note whose number is a multiple of this one.
 const REFUSED: u64 = 5;
-/// A note whose number is a multiple of this one fails during one in three periods of this length.
+/// A note whose number is a multiple of this one mostly fails in one of three such periods.
 const DELAYED: (u64, u64) = (7, 170_000);
 /// Notes whose first number is a multiple of this one go to a tenant that does not exist.
 const LOST: u64 = 31;
@@ -82,7 +82,10 @@ pub(super) fn execute(method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outc
     // No client uses this register. A refusal must undo the event.
     tx.record(Written { key: REGISTERS + TIMERS, value: note.number });
     let is_refused = note.number.is_multiple_of(REFUSED);
-    if note.number.is_multiple_of(DELAYED.0) && (tx.now().0 / DELAYED.1).is_multiple_of(3) {
+    // Log time stands still after a clock was set back, so the time alone could delay for ever.
+    let is_due =
+        note.number.is_multiple_of(DELAYED.0) && (tx.now().0 / DELAYED.1).is_multiple_of(3);
+    if is_due && !tx.random().is_multiple_of(8) {
         return refuse(Refusal::platform(Code::Unavailable, "the number is delayed"));
     } else if note.is_lost {
         assert!(note.is_reply && !note.refusal.is_empty(), "a lost note returns as refused");
