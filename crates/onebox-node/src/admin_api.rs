@@ -27,13 +27,13 @@ use self::actions::Action;
 use self::limits::{READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
 use self::report::{Cluster, Member};
-use crate::admin::{self, Command, TimerAction, TimerCommand};
-use crate::backend::find_tenant;
-use crate::event_feed::EventFormat;
-use crate::handle::PartitionHandle;
-use crate::partitions::Partitions;
+use crate::partition::event_feed::EventFormat;
+use crate::partition::handle::PartitionHandle;
+use crate::partition::partitions::Partitions;
 use crate::peers::{Peers, lock};
+use crate::routing::backend::find_tenant;
 use crate::settings::Settings;
+use crate::tools::admin::{self, Command, TimerAction, TimerCommand};
 
 /// Returns the JSON of an encoded message with this full name, or null.
 pub type MessageFormat = Arc<dyn Fn(&str, &[u8]) -> Value + Send + Sync>;
@@ -97,7 +97,7 @@ impl AdminApi {
         let response = match (request.is_command, &request.name[..]) {
             (false, "cluster") => self.cluster().await,
             (false, "schema") => data::schema(self.schema()),
-            (_, "move") => crate::mover::handle(&self.partitions, &request).await?,
+            (_, "move") => crate::tasks::mover::handle(&self.partitions, &request).await?,
             (_, "functions") => self.functions(&request).await?,
             (_, "batch") => self.batch(&request).await?,
             (false, "rows") => self.read_tenant(request, data::rows).await?,

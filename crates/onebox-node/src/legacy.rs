@@ -10,10 +10,12 @@ use std::path::Path;
 
 pub use self::conversion::{Conversion, Progress};
 pub use self::in_place::convert_in_place;
-use crate::directory_lock::DirectoryLock;
-use crate::folder::Folder;
+use crate::directory::directory_lock::DirectoryLock;
+use crate::directory::folder::Folder;
+use crate::directory::identity;
+use crate::partition::partitions;
 use crate::settings::{Settings, SettingsError, variable};
-use crate::{cluster, identity, partitions};
+use crate::startup::cluster;
 
 /// The former and the present name of each renamed setting.
 const RENAMED_SETTINGS: [(&str, &str); 3] = [

@@ -28,7 +28,7 @@ use standardwebhooks::Webhook;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use crate::identity::entropy;
+use crate::directory::identity::entropy;
 use crate::settings::Settings;
 
 /// The time limit of a request to another service. It includes the wait for events.

@@ -5,7 +5,9 @@
 //! requests without a response have failed. Sending never blocks: if an outbox is full, the message
 //! is dropped, and the consensus or the client repeats it.
 
+pub(crate) mod admin_socket;
 mod connection;
+pub(crate) mod gateway_wire;
 mod incoming;
 mod observers;
 mod outdated;
@@ -39,7 +41,7 @@ use self::wire::{
     Body, Hello, KnownPeer, NodeAddress, OutdatedClient, Packet, PeerRequest, PeerResponse,
     ReplicaMessage,
 };
-use crate::cluster_key::ClusterKey;
+use crate::directory::cluster_key::ClusterKey;
 
 /// The newest protocol version that this build supports.
 pub(crate) const PROTOCOL: u32 = 1;

@@ -9,7 +9,7 @@ use onebox_gateway::GatewaySettings;
 use onebox_replica::{AckPolicy, Durability, Limits};
 use serde::{Deserialize, Serialize};
 
-use crate::partitions::PARTITIONS_MAX;
+use crate::partition::partitions::PARTITIONS_MAX;
 use crate::peers::tls::PeerTls;
 use crate::peers::{HOST_CHARS_MAX, is_address, is_host};
 
@@ -45,7 +45,7 @@ impl TryFrom<AckPolicySetting> for AckPolicy {
             AckPolicySetting::Committed => AckPolicy::Committed,
             AckPolicySetting::Applied => AckPolicy::Applied,
             AckPolicySetting::Executed => {
-                AckPolicy::Executed { build: crate::build_id::build_id()? }
+                AckPolicy::Executed { build: crate::machine::build_id::build_id()? }
             }
         })
     }

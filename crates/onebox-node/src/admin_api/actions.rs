@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX};
 use super::report::{Cluster, Member, Replica};
-use crate::admin::{Command, SameHost};
+use crate::tools::admin::{Command, SameHost};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

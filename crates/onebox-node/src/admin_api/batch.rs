@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use super::limits::{BATCH_FUEL_MAX, BATCH_OUTPUT_BYTES_MAX, BATCH_POLL_INTERVAL_MAX};
 use super::{AdminApi, invalid, rejected, view_of};
-use crate::backend::find_tenant;
 use crate::peers::lock;
+use crate::routing::backend::find_tenant;
 
 /// The rows between two updates of a run's progress.
 const PROGRESS_ROWS: u64 = 1_024;

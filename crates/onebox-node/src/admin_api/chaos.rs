@@ -9,7 +9,7 @@ use onebox_service::Refusal;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::invalid;
-use crate::partitions::Partitions;
+use crate::partition::partitions::Partitions;
 use crate::peers::Peers;
 
 const FAULT_SECONDS_MAX: u64 = 600;

@@ -12,7 +12,7 @@ use super::problems::Problem;
 
 /// Returns the problems of all partitions. The addresses are those for clients and for peers.
 pub(super) fn find(all: &[Arc<Stuck>], program: &str, (listen, at): (&str, &str)) -> Vec<Problem> {
-    let at = crate::admin_socket::directory(at).unwrap_or(at);
+    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
     let outboxes =
         examples(all, |it| &it.outboxes).map(|(of, it)| of_outbox(program, listen, of, it));
     let sources =

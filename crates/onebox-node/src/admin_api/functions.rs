@@ -16,10 +16,10 @@ use tokio::time::Instant;
 use super::limits::{FUNCTION_COMMAND_TIME_MAX, MODULE_NAME_BYTES_MAX};
 use super::report::Cluster;
 use super::{AdminApi, internal, invalid, rejected};
-use crate::backend::usage::send;
-use crate::compiler::COMPILING;
-use crate::handle::PartitionHandle;
+use crate::partition::handle::PartitionHandle;
 use crate::peers::wire::RequestBody;
+use crate::routing::backend::usage::send;
+use crate::tasks::compiler::COMPILING;
 
 impl AdminApi {
     pub(super) async fn functions(&self, request: &AdminRequest) -> Outcome<Value> {

@@ -33,7 +33,7 @@ impl Problem {
 
 /// Returns the problems, the critical ones first. `at` is the address of this node.
 pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
-    let at = crate::admin_socket::directory(at).unwrap_or(at);
+    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
     let command = |words: &str| format!("{program} {words} --at {at}");
     let mut problems = Vec::from_iter(of_leaders(cluster, program, &command));
     for member in &cluster.members {

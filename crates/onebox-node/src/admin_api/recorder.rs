@@ -18,8 +18,8 @@ use onebox_store::state::View;
 use super::limits::{RECORDED_BYTES_MAX, RECORDING_TIME_MAX, STEP_BYTES_MAX, STEP_INTERVAL};
 use super::overlay::{Overlay, RowChange};
 use super::view_of;
-use crate::client_ids::ClientIds;
-use crate::handle::PartitionHandle;
+use crate::access::client_ids::ClientIds;
+use crate::partition::handle::PartitionHandle;
 use crate::peers::lock;
 
 /// The recorder of one partition. Contains `None` while it is off.

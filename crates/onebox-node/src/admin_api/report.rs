@@ -9,9 +9,9 @@ use onebox_service::attempt::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::limits::REPORT_TIME_MAX;
-use crate::clocks::{Clocks, micros};
-use crate::handle::{PartitionHandle, PartitionStatus};
-use crate::partitions::Partitions;
+use crate::machine::clocks::{Clocks, micros};
+use crate::partition::handle::{PartitionHandle, PartitionStatus};
+use crate::partition::partitions::Partitions;
 use crate::peers::wire::RequestBody;
 use crate::peers::{Peers, lock};
 

@@ -13,13 +13,13 @@ use onebox_service::{FaultKind, Service};
 use onebox_store::format_file::FORMAT_FILE;
 use onebox_store::names::NodeId;
 
-use crate::backup::NewData;
-use crate::directory_lock::DirectoryLock;
-use crate::folder::Folder;
-use crate::identity;
-use crate::opening::replica_config;
-use crate::partitions::{PARTITIONS_MAX, folder_of};
+use crate::directory::directory_lock::DirectoryLock;
+use crate::directory::folder::Folder;
+use crate::directory::identity;
+use crate::partition::partitions::{PARTITIONS_MAX, folder_of};
 use crate::settings::Settings;
+use crate::startup::opening::replica_config;
+use crate::tools::backup::NewData;
 
 /// The progress of a conversion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

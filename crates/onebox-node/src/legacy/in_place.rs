@@ -18,8 +18,8 @@ use onebox_service::Service;
 
 use super::conversion::{Conversion, Progress, cluster_words, has_format_1};
 use super::leftovers;
-use crate::data_format::CONVERTED;
-use crate::directory_lock::DirectoryLock;
+use crate::directory::data_format::CONVERTED;
+use crate::directory::directory_lock::DirectoryLock;
 use crate::settings::Settings;
 
 const CONVERTING: &str = "format-1.converting";
@@ -80,7 +80,7 @@ pub fn convert_in_place(
     }
     settings.check().map_err(|error| error.to_string())?;
     if !settings.archive.is_empty() {
-        crate::archive::open_store(&settings.archive)?;
+        crate::tools::archive::open_store(&settings.archive)?;
     }
     if data.join(ORIGINAL).exists() {
         return Err(format!("{shown}/{ORIGINAL} exists already; move it away"));

@@ -11,10 +11,10 @@ use onebox_replica::legacy::{BASE_FILE, OldReplica};
 use onebox_store::names::NodeId;
 use onebox_store::state::CHECKPOINT_FILE;
 
-use crate::data_format::partition_folders;
-use crate::directory_lock::DirectoryLock;
-use crate::folder::Folder;
-use crate::identity;
+use crate::directory::data_format::partition_folders;
+use crate::directory::directory_lock::DirectoryLock;
+use crate::directory::folder::Folder;
+use crate::directory::identity;
 
 /// Renames the files of format 1 if the data has format 3. Returns true in that case.
 pub(super) fn set_aside(data: &Path) -> Result<bool, String> {

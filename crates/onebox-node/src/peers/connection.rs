@@ -31,9 +31,9 @@ use super::{
     BATCH_BYTES_MAX, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, check,
     lock,
 };
-use crate::admin_socket;
-use crate::clocks::Clocks;
-use crate::identity::entropy;
+use crate::directory::identity::entropy;
+use crate::machine::clocks::Clocks;
+use crate::peers::admin_socket;
 use crate::settings::Settings;
 
 /// The path of the protocol's only method.

@@ -15,7 +15,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::tls::{HostProof, host_of};
 use super::wire::{Hello, NodeAddress};
-use crate::identity::write_durably;
+use crate::directory::identity::write_durably;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Location {

@@ -27,7 +27,7 @@ use super::{
     CONNECT_TIMEOUT, GATEWAY_NODE, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX,
     Responder, check, lock, observers,
 };
-use crate::admin_socket::AdminListener;
+use crate::peers::admin_socket::AdminListener;
 
 /// The largest batch from a sender whose certificate is refused. Enough for a hello.
 const STRANGER_BYTES_MAX: usize = 16 << 10;

@@ -20,8 +20,8 @@ use onebox_service::usage::{QuotaChange, UsageQuery};
 use onebox_service::{Caller, Code, Format, Schema, Time};
 use onebox_store::LogIndex;
 
-use crate::gateway_node::wire::{EventRequest, LeaderStatusRequest};
-use crate::traces::phases::Phases;
+use crate::peers::gateway_wire::{EventRequest, LeaderStatusRequest};
+use crate::telemetry::traces::phases::Phases;
 
 /// Packets in order.
 #[derive(Clone, PartialEq, prost::Message)]

@@ -1,0 +1,380 @@
+//! Decides who sends a request: from an API key that the cluster issued, or from a JWT of another
+//! issuer.
+
+use std::collections::HashMap;
+use std::fs;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use jsonwebtoken::jwk::{Jwk, JwkSet};
+use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
+use onebox_gateway::{Access, GatewaySettings, Page};
+use onebox_replica::api_keys::ApiKey;
+use onebox_service::{ANONYMOUS, Caller, Code, Refusal};
+use serde::Deserialize;
+
+use crate::access::oidc::{self, Provider};
+use crate::peers::lock;
+
+/// The beginning of every API key.
+const API_KEY_PREFIX: &str = "ob_";
+/// The interval at which the file with the keys for JWTs is read again.
+const JWT_KEYS_INTERVAL: Duration = Duration::from_secs(30);
+/// The number of JWTs whose verification is cached.
+const VERIFIED_TOKENS_MAX: usize = 4_096;
+
+/// Checks the tokens of requests.
+pub(crate) struct Authentication {
+    mode: Mode,
+    jwt: Option<Jwt>,
+    login_pages: [Page; 2],
+}
+
+/// Whether requests need a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// Tokens are ignored.
+    None,
+    /// A token is checked, but requests without a token are accepted.
+    Optional,
+    Required,
+}
+
+/// The keys for JWTs, and what a JWT must state.
+struct Jwt {
+    validation: Validation,
+    keys: KeySource,
+    verified: Mutex<VerifiedTokens>,
+}
+
+enum KeySource {
+    File(Arc<Mutex<Arc<JwkSet>>>),
+    Provider(Provider),
+}
+
+/// The JWTs that were valid in one second. A signature takes longer to verify than most requests
+/// take to execute.
+#[derive(Default)]
+struct VerifiedTokens {
+    second: u64,
+    tokens: HashMap<blake3::Hash, Access>,
+}
+
+impl VerifiedTokens {
+    fn at(&mut self, second: u64) -> &mut HashMap<blake3::Hash, Access> {
+        if std::mem::replace(&mut self.second, second) != second
+            || self.tokens.len() >= VERIFIED_TOKENS_MAX
+        {
+            self.tokens.clear();
+        }
+        &mut self.tokens
+    }
+}
+
+/// The claims of a JWT that onebox reads. `exp`, `aud` and `iss` are checked, too.
+#[derive(Deserialize)]
+struct Claims {
+    sub: String,
+    /// One tenant.
+    tenant: Option<String>,
+    /// Several tenants.
+    #[serde(default)]
+    tenants: Vec<String>,
+    #[serde(default)]
+    roles: Vec<String>,
+}
+
+impl Authentication {
+    /// Reads the settings. `is_local` is true if only this machine can reach the node.
+    ///
+    /// # Errors
+    /// The file with the keys for JWTs cannot be used.
+    pub(crate) fn new(
+        settings: &GatewaySettings,
+        is_local: bool,
+    ) -> Result<Authentication, String> {
+        let mode = match &settings.authentication[..] {
+            "none" => Mode::None,
+            "" if is_local => Mode::Optional,
+            _ => Mode::Required,
+        };
+        let file = settings.jwt_keys.clone();
+        let login_pages = oidc::login_pages(settings);
+        let keys = if !file.is_empty() {
+            let keys = Arc::new(Mutex::new(Arc::new(read_keys(&file)?)));
+            read_regularly(file, Arc::downgrade(&keys));
+            KeySource::File(keys)
+        } else if !settings.jwt_issuer.is_empty() {
+            KeySource::Provider(Provider::start(&settings.jwt_issuer)?)
+        } else {
+            return Ok(Authentication { mode, jwt: None, login_pages });
+        };
+        let mut validation = Validation::default();
+        validation.set_audience(&[&settings.jwt_audience]);
+        validation.set_required_spec_claims(&["exp", "aud"]);
+        validation.validate_nbf = true;
+        if !settings.jwt_issuer.is_empty() {
+            validation.set_issuer(&[&settings.jwt_issuer]);
+            validation.required_spec_claims.insert("iss".to_owned());
+        }
+        let jwt = Some(Jwt { validation, keys, verified: Mutex::default() });
+        Ok(Authentication { mode, jwt, login_pages })
+    }
+
+    /// Returns the public pages that the console needs for a login.
+    pub(crate) fn login_pages(&self) -> &[Page] {
+        &self.login_pages
+    }
+
+    /// Returns what a token allows.
+    pub(crate) fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
+        let Some(token) = token.filter(|_| self.mode != Mode::None) else {
+            return match self.mode {
+                Mode::None | Mode::Optional => {
+                    Ok(Access { caller: ANONYMOUS.clone(), tenants: Vec::new() })
+                }
+                Mode::Required => Err(refuse(
+                    "the request has no token; send the header `Authorization: Bearer TOKEN`",
+                )),
+            };
+        };
+        match (token.strip_prefix(API_KEY_PREFIX), &self.jwt) {
+            (Some(rest), _) => check_api_key(token, rest, keys),
+            (None, Some(jwt)) => jwt.check_cached(token),
+            (None, None) => Err(refuse("the token is not an API key of this cluster")),
+        }
+    }
+}
+
+/// Returns true for a token that looks like an API key.
+pub(crate) fn is_api_key(token: Option<&str>) -> bool {
+    token.is_some_and(|token| token.starts_with(API_KEY_PREFIX))
+}
+
+fn refuse(message: &str) -> Refusal {
+    Refusal::platform(Code::Unauthenticated, message)
+}
+
+fn check_api_key(token: &str, rest: &str, keys: &[ApiKey]) -> Result<Access, Refusal> {
+    let id = rest.split('_').next().unwrap_or_default();
+    let hash = blake3::hash(token.as_bytes());
+    let found = keys
+        .binary_search_by(|key| key.id[..].cmp(id))
+        .ok()
+        .map(|position| &keys[position])
+        .filter(|key| constant_time_eq::constant_time_eq(&key.hash, hash.as_bytes()));
+    let Some(ApiKey { name, tenants, roles, expires_at, .. }) = found else {
+        return Err(refuse("the API key is unknown, or was revoked"));
+    };
+    if *expires_at != 0 && *expires_at <= seconds_since_1970() {
+        return Err(refuse("the API key has expired"));
+    }
+    let caller = Caller { name: name.clone(), roles: roles.clone(), has_all_roles: false };
+    Ok(Access { caller, tenants: tenants.clone() })
+}
+
+/// Returns the seconds since 1970.
+pub(crate) fn seconds_since_1970() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs())
+}
+
+/// Creates an API key. Returns its row and the token, which nobody can compute from the row.
+pub(crate) fn create_api_key(
+    name: String,
+    tenants: Vec<String>,
+    roles: Vec<String>,
+    expires_at: u64,
+) -> Result<(ApiKey, String), String> {
+    let text = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let id = text(&crate::directory::identity::entropy::<6>()?);
+    let token =
+        format!("{API_KEY_PREFIX}{id}_{}", text(&crate::directory::identity::entropy::<24>()?));
+    let hash = blake3::hash(token.as_bytes()).as_bytes().to_vec();
+    let created_at = seconds_since_1970();
+    Ok((ApiKey { id, hash, name, tenants, roles, created_at, expires_at }, token))
+}
+
+fn read_keys(file: &str) -> Result<JwkSet, String> {
+    let fail = |error: &dyn std::fmt::Display| {
+        format!("gateway.jwt_keys: cannot read the JWK set in {file}: {error}")
+    };
+    parse_keys(&fs::read(file).map_err(|error| fail(&error))?).map_err(|error| fail(&error))
+}
+
+/// Returns the supported keys of a JWK set.
+pub(crate) fn parse_keys(json: &[u8]) -> Result<JwkSet, String> {
+    /// A set with keys that onebox may not support. Issuers add such keys at any time.
+    #[derive(Deserialize)]
+    struct Keys {
+        keys: Vec<serde_json::Value>,
+    }
+    let Keys { keys } = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    // An issuer that has withdrawn all keys has an empty set.
+    let is_empty = keys.is_empty();
+    let keys: Vec<Jwk> =
+        keys.into_iter().filter_map(|key| serde_json::from_value(key).ok()).collect();
+    if keys.is_empty() && !is_empty {
+        Err("it has no key that is supported".to_owned())
+    } else {
+        Ok(JwkSet { keys })
+    }
+}
+
+/// Reads the file again from time to time, because issuers replace their keys.
+fn read_regularly(file: String, keys: Weak<Mutex<Arc<JwkSet>>>) {
+    std::thread::spawn(move || {
+        loop {
+            std::thread::sleep(JWT_KEYS_INTERVAL);
+            let Some(keys) = keys.upgrade() else { return };
+            match read_keys(&file) {
+                Ok(read) => *lock(&keys) = Arc::new(read),
+                Err(problem) => tracing::warn!(problem, "the old keys for JWTs remain in use"),
+            }
+        }
+    });
+}
+
+impl Jwt {
+    fn check_cached(&self, token: &str) -> Result<Access, Refusal> {
+        let (second, hash) = (seconds_since_1970(), blake3::hash(token.as_bytes()));
+        if let Some(access) = lock(&self.verified).at(second).get(&hash) {
+            return Ok(access.clone());
+        }
+        let access = self.check(token)?;
+        lock(&self.verified).at(second).insert(hash, access.clone());
+        Ok(access)
+    }
+
+    fn check(&self, token: &str) -> Result<Access, Refusal> {
+        let fail =
+            |error: &dyn std::fmt::Display| refuse(&format!("the token is invalid: {error}"));
+        let header = decode_header(token).map_err(|error| fail(&error))?;
+        let keys = match &self.keys {
+            KeySource::File(keys) => Arc::clone(&lock(keys)),
+            KeySource::Provider(provider) => provider.keys_for(header.kid.as_deref())?,
+        };
+        let key = match &header.kid {
+            Some(id) => keys.find(id),
+            None => keys.keys.first(),
+        };
+        let key = key.ok_or_else(|| fail(&"its key is not in the JWK set of the issuer"))?;
+        let algorithm = key.common.key_algorithm.and_then(|name| name.to_string().parse().ok());
+        // The key states its algorithm. A token must not choose another one.
+        let mut validation = self.validation.clone();
+        validation.algorithms = vec![algorithm.unwrap_or(header.alg)];
+        let key = DecodingKey::from_jwk(key).map_err(|error| fail(&error))?;
+        let Claims { sub: name, tenant, mut tenants, roles } =
+            decode::<Claims>(token, &key, &validation).map_err(|error| fail(&error))?.claims;
+        // Callers with the same name can read each other's stored responses.
+        if name.is_empty() {
+            return Err(fail(&"its claim sub is empty"));
+        }
+        tenants.extend(tenant);
+        if tenants.is_empty() {
+            return Err(fail(&"it has neither the claim tenant nor tenants"));
+        }
+        if tenants.iter().any(|tenant| tenant == "*") {
+            tenants.clear();
+        }
+        Ok(Access { caller: Caller { name, roles, has_all_roles: false }, tenants })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn authentication(setting: &str, is_local: bool) -> Authentication {
+        let authentication = setting.to_owned();
+        let settings = GatewaySettings { authentication, ..GatewaySettings::default() };
+        Authentication::new(&settings, is_local).expect("the settings are valid")
+    }
+
+    #[test]
+    fn verified_tokens_are_bounded_and_expire_with_their_second() {
+        let mut verified = VerifiedTokens::default();
+        for number in 0..=VERIFIED_TOKENS_MAX {
+            let access = Access { caller: ANONYMOUS.clone(), tenants: Vec::new() };
+            verified.at(7).insert(blake3::hash(&number.to_le_bytes()), access);
+        }
+        assert_eq!((verified.at(7).len(), verified.at(8).len()), (1, 0));
+    }
+
+    #[test]
+    fn a_token_is_required_beyond_this_machine() {
+        let is_open =
+            |setting, is_local| authentication(setting, is_local).check(None, &[]).is_ok();
+        assert!(is_open("", true) && !is_open("", false));
+        assert!(is_open("none", false) && !is_open("required", true));
+        // A proxy that checks the callers may pass on their credentials.
+        assert!(authentication("none", false).check(Some("of a proxy"), &[]).is_ok());
+        assert!(authentication("", true).check(Some("of a proxy"), &[]).is_err());
+    }
+
+    #[test]
+    fn an_api_key_is_valid_until_it_expires_or_is_revoked() {
+        let authentication = authentication("required", false);
+        let create = |expires_at| {
+            let (tenants, roles) = (vec!["acme".to_owned()], vec!["clerk".to_owned()]);
+            create_api_key("shop".to_owned(), tenants, roles, expires_at).expect("it is random")
+        };
+        let (key, token) = create(0);
+        let check = |token: &str, keys: &[ApiKey]| {
+            authentication.check(Some(token), keys).map_err(|refusal| refusal.message)
+        };
+        let access = check(&token, std::slice::from_ref(&key)).expect("the key is valid");
+        assert!(access.caller.has_role("clerk") && !access.caller.has_role("admin"));
+        assert_eq!(
+            (&access.caller.name[..], &access.tenants[..]),
+            ("shop", &["acme".to_owned()][..])
+        );
+        assert!(check(&token, &[]).unwrap_err().contains("revoked"));
+        assert!(check(&format!("{token}0"), &[key]).unwrap_err().contains("unknown"));
+        let (expired, token) = create(1);
+        assert!(check(&token, &[expired]).unwrap_err().contains("expired"));
+        assert!(check("other", &[]).unwrap_err().contains("not an API key"));
+    }
+    #[test]
+    fn a_jwt_is_checked_against_the_keys_in_the_file() {
+        use base64::Engine as _;
+        let folder = std::env::temp_dir().join(format!("onebox-jwt-{}", std::process::id()));
+        fs::create_dir_all(&folder).expect("the folder can be created");
+        let file = folder.join("jwks.json");
+        let secret = b"a secret of the identity provider";
+        let encoded = base64::prelude::BASE64_URL_SAFE_NO_PAD.encode(secret);
+        let key = format!(r#"{{"kty":"oct","alg":"HS256","kid":"one","k":"{encoded}"}}"#);
+        let unsupported = r#"{"kty":"EC","crv":"secp256k1","kid":"two","x":"AA","y":"AA"}"#;
+        fs::write(&file, format!(r#"{{"keys":[{unsupported},{key}]}}"#))
+            .expect("the file can be written");
+        let settings = GatewaySettings {
+            jwt_keys: file.display().to_string(),
+            jwt_audience: "inventory".to_owned(),
+            jwt_issuer: "https://login.example".to_owned(),
+            ..GatewaySettings::default()
+        };
+        let authentication = Authentication::new(&settings, false).expect("the file is valid");
+        let check = |claims: &serde_json::Value, secret: &[u8]| {
+            let header = jsonwebtoken::Header { kid: Some("one".to_owned()), ..Default::default() };
+            let key = jsonwebtoken::EncodingKey::from_secret(secret);
+            let token = jsonwebtoken::encode(&header, claims, &key).expect("it can be signed");
+            authentication.check(Some(&token), &[]).map_err(|refusal| refusal.message)
+        };
+        let exp = seconds_since_1970() + 600;
+        let claims = serde_json::json!({
+            "sub": "ada", "tenant": "acme", "roles": ["clerk"], "aud": "inventory", "exp": exp,
+            "iss": "https://login.example"
+        });
+        let access = check(&claims, secret).expect("the token is valid");
+        assert_eq!((&access.caller.name[..], access.tenants), ("ada", vec!["acme".to_owned()]));
+        assert!(access.caller.has_role("clerk") && !access.caller.has_role("admin"));
+        assert!(check(&claims, b"another secret").unwrap_err().contains("invalid"));
+        for claim in ["exp", "aud", "iss", "sub", "tenant"] {
+            let mut wrong = claims.clone();
+            wrong[claim] = 1.into();
+            assert!(check(&wrong, secret).is_err(), "{wrong}");
+            wrong.as_object_mut().expect("the claims are an object").remove(claim);
+            assert!(check(&wrong, secret).is_err(), "{wrong}");
+        }
+        fs::remove_dir_all(&folder).expect("the folder can be removed");
+    }
+}

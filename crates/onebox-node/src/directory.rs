@@ -1,0 +1,8 @@
+//! The data directory: its files, its lock, the identity of its node, and its keys.
+
+pub(crate) mod cluster_key;
+pub(crate) mod data_format;
+pub(crate) mod directory_lock;
+pub mod folder;
+pub(crate) mod identity;
+pub(crate) mod keyring;

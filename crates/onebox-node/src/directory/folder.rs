@@ -1,0 +1,193 @@
+//! Implements the `Disk` trait with the files of a directory.
+//!
+//! Each fault contains the operation, the file and the error of the operating system. This module
+//! retries nothing.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use onebox_service::{Fault, FaultKind, TenantId};
+use onebox_store::keys::Keys;
+use onebox_store::{Disk, DiskFile, OpenMode};
+
+use crate::directory::keyring::Keyring;
+
+/// The number of parent directories that [`Folder::open`] syncs, because it may have created them.
+const PARENTS_SYNCED_MAX: usize = 4;
+
+/// A data directory.
+#[derive(Debug, Clone)]
+pub struct Folder {
+    root: PathBuf,
+    keyring: Keyring,
+    partition: u32,
+}
+
+impl Folder {
+    /// Opens the directory at `root`. Creates it if it does not exist.
+    ///
+    /// # Errors
+    /// The directory cannot be created or synced.
+    pub fn open(root: &Path) -> Result<Folder, Fault> {
+        let shown = root.display().to_string();
+        // Other users of the machine must not read the data of the tenants.
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(root);
+        created.map_err(|error| fault("create directory", &shown, &error))?;
+        let root =
+            root.canonicalize().map_err(|error| fault("resolve directory", &shown, &error))?;
+        // The names of new directories must survive a power loss.
+        for parent in root.ancestors().skip(1).take(PARENTS_SYNCED_MAX) {
+            let synced = File::open(parent).and_then(|opened| opened.sync_all());
+            // A directory that this process cannot read is not new, so it needs no sync.
+            if let Err(error) = synced
+                && error.kind() != io::ErrorKind::PermissionDenied
+            {
+                return Err(fault("fsync", &parent.display().to_string(), &error));
+            }
+        }
+        Ok(Folder::existing(&root))
+    }
+
+    /// Like [`Folder::open`], but creates and syncs nothing.
+    pub(crate) fn existing(root: &Path) -> Folder {
+        Folder { root: root.to_owned(), keyring: Keyring::default(), partition: 0 }
+    }
+
+    /// Opens the directory of a partition, whose data the keyring encrypts.
+    pub(crate) fn of_partition(
+        root: &Path,
+        keyring: &Keyring,
+        partition: u32,
+    ) -> Result<Arc<dyn Disk>, Fault> {
+        Ok(Arc::new(Folder { keyring: keyring.clone(), partition, ..Folder::open(root)? }))
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.root.join(path)
+    }
+}
+
+fn fault(operation: &'static str, file: &str, error: &io::Error) -> Fault {
+    let kind = match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FaultKind::DiskFull,
+        _ => FaultKind::Io,
+    };
+    Fault::new(kind, operation, file, error.to_string())
+}
+
+impl Disk for Folder {
+    fn open(&self, path: &str, mode: OpenMode) -> Result<Arc<dyn DiskFile>, Fault> {
+        let mut options = OpenOptions::new();
+        match mode {
+            OpenMode::Read | OpenMode::ReadUncached => options.read(true),
+            OpenMode::Write => options.read(true).write(true),
+            OpenMode::Create => options.read(true).write(true).create(true).truncate(true),
+        };
+        let file = options.open(self.path(path)).map_err(|error| fault("open", path, &error))?;
+        // Without the advice, or if the system ignores it, reads may come from its cache.
+        #[cfg(target_os = "linux")]
+        if mode == OpenMode::ReadUncached {
+            let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+        }
+        Ok(Arc::new(RealFile { name: path.to_owned(), file }))
+    }
+
+    fn make_folder(&self, folder: &str) -> Result<(), Fault> {
+        fs::create_dir_all(self.path(folder))
+            .map_err(|error| fault("create directory", folder, &error))?;
+        let mut next = Path::new(folder).parent();
+        while let Some(parent) = next {
+            self.sync_folder(&parent.to_string_lossy())?;
+            next = parent.parent();
+        }
+        Ok(())
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<String>, Fault> {
+        let entries = match fs::read_dir(self.path(folder)) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(fault("list", folder, &error)),
+        };
+        let mut names = Vec::new();
+        for entry in entries {
+            let entry = entry.map_err(|error| fault("list", folder, &error))?;
+            // If the type of a file cannot be determined, the listing fails. If the listing omitted
+            // the file, the caller could overwrite it.
+            if entry.file_type().map_err(|error| fault("stat", folder, &error))?.is_file() {
+                names.push(entry.file_name().to_string_lossy().into_owned());
+            }
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
+        fs::rename(self.path(from), self.path(to)).map_err(|error| fault("rename", from, &error))
+    }
+
+    fn remove(&self, path: &str) -> Result<(), Fault> {
+        fs::remove_file(self.path(path)).map_err(|error| fault("remove", path, &error))
+    }
+
+    fn sync_folder(&self, folder: &str) -> Result<(), Fault> {
+        let opened =
+            File::open(self.path(folder)).map_err(|error| fault("open", folder, &error))?;
+        opened.sync_all().map_err(|error| fault("fsync", folder, &error))
+    }
+
+    fn free_bytes(&self) -> Result<u64, Fault> {
+        let stat = rustix::fs::statvfs(&self.root)
+            .map_err(|error| fault("statvfs", ".", &error.into()))?;
+        Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+    }
+
+    fn keys(&self) -> Keys {
+        self.keyring.keys(self.partition)
+    }
+
+    fn destroy_keys(&self, tenants: &[TenantId]) -> Result<(), Fault> {
+        let destroyed = self.keyring.destroy(self.partition, tenants);
+        destroyed.map_err(|detail| Fault::new(FaultKind::Keyring, "destroy", "keys", detail))
+    }
+}
+
+#[derive(Debug)]
+struct RealFile {
+    name: String,
+    file: File,
+}
+
+impl DiskFile for RealFile {
+    fn len(&self) -> Result<u64, Fault> {
+        Ok(self.file.metadata().map_err(|error| fault("stat", &self.name, &error))?.len())
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> Result<(), Fault> {
+        self.file
+            .read_exact_at(into, offset)
+            .map_err(|error| at(fault("read", &self.name, &error), offset))
+    }
+
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), Fault> {
+        self.file
+            .write_all_at(bytes, offset)
+            .map_err(|error| at(fault("write", &self.name, &error), offset))
+    }
+
+    fn set_len(&self, len: u64) -> Result<(), Fault> {
+        self.file.set_len(len).map_err(|error| fault("truncate", &self.name, &error))
+    }
+
+    fn sync(&self) -> Result<(), Fault> {
+        self.file.sync_data().map_err(|error| fault("fdatasync", &self.name, &error))
+    }
+}
+
+fn at(fault: Fault, offset: u64) -> Fault {
+    let detail = format!("at offset {offset}: {}", fault.detail);
+    Fault { detail, ..fault }
+}

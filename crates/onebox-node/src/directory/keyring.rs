@@ -1,0 +1,212 @@
+//! The keyring file of a service: the keys of all tenants, encrypted under a master key.
+//!
+//! Invariant: each change reads the file again under a lock, and only removes keys. A rotation and an
+//! erasure at the same time therefore keep each other's result.
+
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use onebox_service::{Schema, TenantId};
+use onebox_store::keys::{self, KeyTree, Keys, Secret};
+
+use crate::directory::folder::Folder;
+use crate::directory::identity::{entropy, write_secret_durably};
+use crate::peers::lock;
+use crate::settings::Settings;
+
+/// The magic and the format version.
+const HEADER: &[u8; 12] = b"oneboxkr\x01\0\0\0";
+
+/// An open keyring. The default stands for a node without encryption.
+#[derive(Clone, Default)]
+pub struct Keyring(Option<Arc<(KeyringFile, Mutex<KeyTree>)>>);
+
+struct KeyringFile {
+    folder: PathBuf,
+    name: String,
+    /// The setting `master_key`.
+    source: String,
+    /// The master keys as of the start. With them, an erasure needs no request to a KMS.
+    master_keys: Vec<Secret>,
+}
+
+impl Keyring {
+    /// Opens the keyring that the settings name.
+    ///
+    /// # Errors
+    /// The file is missing or damaged, or no master key fits.
+    pub fn open(schema: &Schema, settings: &Settings) -> Result<Keyring, String> {
+        if settings.keyring.is_empty() && settings.master_key.is_empty() {
+            return Ok(Keyring::default());
+        }
+        let file = KeyringFile::locate(schema, settings)?;
+        let (tree, _) = file.lock().and_then(|_lock| file.read())?;
+        Ok(Keyring(Some(Arc::new((file, Mutex::new(tree))))))
+    }
+
+    /// Creates the keyring of a new cluster. Returns its path.
+    ///
+    /// # Errors
+    /// The file exists or cannot be written, or the master key cannot be read.
+    pub fn create(schema: &Schema, settings: &Settings) -> Result<PathBuf, String> {
+        let file = KeyringFile::locate(schema, settings)?;
+        Folder::open(&file.folder).map_err(|fault| fault.to_string())?;
+        let _lock = file.lock()?;
+        if file.path().try_exists().map_err(|error| file.failure("read", error))? {
+            return Err(file.failure("create", "it exists, and its data may still need it"));
+        }
+        file.write(&KeyTree::new(entropy()?), &file.master_keys[0]).map(|()| file.path())
+    }
+
+    /// Encrypts the keyring under the first master key. A node may use the file meanwhile.
+    ///
+    /// # Errors
+    /// The file cannot be read or written.
+    pub fn rotate(schema: &Schema, settings: &Settings) -> Result<(), String> {
+        let file = KeyringFile::locate(schema, settings)?;
+        let _lock = file.lock()?;
+        file.write(&file.read()?.0, &file.master_keys[0])
+    }
+
+    /// Returns all keys, or `None` without encryption.
+    pub fn tree(&self) -> Option<KeyTree> {
+        self.0.as_deref().map(|(_, tree)| lock(tree).clone())
+    }
+
+    pub(crate) fn keys(&self, partition: u32) -> Keys {
+        self.0.as_deref().map_or_else(Keys::default, |(_, tree)| Keys::new(&lock(tree), partition))
+    }
+
+    /// Destroys keys in the file, durably, and then in memory.
+    pub(crate) fn destroy(&self, partition: u32, tenants: &[TenantId]) -> Result<(), String> {
+        let Some((file, own)) = self.0.as_deref() else { return Ok(()) };
+        let _lock = file.lock()?;
+        let (mut stored, master_key) = file.read()?;
+        if stored.id() != lock(own).id() {
+            return Err(file.failure("change", "another keyring has replaced it; put it back"));
+        }
+        tenants.iter().for_each(|tenant| stored.destroy(partition, *tenant));
+        file.write(&stored, &master_key)?;
+        // Another process may have removed keys from the file that this process still needs.
+        tenants.iter().for_each(|tenant| lock(own).destroy(partition, *tenant));
+        tracing::info!(?tenants, "destroyed the keys of erased tenants");
+        Ok(())
+    }
+}
+
+impl KeyringFile {
+    fn locate(schema: &Schema, settings: &Settings) -> Result<KeyringFile, String> {
+        if settings.keyring.is_empty() || settings.master_key.is_empty() {
+            return Err("encryption needs both settings keyring and master_key (see \
+                        docs/encryption.md)"
+                .to_owned());
+        }
+        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        let folder = absolute(Path::new(&settings.keyring));
+        if folder.starts_with(absolute(&settings.data)) {
+            return Err(format!(
+                "the keyring {} is inside the data directory, whose copies would keep the keys of \
+                 erased tenants; choose another directory",
+                folder.display()
+            ));
+        }
+        let (name, source) = (format!("{}.keyring", schema.name), settings.master_key.clone());
+        Ok(KeyringFile { folder, name, master_keys: read_master_keys(&source)?, source })
+    }
+
+    fn path(&self) -> PathBuf {
+        self.folder.join(&self.name)
+    }
+
+    fn lock(&self) -> Result<File, String> {
+        let locked = File::open(&self.folder).and_then(|folder| folder.lock().map(|()| folder));
+        locked.map_err(|error| self.missing(&error))
+    }
+
+    /// Returns the content, and the master key that fits.
+    fn read(&self) -> Result<(KeyTree, Secret), String> {
+        let bytes = fs::read(self.path()).map_err(|error| self.missing(&error))?;
+        let parts = bytes.strip_prefix(HEADER).and_then(<[u8]>::split_first_chunk);
+        let (nonce, content) = parts.ok_or_else(|| self.failure("read", "unknown format"))?;
+        let open =
+            |key: &Secret| Some((KeyTree::decode(&keys::decrypt(key, *nonce, content)?), *key));
+        if let Some(opened) = self.master_keys.iter().find_map(open) {
+            return Ok(opened);
+        }
+        // An operator may have rotated the master key since the start.
+        read_master_keys(&self.source)?.iter().find_map(open).ok_or_else(|| {
+            self.failure("decrypt", "no key from master_key fits, or the file is damaged")
+        })
+    }
+
+    /// Replaces the file, and then overwrites the old file with zeros.
+    fn write(&self, tree: &KeyTree, master_key: &Secret) -> Result<(), String> {
+        let nonce = entropy()?;
+        let bytes =
+            [HEADER, &nonce, &keys::encrypt(master_key, nonce, &tree.encode())[..]].concat();
+        let found = fs::symlink_metadata(self.path()).ok();
+        if found.as_ref().is_some_and(|file| file.is_symlink() || file.nlink() > 1) {
+            return Err(self.failure("replace", "it is a link; use a copy instead"));
+        }
+        if found.is_some_and(|file| file.uid() != rustix::process::geteuid().as_raw()) {
+            return Err(self.failure(
+                "replace",
+                "it must belong to the user that runs the node and this command",
+            ));
+        }
+        let old = OpenOptions::new().write(true).open(self.path());
+        let written = write_secret_durably(&self.folder, &self.name, &bytes).and_then(|()| {
+            let Ok(mut old) = old else { return Ok(()) };
+            old.write_all(&vec![0; old.metadata()?.len() as usize])?;
+            old.sync_all()
+        });
+        written.map_err(|error| self.failure("write", error))
+    }
+
+    fn missing(&self, error: &io::Error) -> String {
+        let advice = "copy it from a node, or run `keyring create` once for a new cluster";
+        self.failure("read", format!("{error}; {advice}"))
+    }
+
+    fn failure(&self, operation: &str, reason: impl fmt::Display) -> String {
+        format!("cannot {operation} the keyring {}: {reason}", self.path().display())
+    }
+}
+
+/// Returns at least one key. No error contains the source, which may be a key by mistake.
+fn read_master_keys(source: &str) -> Result<Vec<Secret>, String> {
+    let text = match source.split_once(':') {
+        Some(("file", path)) => {
+            fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
+        }
+        Some(("env", name)) => std::env::var(name).map_err(|_| format!("{name} is not set")),
+        Some(("command", line)) => run(line),
+        Some(_) | None => Err("use file:PATH, env:VARIABLE or command:COMMAND".to_owned()),
+    };
+    let text = text.map_err(|reason| format!("cannot read master_key: {reason}"))?;
+    let keys = text.split_whitespace().map(|key| STANDARD.decode(key).ok()?.try_into().ok());
+    keys.collect::<Option<Vec<Secret>>>().filter(|keys| !keys.is_empty()).ok_or_else(|| {
+        "master_key must yield keys of 32 bytes in Base64, as from `openssl rand -base64 32`".into()
+    })
+}
+
+fn run(line: &str) -> Result<String, String> {
+    let output = Command::new("sh").args(["-c", line]).stderr(Stdio::inherit()).output();
+    match output.map_err(|error| format!("cannot start sh: {error}"))? {
+        output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into()),
+        output => Err(format!("the command failed with {}", output.status)),
+    }
+}
+
+impl fmt::Debug for Keyring {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Keyring(..)")
+    }
+}

@@ -1,0 +1,515 @@
+//! Reads the committed events of a partition for subscribers, on any node.
+//!
+//! All subscribers share one reader: it reads each part of the log once, converts the events to
+//! JSON, and keeps the newest parts in memory. It reads through the replica, which knows the
+//! committed entries of log and history, but it never delays a write: the replica only starts a
+//! background job.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use onebox_replica::encryption::decrypt_entry;
+use onebox_replica::entry::{Entry, KIND_DATA, Record};
+use onebox_replica::event_search::{
+    EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica,
+};
+use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
+use onebox_replica::tenant_move::{Location, Residence};
+use onebox_replica::{PeerMessage, absent_tenant, tenant, timeline};
+use onebox_service::delivery::{CommittedEvent, EventsPage};
+use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
+use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
+use onebox_store::state::View;
+use prost::bytes::Bytes;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+use crate::access::client_ids::ClientIds;
+use crate::machine::clocks::micros;
+use crate::partition::handle::PartitionHandle;
+use crate::partition::residences::Residences;
+use crate::peers::lock;
+
+/// The senders of the requests of each [`Lane`]. No node and no admin client has these ids.
+const READER_IDS: [u64; 2] = [u64::MAX, u64::MAX - 1];
+/// The shortest time between two reads. Under load, one read then contains many entries.
+const READ_INTERVAL: Duration = Duration::from_millis(5);
+/// The time after which a request without a response is repeated. The replica ignores requests
+/// while it reads entries for a backup.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(50);
+/// The time after which a read fails. Meanwhile the other subscribers wait.
+const READ_TIME_MAX: Duration = Duration::from_secs(5);
+/// The largest size of the parts in memory, in bytes.
+const CACHED_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The number of tenants whose ids are in memory.
+pub(crate) const TENANTS_CACHED_MAX: usize = 100_000;
+/// The number of tenants whose ids one tick reads from the state. Each read may need the disk.
+const TENANTS_PER_TICK_MAX: usize = 64;
+
+/// Returns the full name and the JSON of an encoded event. `None` if the schema does not have it.
+pub type EventFormat = Arc<dyn Fn(EventId, &[u8]) -> Option<(String, String)> + Send + Sync>;
+
+/// The events to read.
+#[derive(Debug, Clone)]
+pub(crate) struct EventsRead<'r> {
+    pub(crate) tenant: TenantId,
+    /// The name of the tenant.
+    pub(crate) subject: &'r str,
+    /// Only events after this position.
+    pub(crate) after: EventPosition,
+    pub(crate) residence: Residence,
+    /// Only events with these full names. Empty for all.
+    pub(crate) types: &'r [String],
+    pub(crate) limit: usize,
+    /// The size at which the page ends, in bytes. The last event may exceed it.
+    pub(crate) bytes: usize,
+    /// How long to wait for the first event.
+    pub(crate) wait_until: Instant,
+}
+
+/// The result of a read.
+pub(crate) enum Found {
+    Page(EventsPage),
+    /// The next events are in another partition.
+    Moved(Location),
+}
+
+/// The shared reader of a partition. See the module's documentation.
+#[derive(Default)]
+pub(crate) struct EventFeed {
+    /// Wakes the subscribers when this node has published an entry, or stops.
+    changed: watch::Sender<()>,
+    parts: Mutex<Parts>,
+    /// One lane for the entries on the disk, and one for older entries. A slow archive therefore
+    /// does not delay the subscribers of new events.
+    lanes: [Lane; 2],
+    tenants: Mutex<Tenants>,
+    pub(crate) residences: Residences,
+}
+
+/// Runs one read at a time.
+#[derive(Default)]
+struct Lane {
+    /// Held during a read. Contains the time of the last one.
+    reading: tokio::sync::Mutex<Option<Instant>>,
+    response: Mutex<Option<oneshot::Sender<EntriesChunk>>>,
+}
+
+/// Parts of the log, by their first entries.
+#[derive(Default)]
+struct Parts {
+    parts: BTreeMap<LogIndex, Arc<Part>>,
+    bytes: usize,
+}
+
+/// Consecutive entries with their events.
+struct Part {
+    last: LogIndex,
+    events: Vec<FeedEvent>,
+    bytes: usize,
+    /// The entries up to `last` are given up, so their events are missing.
+    is_given_up: bool,
+}
+
+struct FeedEvent {
+    entry: LogIndex,
+    tenant: TenantId,
+    /// The number of the event among all events of the tenant.
+    number: u64,
+    name: String,
+    /// The end of the JSON object, from the field `type` on.
+    json: String,
+    time: Time,
+    data: Bytes,
+    /// The event for subscribers. The first one creates it, because it has the name of the tenant.
+    shared: OnceLock<CommittedEvent>,
+}
+
+#[derive(Default)]
+struct Tenants {
+    ids: HashMap<String, TenantId>,
+    /// Names whose ids are unknown. The next tick of the partition reads them from its state.
+    wanted: Vec<(String, oneshot::Sender<Result<TenantId, Refusal>>)>,
+}
+
+impl EventFeed {
+    /// Wakes the subscribers: this node has published an entry, or stops.
+    pub(crate) fn wake(&self) {
+        self.changed.send_replace(());
+    }
+
+    /// Handles a message of the replica. Returns it if it is for another node.
+    pub(crate) fn receive(&self, message: Box<PeerMessage>) -> Option<Box<PeerMessage>> {
+        let Some(lane) = READER_IDS.iter().position(|id| *id == message.to) else {
+            return Some(message);
+        };
+        if let Some(PeerBody::EntriesChunk(chunk)) = message.body
+            && let Some(sender) = lock(&self.lanes[lane].response).take()
+        {
+            // The receiver is gone if the request has timed out.
+            let _ = sender.send(chunk);
+        }
+        None
+    }
+
+    // ---- tenants ----
+
+    /// Returns the id of a tenant.
+    ///
+    /// # Errors
+    /// The tenant does not exist, or belongs to another partition.
+    pub(crate) async fn tenant(&self, name: &str) -> Result<TenantId, Refusal> {
+        let receiver = {
+            let mut tenants = lock(&self.tenants);
+            if let Some(id) = tenants.ids.get(name) {
+                return Ok(*id);
+            }
+            let (sender, receiver) = oneshot::channel();
+            tenants.wanted.push((name.to_owned(), sender));
+            receiver
+        };
+        // A replica that has stopped has no further ticks.
+        match tokio::time::timeout(READ_TIME_MAX, receiver).await {
+            Ok(Ok(found)) => found,
+            Ok(Err(_)) | Err(_) => Err(stopping()),
+        }
+    }
+
+    /// Reads the ids of unknown tenants from the state of the partition.
+    pub(crate) fn find_tenants(&self, view: &View) {
+        if self.residences.refresh(view) {
+            lock(&self.tenants).ids.clear();
+        }
+        let wanted: Vec<_> = {
+            let wanted = &mut lock(&self.tenants).wanted;
+            wanted.retain(|(_, sender)| !sender.is_closed());
+            let count = wanted.len().min(TENANTS_PER_TICK_MAX);
+            wanted.drain(..count).collect()
+        };
+        for (name, sender) in wanted {
+            let found = match tenant(view, &name) {
+                Ok(Some(id)) => Ok(id),
+                Ok(None) => Err(absent_tenant(view, &name).unwrap_or_else(unreadable)),
+                Err(fault) => Err(unreadable(fault)),
+            };
+            if let Ok(id) = found {
+                let ids = &mut lock(&self.tenants).ids;
+                if ids.len() >= TENANTS_CACHED_MAX {
+                    ids.clear();
+                }
+                ids.insert(name, id);
+            }
+            let _ = sender.send(found);
+        }
+    }
+
+    // ---- events ----
+
+    /// Returns the next events of a tenant. Waits if there are none yet.
+    ///
+    /// # Errors
+    /// This node does not have all entries, or may lack the newest ones.
+    pub(crate) async fn read(
+        &self,
+        handle: &PartitionHandle,
+        format: &EventFormat,
+        read: EventsRead<'_>,
+    ) -> Result<Found, Refusal> {
+        let EventsRead { tenant, subject, after, residence, types, limit, bytes, wait_until } =
+            read;
+        let (mut changes, began, mut events) =
+            (self.changed.subscribe(), Instant::now(), Vec::new());
+        // The times of the search count from its beginning. A wait that is over is 0.
+        let wait_until = micros(wait_until.saturating_duration_since(began));
+        let request = PageRequest { tenant, residence, after, limit, bytes, wait_until };
+        let mut search = PageSearch::new(0, request);
+        if search.is_far_behind(handle.published())
+            && let Some(view) = handle.published_view()
+        {
+            let skipped = tokio::task::spawn_blocking(move || search.skip(&view)).await;
+            search = skipped.map_err(|_| stopping())?.map_err(unreadable)?;
+        }
+        loop {
+            changes.mark_unchanged();
+            if handle.is_stopping() {
+                return Err(stopping());
+            }
+            handle.check_not_erased(subject)?;
+            let step = search.step(micros(began.elapsed()), handle)?;
+            let part = match step {
+                SearchStep::Read(from, last) => self.part(handle, format, from, last).await?,
+                SearchStep::Wait(until) => {
+                    let until = began + Duration::from_micros(until);
+                    let _ = tokio::time::timeout_at(until, changes.changed()).await;
+                    continue;
+                }
+                SearchStep::Moved(next) => return Ok(Found::Moved(next)),
+                SearchStep::Page(PageEnd { next, is_at_end, passed }) => {
+                    let next = handle.client_ids.write_event(handle.partition, tenant, next);
+                    let passed = Some(passed);
+                    return Ok(Found::Page(EventsPage { events, next, is_at_end, passed }));
+                }
+            };
+            if part.is_given_up {
+                search.add_given_up(part.last)?;
+                continue;
+            }
+            search.add(part.last, &part.events, FeedEvent::place, |event| {
+                (types.is_empty() || types.contains(&event.name)).then(|| {
+                    let shared = event.shared.get_or_init(|| event.for_subscriber(handle, subject));
+                    events.push(shared.clone());
+                    shared.json.len()
+                })
+            });
+        }
+    }
+
+    /// Returns the entry from which on all events are from this time or later, by binary search.
+    ///
+    /// # Errors
+    /// This node does not have all entries up to `last`.
+    pub(crate) async fn first_entry_at(
+        &self,
+        handle: &PartitionHandle,
+        format: &EventFormat,
+        time: Time,
+        last: LogIndex,
+    ) -> Result<LogIndex, Refusal> {
+        let (mut low, mut high) = (LogIndex(1), last.next());
+        while low < high {
+            let middle = LogIndex(low.0.midpoint(high.0));
+            let (mut next, mut found) = (middle, None);
+            while found.is_none() && next < high {
+                let part = self.part(handle, format, next, last).await?;
+                let event = part.events.iter().find(|event| event.entry >= middle);
+                (next, found) = (part.last.next(), event.map(|event| (event.entry, event.time)));
+            }
+            match found {
+                Some((entry, at)) if at < time => low = entry.next(),
+                Some(_) | None => high = middle,
+            }
+        }
+        Ok(low)
+    }
+
+    /// Returns a part that contains the entry, from memory or from the log.
+    async fn part(
+        &self,
+        handle: &PartitionHandle,
+        format: &EventFormat,
+        entry: LogIndex,
+        committed: LogIndex,
+    ) -> Result<Arc<Part>, Refusal> {
+        if let Some(part) = lock(&self.parts).find(entry) {
+            return Ok(part);
+        }
+        let is_old = handle.status().is_some_and(|status| entry < status.replica.local_from);
+        let lane = usize::from(is_old);
+        let mut last_read = self.lanes[lane].reading.lock().await;
+        // Another subscriber may have read the part while this one waited.
+        if let Some(part) = lock(&self.parts).find(entry) {
+            return Ok(part);
+        }
+        if let Some(at) = *last_read {
+            tokio::time::sleep_until(at + READ_INTERVAL).await;
+        }
+        // The read includes the entries that were committed during the wait.
+        let chunk =
+            self.read_entries(handle, lane, entry, committed.max(handle.published())).await?;
+        *last_read = Some(Instant::now());
+        if let Some(missing) = chunk.missing.as_ref().filter(|missing| missing.is_given_up) {
+            let (last, events) = (LogIndex(missing.last), Vec::new());
+            return Ok(Arc::new(Part { last, events, bytes: 0, is_given_up: true }));
+        }
+        let begins = chunk.entries.first().is_some_and(|first| first.index == entry.0);
+        let last = chunk.entries.last().filter(|_| begins && chunk.missing.is_none());
+        let Some(last) = last.map(|last| LogIndex(last.index)) else {
+            let message = format!(
+                "this node does not have log entry {entry}: it is still fetching old entries, or \
+                 its archive lacks them; use another node"
+            );
+            return Err(Refusal::platform(Code::Unavailable, message));
+        };
+        let keys = crate::admin_api::view_of(handle)?.keys().clone();
+        let decoded = decode(handle, format, &keys, &chunk.entries);
+        let events = decoded.map_err(|what| Refusal::platform(Code::Internal, what))?;
+        let bytes = size_of::<Part>() + events.iter().map(FeedEvent::bytes).sum::<usize>();
+        let part = Arc::new(Part { last, events, bytes, is_given_up: false });
+        lock(&self.parts).add(entry, Arc::clone(&part));
+        Ok(part)
+    }
+
+    /// Returns some recent entries, beginning with `from`.
+    pub(crate) async fn entries(
+        &self,
+        handle: &PartitionHandle,
+        from: LogIndex,
+        last: LogIndex,
+    ) -> Result<Vec<RaftEntry>, Refusal> {
+        let _reading = self.lanes[0].reading.lock().await;
+        Ok(self.read_entries(handle, 0, from, last).await?.entries)
+    }
+
+    async fn read_entries(
+        &self,
+        handle: &PartitionHandle,
+        lane: usize,
+        entry: LogIndex,
+        committed: LogIndex,
+    ) -> Result<EntriesChunk, Refusal> {
+        let until = Instant::now() + READ_TIME_MAX;
+        while Instant::now() < until {
+            let (sender, receiver) = oneshot::channel();
+            *lock(&self.lanes[lane].response) = Some(sender);
+            let request = EntriesRequest { from: entry.0, last: committed.0 };
+            let body = PeerBody::EntriesRequest(request);
+            handle.ask_replica(READER_IDS[lane], body).map_err(|_| stopping())?;
+            match tokio::time::timeout(REPEAT_INTERVAL, receiver).await {
+                Ok(Ok(chunk)) if chunk.from == entry.0 => return Ok(chunk),
+                Ok(_) | Err(_) if handle.is_stopping() => return Err(stopping()),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        let message = format!("this node cannot read log entry {entry}; use another node");
+        Err(Refusal::platform(Code::Unavailable, message))
+    }
+}
+
+impl SearchedReplica for PartitionHandle {
+    fn published(&self) -> LogIndex {
+        PartitionHandle::published(self)
+    }
+
+    fn unreadiness(&self) -> Option<String> {
+        Some(self.health()).filter(|health| !health.ready).map(|health| health.reason)
+    }
+
+    fn is_fenced(&self) -> bool {
+        self.published_view().is_some_and(|view| matches!(timeline::fenced(&view), Ok(Some(_))))
+    }
+}
+
+pub(crate) fn stopping() -> Refusal {
+    Refusal::platform(Code::Unavailable, "this node is stopping; use another node")
+}
+
+pub(crate) fn unreadable(fault: onebox_service::Fault) -> Refusal {
+    Refusal::platform(Code::Unavailable, format!("cannot read the tenant: {fault}"))
+}
+
+impl Parts {
+    fn find(&self, entry: LogIndex) -> Option<Arc<Part>> {
+        let (_, part) = self.parts.range(..=entry).next_back()?;
+        (entry <= part.last).then(|| Arc::clone(part))
+    }
+
+    /// Adds a part. If there are too many, removes the oldest ones, because most subscribers read
+    /// the end of the log.
+    fn add(&mut self, first: LogIndex, part: Arc<Part>) {
+        self.bytes += part.bytes;
+        let replaced = self.parts.insert(first, part);
+        self.bytes -= replaced.map_or(0, |part| part.bytes);
+        while self.bytes > CACHED_BYTES_MAX
+            // A subscriber of old events reads the new part page by page.
+            && let Some(oldest) = self.parts.keys().copied().find(|other| *other != first)
+        {
+            self.bytes -= self.parts.remove(&oldest).map_or(0, |part| part.bytes);
+        }
+    }
+}
+
+impl FeedEvent {
+    fn bytes(&self) -> usize {
+        size_of::<FeedEvent>() + self.data.len() + 2 * (self.name.len() + self.json.len())
+    }
+
+    fn place(&self) -> (TenantId, EventPosition) {
+        (self.tenant, EventPosition { entry: self.entry, number: self.number })
+    }
+
+    fn for_subscriber(&self, handle: &PartitionHandle, tenant: &str) -> CommittedEvent {
+        let id = handle.client_ids.write_event(handle.partition, self.tenant, self.place().1);
+        let source = handle.service().schema().name;
+        let json = format!(
+            "{{\"specversion\":\"1.0\",\"id\":\"{id}\",\"source\":\"/{source}\",\"subject\":{},{}",
+            serde_json::Value::from(tenant),
+            self.json
+        );
+        let (name, data) = (self.name.clone().into(), self.data.clone());
+        CommittedEvent { id: id.into(), sequence: self.number, name, data, json: json.into() }
+    }
+}
+
+/// Returns the events of these entries.
+fn decode(
+    handle: &PartitionHandle,
+    format: &EventFormat,
+    keys: &Keys,
+    entries: &[RaftEntry],
+) -> Result<Vec<FeedEvent>, String> {
+    let mut events = Vec::new();
+    for raw in entries {
+        if raw.kind != u32::from(KIND_DATA) || raw.data.is_empty() {
+            continue;
+        }
+        let invalid = |what| format!("log entry {}: {what}", raw.index);
+        let data = decrypt_entry(keys, &raw.data).map_err(invalid)?;
+        let entry = Entry::decode(&data).map_err(invalid)?;
+        for record in entry.records() {
+            let record = record.map_err(invalid)?;
+            if record.event_count == 0 {
+                continue;
+            }
+            for event in record.private().map_err(invalid)?.events() {
+                // A newer build recorded the event.
+                let Some((name, data)) = format(event.id, event.data) else { continue };
+                events.push(FeedEvent {
+                    entry: LogIndex(raw.index),
+                    tenant: record.tenant,
+                    number: event.number,
+                    json: end_of_json(
+                        handle,
+                        &record,
+                        entry.header.time,
+                        event.number,
+                        &name,
+                        &data,
+                    ),
+                    name,
+                    time: entry.header.time,
+                    data: Bytes::copy_from_slice(event.data),
+                    shared: OnceLock::new(),
+                });
+            }
+        }
+    }
+    Ok(events)
+}
+
+/// Formats the fields of a CloudEvent that are the same for each subscriber.
+fn end_of_json(
+    handle: &PartitionHandle,
+    record: &Record<'_>,
+    time: Time,
+    number: u64,
+    name: &str,
+    data: &str,
+) -> String {
+    let mut json = format!(
+        "\"type\":\"{name}\",\"time\":\"{}\",\"datacontenttype\":\"application/json\",\
+         \"sequence\":\"{number}\",\"method\":\"{}\"",
+        Timestamp::from(time),
+        record.method
+    );
+    if !record.caller.is_empty() {
+        json.push_str(&format!(",\"caller\":{}", serde_json::Value::from(record.caller)));
+    }
+    if record.session > 0 {
+        let request = ClientIds::request_prefix(handle.partition, record.session, record.sequence);
+        json.push_str(&format!(",\"request\":\"{request}\""));
+    }
+    json.push_str(&format!(",\"data\":{}}}", data));
+    json
+}

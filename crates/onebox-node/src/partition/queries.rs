@@ -1,0 +1,232 @@
+//! The readers: a pool of threads that execute queries on views, in parallel with the turns of the
+//! replica. Tenants share the readers by the time that their queries take.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use crossbeam_channel::{Sender, bounded};
+use onebox_replica::fair_queue::Size;
+use onebox_replica::reader_queue::ReaderQueue;
+use onebox_replica::replica::TICK_MICROS;
+use onebox_replica::samples::Unlogged;
+use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
+use onebox_replica::{Query, SlowRequest};
+use onebox_service::attempt::Reply;
+use onebox_service::execute::{self, Context};
+use onebox_service::{Budget, Code, Failure, Fault, Refusal, RowCounts, Service};
+
+use crate::partition::handle::PartitionHandle;
+use crate::partition::threads::{Reports, spawn};
+use crate::peers::lock;
+use crate::telemetry::traces::phases::Execution;
+
+/// Queries that wait for a reader. Further queries are rejected as overload.
+const QUEUED_QUERIES_MAX: usize = 4_096;
+
+/// Threads with an endless query. One more such thread causes a restart of the process, because
+/// each of them uses a processor.
+const ENDLESS_QUERIES_MAX: usize = 4;
+
+/// The queue of the readers. When it is dropped, the threads finish the queue and end.
+pub(crate) struct Readers {
+    queue: Arc<Mutex<ReaderQueue<Query>>>,
+    /// Receives a message for each new query. A reader then runs queries until none is available.
+    wake: Sender<()>,
+    handle: Arc<PartitionHandle>,
+}
+
+/// The threads of the readers, each with its watchdog.
+pub(crate) struct ReaderPool {
+    queue: Arc<Mutex<ReaderQueue<Query>>>,
+    /// The number of threads that were started.
+    started: usize,
+    start: Box<dyn Fn(Arc<Reader>) + Send>,
+    readers: Vec<(Arc<Reader>, Watchdog)>,
+    /// Readers with an endless query, which other threads have replaced.
+    endless: Vec<Arc<Reader>>,
+}
+
+/// A thread that runs queries.
+#[derive(Debug, Default)]
+struct Reader {
+    number: usize,
+    running: RunningRequest,
+    /// Another thread has replaced this one, which ends after its query.
+    is_replaced: AtomicBool,
+}
+
+impl ReaderPool {
+    fn add_reader(&mut self) {
+        let reader = Arc::new(Reader { number: self.started, ..Reader::default() });
+        self.started += 1;
+        self.readers.push((Arc::clone(&reader), Watchdog::new(TICK_MICROS)));
+        (self.start)(reader);
+    }
+
+    /// Replaces the threads with an endless query. Returns the reports about these queries.
+    pub(crate) fn replace_endless(&mut self, uptime: u64) -> Vec<SlowRequest> {
+        let mut reports = Vec::new();
+        self.readers.retain_mut(|(reader, watchdog)| {
+            let report = match watchdog.tick(uptime, &reader.running) {
+                // Other queries of the tenant are not delayed, because another thread runs them.
+                Some(Action::Refuse(report)) => SlowRequest { held_micros: 0, ..report },
+                Some(Action::Report(_) | Action::Restart(_)) | None => return true,
+            };
+            reader.is_replaced.store(true, Ordering::Release);
+            lock(&self.queue).end(reader.number, u64::MAX);
+            self.endless.push(Arc::clone(reader));
+            reports.push(report);
+            false
+        });
+        reports.iter().for_each(|_| self.add_reader());
+        reports
+    }
+
+    /// Returns true if the process should restart, to end the threads with endless queries.
+    pub(crate) fn has_too_many_endless(&mut self) -> bool {
+        // If a query has ended after all, its thread has dropped the reader.
+        self.endless.retain(|reader| Arc::strong_count(reader) > 1);
+        self.endless.len() > ENDLESS_QUERIES_MAX
+    }
+}
+
+impl Readers {
+    /// Starts `threads` readers. They call `on_fault` if a row cannot be read.
+    pub(crate) fn start(
+        threads: usize,
+        handle: &Arc<PartitionHandle>,
+        service: &Arc<dyn Service>,
+        budget: Budget,
+        on_fault: impl Fn(Fault) + Clone + Send + 'static,
+        events: &Reports,
+    ) -> (Readers, ReaderPool) {
+        let (wake, wakes) = bounded(QUEUED_QUERIES_MAX);
+        let threads = threads.max(1);
+        let queue = Arc::new(Mutex::new(ReaderQueue::new(threads)));
+        let start = {
+            let queue = Arc::clone(&queue);
+            let (handle, service, events) =
+                (Arc::clone(handle), Arc::clone(service), Arc::clone(events));
+            move |reader: Arc<Reader>| {
+                let queue = Arc::clone(&queue);
+                let (wakes, handle, service, on_fault) =
+                    (wakes.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
+                let run = move || {
+                    let next = || lock(&queue).begin(handle.uptime(), reader.number);
+                    // A replaced thread can leave queries without a message.
+                    for () in std::iter::once(()).chain(wakes) {
+                        while let Some(query) = next() {
+                            let started = handle.uptime();
+                            execute_query(query, &handle, &*service, budget, &reader, &on_fault);
+                            lock(&queue).end(reader.number, handle.uptime() - started);
+                            if reader.is_replaced.load(Ordering::Acquire) {
+                                return;
+                            }
+                        }
+                    }
+                };
+                spawn("reader", &events, run);
+            }
+        };
+        let mut pool = ReaderPool {
+            queue: Arc::clone(&queue),
+            started: 0,
+            start: Box::new(start),
+            readers: Vec::new(),
+            endless: Vec::new(),
+        };
+        (0..threads).for_each(|_| pool.add_reader());
+        (Readers { queue, wake, handle: Arc::clone(handle) }, pool)
+    }
+
+    /// Executes a query on a reader, or rejects it as overload.
+    pub(crate) fn run(&self, query: Query) {
+        let mut queue = lock(&self.queue);
+        // The gateway limits the bytes.
+        if !queue.has_room(&query, Size { items: QUEUED_QUERIES_MAX, bytes: usize::MAX }) {
+            drop(queue);
+            return self.handle.on_reply(
+                query.token,
+                Reply::Overloaded,
+                query.view.position().index,
+            );
+        }
+        queue.push(self.handle.uptime(), query);
+        drop(queue);
+        // A full channel wakes the readers without this message.
+        let _ = self.wake.try_send(());
+    }
+}
+
+fn execute_query(
+    query: Query,
+    handle: &PartitionHandle,
+    service: &dyn Service,
+    budget: Budget,
+    reader: &Reader,
+    on_fault: &impl Fn(Fault),
+) {
+    let (token, deadline, position) = (query.token, query.deadline, query.view.position());
+    let began_at = handle.uptime();
+    if began_at > deadline {
+        // The deadline has passed, so the caller no longer waits. The query is skipped in favor of
+        // queries whose callers still wait.
+        let refusal = Refusal::platform(
+            Code::DeadlineExceeded,
+            "the deadline passed before the query started",
+        );
+        return handle.on_reply(token, Reply::Refused(refusal), position.index);
+    }
+    let (outcome, rows) = run_query(query, service, budget, &reader.running, on_fault);
+    let execution = Execution { began_at, ended_at: handle.uptime(), rows, is_logged: false };
+    handle.on_query_result(token, outcome, position.index, execution);
+}
+
+/// Runs a query on this thread. Returns its encoded response, and the rows that it has read.
+pub(crate) fn run_query(
+    Query { tenant, method, body, view, samples, .. }: Query,
+    service: &dyn Service,
+    budget: Budget,
+    running: &RunningRequest,
+    on_fault: &impl Fn(Fault),
+) -> (Result<Vec<u8>, Refusal>, RowCounts) {
+    let mut rows = RowCounts::default();
+    let outcome = match onebox_replica::tenant(&view, &tenant) {
+        Ok(Some(id)) => {
+            running.begin(&tenant, service.schema().info(method).name, &body, None);
+            let context = Context {
+                tenant: id,
+                now: view.position().time,
+                seed: 0,
+                budget,
+                caller: &onebox_service::ANONYMOUS,
+            };
+            let outcome;
+            (outcome, rows) = execute::query_and_count(service, method, &body, &view, &context);
+            running.end();
+            // A replay would take the step `read` of a feature for the feature.
+            if let Some(samples) = samples.filter(|_| service.schema().info(method).read_only) {
+                let read = Unlogged { method, body: &body, context: &context, result: &outcome };
+                samples.offer_read(service, read, view.position().index);
+            }
+            outcome
+        }
+        Ok(None) => Err(onebox_replica::absent_tenant(&view, &tenant)
+            .map_or_else(Failure::Fault, Failure::Refused)),
+        Err(fault) => Err(Failure::Fault(fault)),
+    };
+    let outcome = outcome.map_err(|failure| match failure {
+        Failure::Refused(refusal) => refusal,
+        Failure::Bug(what) => {
+            let method = service.schema().info(method).name;
+            tracing::error!(method, what, "the code of a read-only method failed");
+            Refusal::platform(Code::Internal, format!("{method} failed on this request: {what}"))
+        }
+        Failure::Fault(fault) => {
+            let refusal = Refusal::platform(Code::Unavailable, fault.to_string());
+            on_fault(fault);
+            refusal
+        }
+    });
+    (outcome, rows)
+}

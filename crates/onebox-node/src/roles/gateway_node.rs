@@ -1,0 +1,200 @@
+//! Runs a gateway node: a process without data that serves the whole API of a cluster.
+//!
+//! A gateway node uses the handles and the backend of a data node, so sessions and retries are the
+//! same. Two parts take the place of the local replicas: `leader_watch` fetches the status of each
+//! partition, and `event_reads` forwards reads of events. `requests` is their counterpart on the
+//! data nodes. A gateway node is not a member, and no node connects to it.
+
+pub(crate) mod event_reads;
+mod leader_watch;
+pub(crate) mod requests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use onebox_gateway::{Page, Pending, Tls};
+use onebox_replica::PeerId;
+use onebox_service::Service;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use self::event_reads::EventReads;
+use crate::access::client_ids::ClientIds;
+use crate::directory::cluster_key::ClusterKey;
+use crate::machine::clocks::Clocks;
+use crate::partition::handle::PartitionHandle;
+use crate::partition::partitions::{PARTITIONS_MAX, Partitions};
+use crate::partition::turn_scheduler::TurnScheduler;
+use crate::peers::tls::{HostProof, Security};
+use crate::peers::wire::Hello;
+use crate::peers::{self, GATEWAY_NODE, Identity, PeerRegistry, Peers};
+use crate::routing::backend::prepared_call::PrepareThreads;
+use crate::routing::backend::{NodeBackend, Replicas};
+use crate::routing::clients::{ClientPort, listen};
+use crate::routing::waiting_backend::WaitingBackend;
+use crate::settings::Settings;
+use crate::startup::cluster;
+use crate::startup::node::{client_access, network_runtime};
+use crate::telemetry::traces::Tracer;
+use crate::{Exit, StartError};
+
+/// The interval between two searches for the cluster.
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Serves the cluster of the setting `peers` until `stop` completes. `pages` are served besides the
+/// routes of the service.
+///
+/// # Errors
+/// The gateway node could not start.
+pub fn serve_gateway(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    pages: Vec<Page>,
+    stop: Pending<()>,
+) -> Result<Exit, StartError> {
+    settings.check_gateway_node()?;
+    let runtime = network_runtime(settings)?;
+    let exit = runtime.block_on(run(service, settings, pages, stop));
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    exit
+}
+
+async fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    pages: Vec<Page>,
+    mut stop: Pending<()>,
+) -> Result<Exit, StartError> {
+    let (gateway, authentication) = client_access(settings)?;
+    let tls = Tls::read(&gateway)?;
+    let search = ClusterSearch { service, settings, security: Security::read(&settings.peer_tls)? };
+    let (listener, address) = listen(settings.listen).await?;
+    let clients = ClientPort::Own(listener);
+    let waiting = WaitingBackend::new(service);
+    let close = waiting.serve(&clients, gateway.clone())?;
+    tracing::info!(%address, "serving {} as a gateway node", service.schema().name);
+    let hello = tokio::select! {
+        hello = search.find_cluster(&waiting) => hello,
+        () = &mut stop => return Ok(Exit::Stopped),
+    };
+    drop(close);
+
+    let (partitions, peers) = search.connect(&hello)?;
+    Tracer::start(settings, &partitions, &tokio::runtime::Handle::current())?;
+    let (running, stopped) = watch::channel(());
+    let reads = EventReads::new(Arc::clone(&partitions), Arc::clone(&peers), stopped);
+    let backend = Arc::new(NodeBackend {
+        partitions: Arc::clone(&partitions),
+        specs: None,
+        pages,
+        prepare_threads: PrepareThreads::new(settings.prepare_threads),
+        replicas: Replicas::Remote(reads),
+        authentication,
+    });
+    let (close, serving) = clients.serve_backend(backend, gateway, tls)?;
+    drop(clients);
+    let exit = tokio::select! {
+        () = stop => Exit::Stopped,
+        () = search.follow_cluster(&partitions, &peers) => Exit::Restart,
+    };
+    tracing::info!("stopping: finishing the current requests");
+    partitions.set_stopping("stopping");
+    drop((running, close));
+    let drain_timeout = Duration::from_millis(settings.gateway.drain_ms_max);
+    let _ = tokio::time::timeout(drain_timeout, serving).await;
+    Ok(exit)
+}
+
+/// Finds the nodes of the cluster.
+struct ClusterSearch<'a> {
+    service: &'a Arc<dyn Service>,
+    settings: &'a Settings,
+    security: Security,
+}
+
+impl ClusterSearch<'_> {
+    /// Returns the hello of the first peer that belongs to a cluster.
+    async fn find_cluster(&self, waiting: &WaitingBackend) -> Hello {
+        loop {
+            let (mut probes, mut errors) = (self.probe(BTreeSet::new()), Vec::new());
+            while let Some(Ok(probe)) = probes.join_next().await {
+                match probe {
+                    Ok(hello) => return hello,
+                    Err(error) => errors.push(error),
+                }
+            }
+            errors.sort();
+            waiting.set_reason(format!("cannot find the cluster: {}", errors.join("; ")));
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Requests the hello of the configured peers and of further addresses.
+    fn probe(&self, mut addresses: BTreeSet<String>) -> JoinSet<Result<Hello, String>> {
+        addresses.extend(self.settings.peers().map(str::to_owned));
+        let probe = |address: String| {
+            let security = self.security.clone();
+            let hello = Hello::without_cluster(self.service.schema().service);
+            async move {
+                match peers::fetch_hello(&security, &address, hello).await {
+                    Ok(hello) if !hello.cluster.is_empty() => Ok(hello),
+                    Ok(_) => Err(format!("{address} belongs to no cluster yet")),
+                    Err(error) => Err(format!("{address}: {error}")),
+                }
+            }
+        };
+        addresses.into_iter().map(probe).collect()
+    }
+
+    /// Creates the handles of all partitions, and connects them to the nodes in a hello.
+    fn connect(&self, hello: &Hello) -> Result<(Arc<Partitions>, Arc<Peers>), String> {
+        let (creator, count) = (cluster::parse_name(&hello.cluster), hello.partitions);
+        let (Some(creator), Some(key), 1..=PARTITIONS_MAX) =
+            (creator, ClusterKey::from_bytes(&hello.cluster_key), count)
+        else {
+            let node = hello.node;
+            return Err(format!("node {node:x} sent an invalid handshake; install its build here"));
+        };
+        let (clocks, ids) = (Clocks::start(), ClientIds::new(creator, key));
+        let handle = |partition| {
+            let (service, node) = (Arc::clone(self.service), PeerId(GATEWAY_NODE));
+            let scheduler = Arc::new(TurnScheduler::without_replica());
+            PartitionHandle::new(service, node, (partition, count), scheduler, clocks, ids)
+        };
+        let partitions = Partitions::new((0..count).map(handle).collect());
+        let (service, cluster) = (self.service.schema().service, hello.cluster.clone());
+        let identity = Identity { service, cluster, node: GATEWAY_NODE, partitions: count };
+        let (security, registry) = (self.security.clone(), PeerRegistry::in_memory(&hello.known));
+        let runtime = tokio::runtime::Handle::current();
+        let peers = Peers::start(identity, key, security, registry, partitions.clone(), runtime);
+        partitions.set_peers(&peers);
+        for handle in partitions.all() {
+            handle.set_log_time_estimate(clocks.read().wall, clocks.uptime());
+            handle.set_remote_nodes(hello.node);
+            tokio::spawn(Arc::clone(handle).run_request_ticks());
+            tokio::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&peers)));
+        }
+        Ok((partitions, peers))
+    }
+
+    /// Searches for new addresses while a leader is missing. Completes if only nodes of another
+    /// cluster respond, as after a restore. That cluster has another key and other sessions.
+    async fn follow_cluster(&self, partitions: &Partitions, peers: &Arc<Peers>) {
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            if partitions.health().ready {
+                continue;
+            }
+            let known = peers.known().into_iter().map(|peer| peer.address).collect();
+            let hellos = self.probe(known).join_all().await.into_iter().flatten();
+            let (own, other): (Vec<_>, Vec<_>) =
+                hellos.partition(|hello| hello.cluster == peers.cluster());
+            if let ([], [Hello { cluster, .. }, ..]) = (&own[..], &other[..]) {
+                return tracing::warn!(cluster, "the peers belong to another cluster now");
+            }
+            // A node that moves proves its new host only to the data nodes.
+            own.iter().for_each(|hello| peers.merge_addresses(hello, &HostProof::NotRequired));
+        }
+    }
+}

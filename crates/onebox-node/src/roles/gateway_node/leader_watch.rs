@@ -1,0 +1,70 @@
+//! Finds the leader of a partition for a gateway node, and fetches its status regularly.
+//!
+//! The result is only a hint for routing: a node that is not the leader rejects requests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use onebox_gateway::Health;
+use onebox_service::attempt::Reply;
+use prost::Message;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::partition::handle::PartitionHandle;
+use crate::peers::Peers;
+use crate::peers::gateway_wire::{LeaderStatus, LeaderStatusRequest};
+use crate::peers::wire::RequestBody;
+
+/// The interval between two requests for the status.
+const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+/// The time after which the next node gets the request.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time without a leader during which a gateway node stays ready. Otherwise a load balancer
+/// would remove all gateway nodes at each election.
+const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// Runs as long as the gateway node.
+pub(super) async fn run(handle: Arc<PartitionHandle>, peers: Arc<Peers>) {
+    let mut node = handle.target();
+    let (mut term, mut ready_until) = (0, Instant::now());
+    loop {
+        match fetch_status(&handle, node).await {
+            Ok(status) if status.term >= term => {
+                if handle.partition == 0 {
+                    peers.set_addresses(&status.nodes);
+                }
+                let is_new = status.term > term;
+                (term, ready_until) = (status.term, Instant::now() + LEADERLESS_TIME_MAX);
+                handle.follow_leader(node, status);
+                if is_new {
+                    let (partition, node) = (handle.partition, format!("{node:x}"));
+                    tracing::info!(partition, node, term, "found the leader");
+                }
+            }
+            Err(Some(leader)) if leader != node => node = leader,
+            Ok(_) | Err(_) => node = peers.next_connected(node),
+        }
+        let ready = Instant::now() < ready_until;
+        let reason = if ready {
+            "ready: this is a gateway node".to_owned()
+        } else {
+            let nodes: Vec<u64> = peers.known().iter().map(|peer| peer.node).collect();
+            format!("no leader{}", handle.unreachable_voters(&nodes))
+        };
+        if !ready && handle.health().ready {
+            tracing::warn!(partition = handle.partition, "not ready: {reason}");
+        }
+        handle.set_health(Health { ready, reason });
+        sleep(STATUS_INTERVAL).await;
+    }
+}
+
+/// Returns the status of a leader. The error contains the leader that another node has named.
+async fn fetch_status(handle: &PartitionHandle, node: u64) -> Result<LeaderStatus, Option<u64>> {
+    let request = LeaderStatusRequest { api_keys_version: handle.remote_api_keys_version() };
+    match timeout(STATUS_TIMEOUT, handle.request(node, RequestBody::LeaderStatus(request))).await {
+        Ok(Reply::Done { response, .. }) => LeaderStatus::decode(&response[..]).map_err(|_| None),
+        Ok(Reply::NotLeader(leader)) => Err(leader),
+        Ok(_) | Err(_) => Err(None),
+    }
+}

@@ -1,0 +1,80 @@
+//! Executes on a data node the reads of events that gateway nodes forward. The gateway node has
+//! checked the caller.
+
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use onebox_gateway::{Backend, EventsQuery};
+use onebox_service::Time;
+use onebox_service::attempt::Reply;
+use onebox_store::LogIndex;
+use prost::Message;
+use tokio::sync::Semaphore;
+
+use crate::partition::event_feed::stopping;
+use crate::peers::Responder;
+use crate::peers::gateway_wire::{EventRequest, EventRequestKind};
+use crate::peers::wire::{PeerResponse, unsupported};
+
+/// Reads in progress, of all gateway nodes. Most of them wait for an event.
+const READS_MAX: usize = 32_768;
+
+pub(crate) struct EventRequests {
+    /// Weak, because the backend owns the partitions, which own this value.
+    backend: OnceLock<Weak<dyn Backend>>,
+    reads: Arc<Semaphore>,
+}
+
+impl EventRequests {
+    pub(crate) fn new() -> EventRequests {
+        EventRequests { backend: OnceLock::new(), reads: Arc::new(Semaphore::new(READS_MAX)) }
+    }
+
+    pub(crate) fn set_backend(&self, backend: &Arc<dyn Backend>) {
+        assert!(self.backend.set(Arc::downgrade(backend)).is_ok(), "the backend is set once");
+    }
+
+    pub(crate) fn handle(&self, responder: Responder, request: EventRequest) {
+        let respond = move |reply| {
+            // A full outbox would end the connection, which also carries responses to writes.
+            let reply = if responder.is_congested() { Reply::Overloaded } else { reply };
+            responder.respond(PeerResponse::reply(responder.number, reply, LogIndex(0), Time(0)));
+        };
+        let Ok(permit) = Arc::clone(&self.reads).try_acquire_owned() else {
+            return respond(Reply::Overloaded);
+        };
+        // A node that is not ready may lack tenants and recent events.
+        let backend = self.backend.get().and_then(Weak::upgrade);
+        let Some(backend) = backend.filter(|backend| backend.health().ready) else {
+            return respond(Reply::Retry("this node is not ready"));
+        };
+        tokio::spawn(async move {
+            respond(execute(&*backend, request).await);
+            drop(permit);
+        });
+    }
+}
+
+async fn execute(backend: &dyn Backend, request: EventRequest) -> Reply {
+    let kind = request.kind();
+    let EventRequest { tenant, read, bytes, .. } = request;
+    let wait = Duration::from_millis(read.wait_ms.into());
+    let response = match kind {
+        EventRequestKind::Page => {
+            backend.events(tenant, EventsQuery::of(read, bytes as usize)).await.map(done)
+        }
+        EventRequestKind::FindPosition => {
+            backend.find_position(tenant, read.after, wait).await.map(done)
+        }
+        EventRequestKind::Changed => {
+            backend.changed(tenant, read.after, wait).await.map(done).ok_or_else(stopping)
+        }
+        EventRequestKind::Unspecified => Ok(unsupported()),
+    };
+    response.unwrap_or_else(Reply::Refused)
+}
+
+/// Returns the reply to a successful request of a gateway node.
+pub(crate) fn done(response: impl Message) -> Reply {
+    Reply::Done { response: response.encode_to_vec(), repeated: false }
+}

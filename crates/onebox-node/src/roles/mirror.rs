@@ -1,0 +1,294 @@
+//! Runs a SQL mirror: finds the cluster, steps [`onebox_replica::mirror`], and logs the lag.
+//!
+//! The caller provides the database. The process may end at any moment.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use onebox_client::home_partition;
+use onebox_replica::Bootstrap;
+pub use onebox_replica::TimelineId;
+use onebox_replica::archive::follower::Primary;
+use onebox_replica::mirror::{Cluster, Mirror, Progress, Source, Stop};
+pub use onebox_replica::mirror::{Commit, Database, Header, Owner, Position, Row, Target, Tenants};
+use onebox_replica::peer::{SnapshotChunk, SnapshotRequest};
+use onebox_replica::timeline::{EndedTimelines, FENCED};
+use onebox_service::{Service, Time};
+pub use onebox_store::LogIndex;
+use onebox_store::NodeId;
+use onebox_store::log::LogEntry;
+
+use crate::access::client_ids::timeline_of;
+use crate::directory::directory_lock::DirectoryLock;
+use crate::directory::folder::Folder;
+use crate::directory::identity;
+use crate::directory::keyring::Keyring;
+use crate::machine::clocks::Clocks;
+use crate::partition::partitions::PARTITIONS_MAX;
+use crate::roles::second_site::primary::Leaders;
+use crate::startup::cluster;
+use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
+use crate::tools::admin;
+use crate::tools::admin::ClusterStatus;
+use crate::{Settings, StartError};
+
+/// The pause of a mirror that is current. The writes of this time share a transaction.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause after a failure of the database, or of all partitions.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval between two log lines with the lag.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Mirrors the cluster that has a node at one of the addresses. The local replicas are in the
+/// directory of the setting `data`.
+///
+/// # Errors
+/// The directory cannot be used, this build cannot apply an entry, or another mirror took over.
+pub fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    addresses: &[String],
+    database: &mut dyn Database,
+) -> Result<Infallible, StartError> {
+    Folder::open(&settings.data)?;
+    let _lock = DirectoryLock::acquire_mirror(&settings.data)?;
+    identity::check_schema(&settings.data, service.schema())?;
+    let keyring = Keyring::open(service.schema(), settings)?;
+    let (clocks, mut log) = (Clocks::start(), Log::new());
+    let mut mirror = Mirror::new(Arc::clone(service));
+    let mut followed: Option<(TimelineId, Leaders)> = None;
+    loop {
+        // A restored cluster may have taken the place of the followed one.
+        let is_lost = mirror.lags().all(|lag| lag.error.is_some());
+        if is_lost {
+            let status = |address| admin::status(service.schema(), settings, address, 0);
+            let statuses = addresses.iter().map(|address| (address, status(address)));
+            let known = followed.as_ref().map(|(timeline, _)| *timeline);
+            let found = choose_timeline(statuses, known, &mirror.ended_timelines()?);
+            log.failure("the cluster".to_owned(), found.as_ref().err().map(String::as_str));
+            if let Ok((timeline, partitions)) = found
+                && known != Some(timeline)
+            {
+                tracing::info!(%timeline, partitions, "mirroring a cluster");
+                mirror.follow(&local_cluster(settings, &keyring, timeline, partitions)?)?;
+                let leaders = Leaders::new(
+                    service.schema(),
+                    "mirror",
+                    settings,
+                    timeline,
+                    addresses.to_vec(),
+                );
+                followed = Some((timeline, leaders?));
+            }
+        }
+        let Some((_, leaders)) = &mut followed else {
+            thread::sleep(RETRY_INTERVAL);
+            continue;
+        };
+        let stepped = mirror.step(clocks.read().wall, (leaders, database), &mut |progress| {
+            log.progress(progress);
+        });
+        let has_more = stepped.map_err(|stop| match stop {
+            Stop::Fault(fault) => StartError::Fault(fault),
+            Stop::Replaced => StartError::Other(
+                "another mirror has taken over the database; run one mirror for each".to_owned(),
+            ),
+        })?;
+        log.report(&mirror, clocks.read().wall);
+        if !has_more {
+            let has_failed = is_lost || mirror.database_error().is_some();
+            thread::sleep(if has_failed { RETRY_INTERVAL } else { POLL_INTERVAL });
+        }
+    }
+}
+
+/// Returns the timeline to follow and its number of partitions. `statuses` has the response from
+/// each address. The followed timeline stays while it has a leader without a fence.
+fn choose_timeline<'a>(
+    statuses: impl Iterator<Item = (&'a String, Result<ClusterStatus, String>)>,
+    followed: Option<TimelineId>,
+    ended: &EndedTimelines,
+) -> Result<(TimelineId, u32), String> {
+    let (mut usable, mut errors) = (BTreeMap::new(), Vec::new());
+    for (address, status) in statuses {
+        let checked = |status| {
+            usable_timeline(&status, ended).map_err(|reason| format!("{address} {reason}"))
+        };
+        match status.and_then(checked) {
+            Ok(found) if Some(found.0) == followed => return Ok(found),
+            Ok(found) => usable.extend([found]),
+            Err(error) => errors.push(error),
+        }
+    }
+    if usable.len() > 1 {
+        return Err("--at has nodes of several running clusters; remove the old nodes".to_owned());
+    }
+    usable.pop_first().ok_or_else(|| errors.join("; "))
+}
+
+fn usable_timeline(
+    status: &ClusterStatus,
+    ended: &EndedTimelines,
+) -> Result<(TimelineId, u32), &'static str> {
+    let name = cluster::parse_name(&status.cluster);
+    let name = name.filter(|_| (1..=PARTITIONS_MAX).contains(&status.partitions));
+    let timeline = timeline_of(name.ok_or("belongs to no cluster")?);
+    // A learner starts no election, so it may still report a lost leader.
+    let connected = status.known.iter().filter(|it| it.is_connected).map(|it| it.node);
+    if ended.has_timeline(timeline) {
+        Err("belongs to a timeline that has ended; remove it from --at")
+    } else if status.health.contains(FENCED) {
+        Err("is fenced; mirror the promoted site")
+    } else if connected.chain([status.node]).all(|node| Some(node) != status.leader) {
+        Err("has no leader")
+    } else {
+        Ok((timeline, status.partitions))
+    }
+}
+
+fn local_cluster(
+    settings: &Settings,
+    keyring: &Keyring,
+    timeline: TimelineId,
+    partitions: u32,
+) -> Result<Cluster, StartError> {
+    let folder = |partition: u32| settings.data.join(format!("partition-{partition}"));
+    for unused in (partitions..PARTITIONS_MAX).map(folder).filter(|folder| folder.exists()) {
+        let removed = fs::remove_dir_all(&unused);
+        removed.map_err(|error| format!("cannot remove {}: {error}", unused.display()))?;
+    }
+    let disk = |partition| Folder::of_partition(&folder(partition), keyring, partition);
+    let seed = u64::from_le_bytes(identity::entropy()?);
+    Ok(Cluster {
+        timeline,
+        default_partition: home_partition("default", partitions),
+        disks: (0..partitions).map(disk).collect::<Result<_, _>>()?,
+        config: replica_config(settings, NodeId(0), Bootstrap::Join, seed, partitions)?,
+    })
+}
+
+impl Source for Leaders {
+    fn committed(&mut self, partition: u32) -> Result<LogIndex, String> {
+        Primary::committed(self, partition)
+    }
+
+    fn entries(&mut self, partition: u32, from: LogIndex) -> Result<Vec<LogEntry>, String> {
+        Primary::entries(self, partition, from)
+    }
+
+    fn rows(&mut self, partition: u32, request: SnapshotRequest) -> Result<SnapshotChunk, String> {
+        self.snapshot_chunk(partition, request)
+    }
+}
+
+/// Limits the log lines of a mirror.
+struct Log {
+    /// The last logged failure of each side that is failing.
+    failures: BTreeMap<String, String>,
+    progress_at: Instant,
+    /// `None` until the first commit.
+    reported_at: Option<Instant>,
+}
+
+impl Log {
+    fn new() -> Log {
+        Log { failures: BTreeMap::new(), progress_at: Instant::now(), reported_at: None }
+    }
+
+    /// Logs a new failure, or the end of a failure.
+    fn failure(&mut self, side: String, error: Option<&str>) {
+        match (self.failures.remove(&side), error) {
+            (None, None) => {}
+            (Some(_), None) => tracing::info!("{side} works again"),
+            (last, Some(error)) => {
+                if last.as_deref() != Some(error) {
+                    tracing::warn!(error, "cannot use {side}; retrying");
+                }
+                self.failures.insert(side, error.to_owned());
+            }
+        }
+    }
+
+    fn progress(&mut self, progress: Progress) {
+        let is_due = self.progress_at.elapsed() >= PROGRESS_INTERVAL;
+        match progress {
+            Progress::Replacing(tenants) => {
+                tracing::info!(tenants, "replacing the rows of tenants")
+            }
+            Progress::Fetched(partition, rows, total) if is_due || rows == total => {
+                tracing::info!(partition, rows, total, "fetching a snapshot");
+            }
+            Progress::Written(rows) if is_due => tracing::info!(rows, "writing rows"),
+            Progress::Fetched(..) | Progress::Written(_) => return,
+        }
+        self.progress_at = Instant::now();
+    }
+
+    fn report(&mut self, mirror: &Mirror, now: Time) {
+        self.failure("the database".to_owned(), mirror.database_error());
+        let (mut lag_ms, mut entries_behind) = (0, 0);
+        for (partition, lag) in mirror.lags().enumerate() {
+            self.failure(format!("partition {partition}"), lag.error.as_deref());
+        }
+        if mirror.lags().any(|lag| lag.error.is_none()) {
+            self.failures.remove("the cluster");
+        }
+        for lag in mirror.lags() {
+            let Some((entry, complete_until)) = lag.written else { return };
+            lag_ms = lag_ms.max(now.0.saturating_sub(complete_until.0) / 1_000);
+            entries_behind += lag.newest.0.saturating_sub(entry.0);
+        }
+        if self.reported_at.is_none_or(|last| last.elapsed() >= REPORT_INTERVAL) {
+            self.reported_at = Some(Instant::now());
+            tracing::info!(lag_ms, entries_behind, "lag of the mirror");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onebox_replica::timeline::EndedTimeline;
+
+    use super::*;
+    use crate::tools::admin::KnownNode;
+
+    const ENDED: u32 = 9;
+
+    /// Returns the status of node 1, which is connected to node 2 and not to node 3.
+    fn status(timeline: u32, leader: Option<u64>) -> ClusterStatus {
+        let known = |node| KnownNode { node, address: String::new(), is_connected: node == 2 };
+        ClusterStatus {
+            cluster: format!("{timeline:08x}{:024x}", 0),
+            node: 1,
+            leader,
+            known: vec![known(2), known(3)],
+            partitions: 1,
+            ..ClusterStatus::default()
+        }
+    }
+
+    #[track_caller]
+    fn check(followed: Option<u32>, statuses: &[&ClusterStatus], expected: Option<u32>) {
+        let (address, id, last) = (String::new(), TimelineId(ENDED), LogIndex(1));
+        let ended = EndedTimelines::from_iter([EndedTimeline { id, last }]);
+        let statuses = statuses.iter().map(|it| (&address, Ok((*it).clone())));
+        let found = choose_timeline(statuses, followed.map(TimelineId), &ended);
+        assert_eq!(found.ok().map(|(timeline, _)| timeline.0), expected);
+    }
+
+    #[test]
+    fn a_mirror_chooses_a_timeline_with_a_leader_and_without_a_fence() {
+        let (old, new) = (status(1, Some(1)), status(2, Some(2)));
+        let fenced = ClusterStatus { health: FENCED.to_owned(), ..old.clone() };
+        for unusable in [status(1, None), status(1, Some(3)), fenced, status(ENDED, Some(1))] {
+            check(None, &[&unusable, &new, &new], Some(2));
+            check(Some(1), &[&unusable, &new], Some(2));
+            check(Some(2), &[&unusable, &status(2, None)], None);
+        }
+        check(Some(2), &[&old, &new], Some(2));
+        check(None, &[&old, &new], None);
+    }
+}

@@ -1,0 +1,350 @@
+//! Runs a second site, which follows a cluster and serves reads, and promotes it to a cluster.
+//!
+//! [`onebox_replica::archive::follower`] and [`onebox_replica::archive::promotion`] make the
+//! decisions. Invariant: the file `following` keeps nodes out of the directory until a promotion is
+//! complete.
+
+mod backend;
+pub(crate) mod primary;
+
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use onebox_gateway::{Page, Pending, Tls};
+use onebox_replica::archive::Descriptor;
+use onebox_replica::archive::follower::{Follower, convert_to_replica};
+pub use onebox_replica::archive::promotion::DataLoss;
+use onebox_replica::archive::promotion::{Takeover, take_over};
+use onebox_replica::restore::RestoredPartition;
+use onebox_replica::{
+    Bootstrap, EndedTimeline, Input, Replica, ReplicaConfig, StopReason, TimelineId,
+};
+use onebox_service::{Fault, Service};
+use onebox_store::log::LogOptions;
+use onebox_store::{Disk, LogIndex};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{oneshot, watch};
+
+use self::backend::{Published, SiteBackend};
+use self::primary::Leaders;
+use crate::directory::directory_lock::{DirectoryLock, FOLLOWING};
+use crate::directory::folder::Folder;
+use crate::directory::identity;
+use crate::directory::keyring::Keyring;
+use crate::machine::clocks::Clocks;
+use crate::partition::partitions;
+use crate::routing::clients::{ClientPort, listen};
+use crate::startup::cluster;
+use crate::startup::node::{client_access, network_runtime};
+use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
+use crate::tools::archive::{self, ClusterArchive, Progress};
+use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
+use crate::tools::offline_replica::OfflineReplica;
+use crate::{Exit, Settings, StartError};
+
+/// The longest interval between two reads of the archive, in milliseconds.
+const ARCHIVE_POLL_MS_MAX: u64 = 1_000;
+
+/// The cluster to follow.
+#[derive(Debug, Clone)]
+pub struct Source {
+    /// The URL of its archive.
+    pub archive: String,
+    /// Its timeline. `None` selects the one of the last start, or the only one.
+    pub timeline: Option<TimelineId>,
+    /// Peer addresses of its nodes. May be empty.
+    pub primary: Vec<String>,
+}
+
+/// The content of the file `following`.
+#[derive(Default, Serialize, Deserialize)]
+struct Site {
+    archive: String,
+    primary: Vec<String>,
+    timeline: u32,
+    partitions: u32,
+    /// The last entry of each partition, once a promotion cannot be abandoned anymore.
+    promoted_after: Vec<u64>,
+    /// The report of that promotion.
+    report: String,
+}
+
+/// Follows a cluster and serves reads until `stop` completes.
+///
+/// # Errors
+/// The second site could not start.
+pub fn follow(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    source: Source,
+    pages: Vec<Page>,
+    stop: Pending<()>,
+) -> Result<Exit, StartError> {
+    settings.check()?;
+    let (gateway, authentication) = client_access(settings)?;
+    let (tls, runtime) = (Tls::read(&gateway)?, network_runtime(settings)?);
+    Folder::open(&settings.data)?;
+    let lock = DirectoryLock::acquire_second_site(&settings.data, "following")?;
+    let site = Site::select(service, &settings.data, source)?;
+    let mut followers = site.open(service, settings)?;
+    let first = |follower| Published::of(follower, None).map(watch::channel);
+    let (senders, receivers): (Vec<_>, Vec<_>) =
+        followers.iter_mut().map(first).collect::<Result<_, _>>()?;
+    let timeline = TimelineId(site.timeline);
+    let backend = SiteBackend::new(service, settings, timeline, receivers, authentication, pages);
+    let leaders = Leaders::new(service.schema(), "second site", settings, timeline, site.primary)?;
+    let (ended, end) = oneshot::channel();
+    let own_settings = settings.clone();
+    // The thread ends with the process. Its entries are durable, so a stop does not wait for it.
+    std::thread::spawn(move || {
+        let _lock = lock;
+        let _ = ended.send(keep_following(followers, leaders, &senders, &own_settings));
+    });
+    let exit = runtime.block_on(async {
+        let (listener, address) = listen(settings.listen).await?;
+        let (close, serving) =
+            ClientPort::Own(listener).serve_backend(Arc::new(backend), gateway, tls)?;
+        tracing::info!(%address, %timeline, "serving {} as a second site", service.schema().name);
+        let exit = tokio::select! {
+            () = stop => Exit::Stopped,
+            end = end => match end {
+                Ok(Ok(())) => Exit::Stopped,
+                Ok(Err(fault)) => Exit::Failed(StopReason::Fault(fault)),
+                Err(_) => Exit::Panicked { thread: "follower" },
+            },
+        };
+        drop(close);
+        let drain_timeout = Duration::from_millis(settings.gateway.drain_ms_max);
+        let _ = tokio::time::timeout(drain_timeout, serving).await;
+        Ok(exit)
+    });
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    exit
+}
+
+/// Steps all partitions in turn, until the backend is dropped.
+fn keep_following(
+    mut followers: Vec<Follower>,
+    mut leaders: Leaders,
+    senders: &[watch::Sender<Published>],
+    settings: &Settings,
+) -> Result<(), Fault> {
+    let clocks = Clocks::start();
+    let mut due = vec![Instant::now(); followers.len()];
+    while !senders[0].is_closed() {
+        let partition = (0..due.len()).min_by_key(|at| due[*at]).expect("there is a partition");
+        std::thread::sleep(due[partition].saturating_duration_since(Instant::now()));
+        let (follower, sender) = (&mut followers[partition], &senders[partition]);
+        let has_more = follower.step(clocks.read().wall, &mut leaders)?;
+        let published = Published::of(follower, Some(&sender.borrow()))?;
+        let source = published.source();
+        if sender.send_replace(published).source() != source {
+            tracing::info!(partition, "{source}");
+        }
+        let pause_ms = match follower.lag().primary_error {
+            _ if has_more => 0,
+            None if !follower.lag().is_disk_low => settings.heartbeat_ms,
+            None | Some(_) => settings.archive_interval_ms.clamp(1, ARCHIVE_POLL_MS_MAX),
+        };
+        due[partition] = Instant::now() + Duration::from_millis(pause_ms);
+    }
+    Ok(())
+}
+
+/// Turns the directory of a stopped second site into that of a cluster with one node. Addresses in
+/// `primary` replace those of the last start. Returns a report for the operator.
+///
+/// # Errors
+/// Writes may be lost and `loss` forbids it, or the directory cannot be used. The call can be
+/// repeated.
+pub fn promote(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    primary: Vec<String>,
+    (loss, inconsistency): (DataLoss, Inconsistency),
+) -> Result<String, StartError> {
+    let (data, shown) = (&settings.data, settings.data.display());
+    let _lock = DirectoryLock::acquire_second_site(data, "promoting")?;
+    let site = Site::read(data)?;
+    let mut site = site.ok_or_else(|| format!("{shown} is empty; run `serve --follow` first"))?;
+    let id = TimelineId(site.timeline);
+    if site.promoted_after.is_empty() {
+        let primary = if primary.is_empty() { site.primary.clone() } else { primary };
+        let mut leaders = Leaders::new(service.schema(), "second site", settings, id, primary)?;
+        let mut followers = site.open(service, settings)?;
+        let Takeover { is_ready, is_complete, report } =
+            take_over(&mut followers, &mut leaders, loss)?;
+        if !is_ready {
+            return Err(StartError::Other(format!(
+                "cannot promote {shown} without a possible loss of acknowledged writes\n{report}\
+                 If the primary was unreachable, repeat the command later. To accept the loss, \
+                 add --allow-data-loss"
+            )));
+        }
+        let inconsistency = if is_complete { Inconsistency::Allowed } else { inconsistency };
+        let losses = site.close(service, settings, followers, inconsistency)?;
+        site.report = report + &losses;
+        site.write(data)?;
+    }
+    let keyring = Keyring::open(service.schema(), settings)?;
+    let mut ties = Vec::new();
+    for (partition, last) in (0..).zip(&site.promoted_after) {
+        site.install_cut(data, partition)?;
+        let (disk, config) = site.partition(settings, &keyring, partition)?;
+        let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
+        convert_to_replica(&disk, options)?;
+        let opened = Replica::open(&disk, Arc::clone(service), config)?;
+        let mut replica = OfflineReplica::start(opened, disk)?;
+        let ended = EndedTimeline { id, last: LogIndex(*last) };
+        replica.execute(|token| Input::BeginTimeline(token, ended))?;
+        ties.push(replica.ties()?);
+        replica.finish()?;
+    }
+    site.report += &CutPlan::uncut(vec![cluster_of(&**service, ties.len())]).check(&ties)?;
+    cluster::create_restored(data, identity::node_id(data)?)?;
+    identity::set_initialized(data)?;
+    let removed = fs::remove_file(data.join(FOLLOWING)).and_then(|()| File::open(data)?.sync_all());
+    removed.map_err(|error| format!("cannot complete {shown}: {error}"))?;
+    Ok(format!("{}The node needs the setting archive = {:?}\n", site.report, site.archive))
+}
+
+impl Site {
+    /// Records the source of a start. The first start selects the timeline.
+    fn select(service: &Arc<dyn Service>, data: &Path, source: Source) -> Result<Site, String> {
+        let (Source { archive, timeline, primary }, shown) = (source, data.display());
+        archive::open_store(&archive)?;
+        let site = match Site::read(data)? {
+            Some(site) => site,
+            None => {
+                let found = ClusterArchive::open(service.schema(), &archive, timeline)?;
+                let partitions = found.partitions.len() as u32;
+                Site { timeline: found.timeline.0, partitions, ..Site::default() }
+            }
+        };
+        if !site.promoted_after.is_empty() {
+            return Err(format!("the promotion of {shown} was interrupted; run `promote` again"));
+        }
+        let followed = TimelineId(site.timeline);
+        if timeline.is_some_and(|timeline| timeline != followed) {
+            return Err(format!("{shown} follows timeline {followed}; use an empty --data"));
+        }
+        let site = Site { archive, primary, ..site };
+        site.write(data).map(|()| site)
+    }
+
+    fn read(data: &Path) -> Result<Option<Site>, String> {
+        let path = data.join(FOLLOWING);
+        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map_err(|error| format!("cannot read {}: {error}", path.display())),
+        }
+    }
+
+    fn write(&self, data: &Path) -> Result<(), String> {
+        let text = serde_json::to_string(self).expect("strings and numbers can be encoded");
+        identity::write_durably(data, FOLLOWING, &text)
+            .map_err(|error| format!("cannot write to {}: {error}", data.display()))
+    }
+
+    fn open(
+        &self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+    ) -> Result<Vec<Follower>, StartError> {
+        identity::check_schema(&settings.data, service.schema())?;
+        partitions::read_or_set_count(&settings.data, self.partitions, None)?;
+        let (store, name) = (archive::open_store(&self.archive)?, service.schema().service);
+        let keyring = Keyring::open(service.schema(), settings)?;
+        let mut logged_at = Instant::now();
+        let open = |partition| {
+            let descriptor =
+                Descriptor::new(name, TimelineId(self.timeline), partition, self.partitions);
+            let archive = archive::config(settings, &store, descriptor);
+            let (disk, config) = self.partition(settings, &keyring, partition)?;
+            let progress = &mut |progress| {
+                if let Progress::Rows(rows, total) = progress
+                    && logged_at.elapsed() >= PROGRESS_INTERVAL
+                {
+                    logged_at = Instant::now();
+                    tracing::info!(partition, rows, total, "reading archived rows");
+                }
+            };
+            Ok(Follower::open(archive, disk, service, &config, progress)?)
+        };
+        (0..self.partitions).map(open).collect()
+    }
+
+    /// Selects the last entry of each partition. A partition that must give up entries is copied to
+    /// another folder, so that an interrupted promotion still has all of them. Describes the losses.
+    fn close(
+        &mut self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        followers: Vec<Follower>,
+        inconsistency: Inconsistency,
+    ) -> Result<String, StartError> {
+        let needs_cut = inconsistency == Inconsistency::Avoided && followers.len() > 1;
+        let mut copies =
+            Vec::from_iter(followers.iter().filter(|_| needs_cut).map(Follower::survivor));
+        let clusters = vec![cluster_of(&**service, followers.len())];
+        let plan = CutPlan::find(clusters, inconsistency, &mut copies, &mut |_, _, _| {})?;
+        let (keyring, mut copies) =
+            (Keyring::open(service.schema(), settings)?, copies.into_iter());
+        for (partition, follower) in (0..).zip(followers) {
+            let folder = cut_folder(&settings.data, partition);
+            remove_folder(&folder)?;
+            let last = plan.last(partition as usize).filter(|it| *it < follower.position().index);
+            let last = match copies.next().zip(last) {
+                Some((mut copy, last)) => {
+                    let node = identity::node_id(&settings.data)?;
+                    let options = LogOptions { segment_bytes: settings.segment_bytes, node };
+                    let disk = Folder::of_partition(&folder, &keyring, partition)?;
+                    copy.give_up_after(last);
+                    copy.copy_to(RestoredPartition::new(disk, options), &mut |_, _| {})?
+                }
+                None => follower.close()?,
+            };
+            self.promoted_after.push(last.0);
+        }
+        Ok(plan.losses())
+    }
+
+    /// Replaces the folder of a partition by its copy, if [`Site::close`] has made one.
+    fn install_cut(&self, data: &Path, partition: u32) -> Result<(), String> {
+        let (cut, folder) =
+            (cut_folder(data, partition), partitions::folder_of(data, partition, self.partitions));
+        if !cut.exists() {
+            return Ok(());
+        }
+        remove_folder(&folder)?;
+        let renamed = fs::rename(&cut, &folder).and_then(|()| File::open(data)?.sync_all());
+        renamed.map_err(|error| format!("cannot rename {}: {error}", cut.display()))
+    }
+
+    fn partition(
+        &self,
+        settings: &Settings,
+        keyring: &Keyring,
+        partition: u32,
+    ) -> Result<(Arc<dyn Disk>, ReplicaConfig), StartError> {
+        let (node, count) = (identity::node_id(&settings.data)?, self.partitions);
+        let folder = partitions::folder_of(&settings.data, partition, count);
+        let disk = Folder::of_partition(&folder, keyring, partition)?;
+        let seed = u64::from_le_bytes(identity::entropy()?);
+        Ok((disk, replica_config(settings, node, Bootstrap::Single, seed, count)?))
+    }
+}
+
+fn cut_folder(data: &Path, partition: u32) -> PathBuf {
+    data.join(format!("cut-{partition}"))
+}
+
+fn remove_folder(folder: &Path) -> Result<(), String> {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(|error| format!("cannot remove {}: {error}", folder.display())),
+    }
+}

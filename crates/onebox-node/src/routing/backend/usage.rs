@@ -1,0 +1,84 @@
+//! Sends the admin commands about tenants to the leaders of their partitions.
+
+use std::sync::Arc;
+
+use onebox_replica::{Input, Token};
+use onebox_service::attempt::Reply;
+use onebox_service::usage::{Quota, QuotaChange, REPORTED_TENANTS_MAX, UsageQuery, UsageReport};
+use onebox_service::{Code, Refusal};
+use prost::Message;
+use tokio::time::Instant;
+
+use super::{STATUS_RETRY_INTERVAL, redirects};
+use crate::partition::handle::{PartitionHandle, refusal_of};
+use crate::partition::partitions::Partitions;
+use crate::peers::wire::RequestBody;
+
+/// See [`onebox_gateway::Backend::usage`].
+pub(super) async fn report(
+    partitions: Arc<Partitions>,
+    after: Option<String>,
+    until: Instant,
+) -> Result<UsageReport, Refusal> {
+    let mut tenants = Vec::new();
+    for handle in partitions.all() {
+        let has_default_tenant = partitions.home_of("default").partition == handle.partition;
+        let query = UsageQuery { after: after.clone(), has_default_tenant };
+        let input = |token| Input::Usage(token, query.clone());
+        let mut report: UsageReport =
+            send(handle, input, RequestBody::Usage(query.clone()), until).await?;
+        report.tenants.iter_mut().for_each(|tenant| tenant.partition = handle.partition);
+        tenants.append(&mut report.tenants);
+    }
+    tenants.sort_by(|a, b| a.name.cmp(&b.name));
+    if after.is_none() {
+        tenants.sort_by(|a, b| b.busy_share.total_cmp(&a.busy_share));
+    }
+    tenants.truncate(REPORTED_TENANTS_MAX);
+    Ok(UsageReport { tenants })
+}
+
+/// See [`onebox_gateway::Backend::change_quota`].
+pub(super) async fn change_quota(
+    partitions: Arc<Partitions>,
+    change: QuotaChange,
+    until: Instant,
+) -> Result<Quota, Refusal> {
+    let input = |token| Input::ChangeQuota(token, Box::new(change.clone()));
+    let body = || RequestBody::ChangeQuota(change.clone());
+    let Some(tenant) = &change.tenant else {
+        let mut quota = Quota::default();
+        for handle in partitions.all() {
+            quota = send(handle, input, body(), until).await?;
+        }
+        return Ok(quota);
+    };
+    let send =
+        |handle: Arc<PartitionHandle>, _| async move { send(&handle, input, body(), until).await };
+    redirects::follow(&partitions, tenant, until - Instant::now(), send).await
+}
+
+/// Repeats a command until a leader executes or refuses it.
+pub(crate) async fn send<R: Message + Default>(
+    handle: &PartitionHandle,
+    input: impl Fn(Token) -> Input,
+    body: RequestBody,
+    until: Instant,
+) -> Result<R, Refusal> {
+    while Instant::now() < until {
+        match tokio::time::timeout_at(until, handle.command_leader(&input, body.clone())).await {
+            Ok(Ok(Reply::Done { response, .. })) => {
+                let response = R::decode(&response[..]);
+                return response
+                    .map_err(|error| Refusal::platform(Code::Internal, error.to_string()));
+            }
+            Ok(Ok(reply @ (Reply::Refused(_) | Reply::Overloaded))) => {
+                return Err(refusal_of(reply));
+            }
+            Ok(_) | Err(_) => tokio::time::sleep(STATUS_RETRY_INTERVAL).await,
+        }
+    }
+    let message =
+        format!("no leader of partition {} responded in time; a retry is safe", handle.partition);
+    Err(Refusal::platform(Code::DeadlineExceeded, message))
+}

@@ -1,0 +1,75 @@
+//! Sends a batch of writes from a stream to the partitions of their tenants.
+//!
+//! Invariant: each function starts its calls before it returns a future, so that consecutive
+//! batches reach a partition in order.
+
+use std::sync::Arc;
+
+use onebox_gateway::{BatchAnswer, Call, Pending};
+use onebox_service::attempt::Command;
+
+use super::redirects::Redirects;
+use crate::partition::handle::PartitionHandle;
+use crate::partition::partitions::Partitions;
+use crate::telemetry::traces::RunningCalls;
+
+/// See [`onebox_gateway::Backend::write_batch`].
+pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+    if partitions.first().partitions == 1 {
+        return send_to(partitions.first(), calls);
+    }
+    let (answers, partitions) = (distribute(partitions, calls.clone()), Arc::clone(partitions));
+    let mut redirects = Redirects::within(calls.first().map(|it| it.deadline).unwrap_or_default());
+    Box::pin(async move {
+        let mut answers = answers.await;
+        let mut open: Vec<_> = answers.iter_mut().zip(calls).collect();
+        loop {
+            open.retain_mut(|(answer, call)| {
+                redirects.next(&partitions, &call.tenant, &mut answer.outcome).is_some()
+            });
+            if open.is_empty() {
+                return answers;
+            }
+            redirects.wait().await;
+            let deadline = redirects.time_left();
+            let calls = open.iter().map(|(_, call)| Call { deadline, ..call.clone() }).collect();
+            let repeated = distribute(&partitions, calls).await;
+            open.iter_mut().zip(repeated).for_each(|((refused, _), answer)| **refused = answer);
+        }
+    })
+}
+
+/// Sends one batch to each partition. Returns the answers in the order of the calls.
+fn distribute(partitions: &Partitions, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+    let mut batches = vec![Vec::new(); partitions.first().partitions as usize];
+    let mut order = Vec::with_capacity(calls.len());
+    for call in calls {
+        let partition = partitions.of_tenant(&call.tenant).partition as usize;
+        order.push(partition);
+        batches[partition].push(call);
+    }
+    let pending: Vec<_> =
+        partitions.all().zip(batches).map(|(handle, calls)| send_to(handle, calls)).collect();
+    Box::pin(async move {
+        let mut answers = Vec::new();
+        for batch in pending {
+            answers.push(batch.await.into_iter());
+        }
+        order.into_iter().filter_map(|partition| answers[partition].next()).collect()
+    })
+}
+
+fn send_to(handle: &Arc<PartitionHandle>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
+    let Some(first) = calls.first() else { return Box::pin(std::future::ready(Vec::new())) };
+    let (mut running, timeout) = (RunningCalls::begin(handle, &calls), first.deadline);
+    let commands = calls.into_iter().map(|Call { tenant, method, body, key, caller, .. }| {
+        Command::Call { tenant, method, body, key, caller }
+    });
+    let (receiver, handle) = (handle.call_batch(commands, timeout), Arc::clone(handle));
+    Box::pin(async move {
+        let completed = receiver.await.expect("the client completes every call");
+        running.finish(&completed);
+        let owners = running.calls().map(|(owner, _)| owner);
+        handle.answer_batch(owners, completed)
+    })
+}

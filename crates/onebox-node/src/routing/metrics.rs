@@ -1,0 +1,164 @@
+//! The metrics of a node: its partitions, its disk and its part in the cluster. The gateway adds
+//! them to `/metrics`.
+
+use std::fmt;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use onebox_replica::Status;
+use onebox_replica::census::Stuck;
+use onebox_service::Format;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::registry::Unit;
+
+use crate::partition::handle::PartitionHandle;
+use crate::partition::partitions::{Partitions, folder_of};
+use crate::peers::lock;
+
+/// A value of a partition, with its name and its description.
+type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);
+
+const STATUS_GAUGES: [StatusGauge; 9] = [
+    ("leader", "1 if this node leads the partition, otherwise 0", |status| {
+        u64::from(status.is_leader)
+    }),
+    ("term", "Raft term of the partition", |status| status.term.0),
+    ("log_committed_entry", "Index of the last log entry known to be committed", |status| {
+        status.committed.0
+    }),
+    ("log_applied_entry", "Index of the last log entry applied on this node", |status| {
+        status.applied.0
+    }),
+    ("replication_lag_entries", "Committed log entries that this node has not applied", |status| {
+        status.committed.0.saturating_sub(status.applied.0)
+    }),
+    ("queue_requests", "Requests that wait for execution", |status| status.queued as u64),
+    ("writes_refused", "1 if writes are refused because the disk is nearly full", |status| {
+        u64::from(status.disk_low)
+    }),
+    ("format_active", "Active format of the partition", |status| u64::from(status.format.0)),
+    ("format_max", "Newest format that this build supports", |_| u64::from(Format::NEWEST.0)),
+];
+
+/// These are reported only with an archive.
+const ARCHIVE_GAUGES: [StatusGauge; 3] = [
+    ("archive_lag_entries", "Committed log entries that this leader has not archived", |status| {
+        let archive = status.archive.filter(|_| status.is_leader);
+        archive.map_or(0, |archive| status.committed.0.saturating_sub(archive.end.index.0))
+    }),
+    ("archive_checkpoint_entry", "Last log entry in the newest archived checkpoint", |status| {
+        status.archive.unwrap_or_default().checkpoint.0
+    }),
+    ("archive_failures", "Failed attempts to use the archive since the last success", |status| {
+        u64::from(status.archive.unwrap_or_default().failures)
+    }),
+];
+
+/// A result of the census of a partition, with its name and its description.
+type CensusGauge = (&'static str, &'static str, fn(&Stuck) -> u64);
+
+const CENSUS_GAUGES: [CensusGauge; 5] = [
+    ("messages_waiting", "Messages in all outboxes", |it| it.waiting_messages),
+    ("outboxes_stuck", "Outboxes whose last delivery failed", |it| it.outboxes.count),
+    ("followers_stuck", "Tenants that cannot follow a service, per service", |it| it.sources.count),
+    ("webhooks_stuck", "Webhooks with an error or parked events", |it| it.webhooks.count),
+    ("timers_stuck", "Timers that fail, or wait for an operator", |it| it.timers.count),
+];
+
+/// The folders and files of a partition whose sizes are reported.
+const DISK_PARTS: [&str; 3] = ["log", "history", "checkpoint.redb"];
+
+/// Reads the metrics at each request of `/metrics`.
+pub(crate) struct NodeMetrics {
+    pub(crate) partitions: Arc<Partitions>,
+    pub(crate) data: PathBuf,
+}
+
+impl fmt::Debug for NodeMetrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeMetrics").field("data", &self.data).finish_non_exhaustive()
+    }
+}
+
+fn label(handle: &PartitionHandle) -> [(&'static str, String); 1] {
+    [("partition", handle.partition.to_string())]
+}
+
+impl Collector for NodeMetrics {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
+        let handles: Vec<_> = self.partitions.all().collect();
+        let statuses: Vec<_> = handles
+            .iter()
+            .filter_map(|handle| Some((label(handle), handle.status()?.replica)))
+            .collect();
+        let has_archive = statuses.iter().any(|(_, status)| status.archive.is_some());
+        let archive_gauges = ARCHIVE_GAUGES.into_iter().filter(|_| has_archive);
+        for (name, about, value) in STATUS_GAUGES.into_iter().chain(archive_gauges) {
+            let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
+            for (labels, status) in &statuses {
+                metric.encode_family(labels)?.encode_gauge(&value(status))?;
+            }
+        }
+        for (name, about, value) in CENSUS_GAUGES {
+            let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
+            for handle in &handles {
+                metric.encode_family(&label(handle))?.encode_gauge(&value(&lock(&handle.stuck)))?;
+            }
+        }
+        let about = "1 if timers, messages and webhooks wait for `resume`, otherwise 0";
+        let mut metric = encoder.encode_descriptor("paused", about, None, MetricType::Gauge)?;
+        for handle in &handles {
+            let is_paused = handle.status().is_some_and(|status| status.is_paused);
+            metric.encode_family(&label(handle))?.encode_gauge(&u64::from(is_paused))?;
+        }
+        let about = "Changes of the partition's leader that this node has seen";
+        let mut metric =
+            encoder.encode_descriptor("leader_changes", about, None, MetricType::Counter)?;
+        for handle in &handles {
+            let changes = ConstCounter::new(handle.leader_changes());
+            changes.encode(metric.encode_family(&label(handle))?)?;
+        }
+        let about = "Time to write and sync a frame of the log";
+        let seconds = Some(&Unit::Seconds);
+        let mut metric = encoder.encode_descriptor(
+            "log_sync_duration",
+            about,
+            seconds,
+            MetricType::Histogram,
+        )?;
+        for handle in &handles {
+            handle.sync_duration.encode(metric.encode_family(&label(handle))?)?;
+        }
+        let about = "Size of the data on the disk";
+        let mut metric =
+            encoder.encode_descriptor("disk", about, Some(&Unit::Bytes), MetricType::Gauge)?;
+        for handle in &handles {
+            let folder = folder_of(&self.data, handle.partition, handle.partitions);
+            for part in DISK_PARTS {
+                let [partition] = label(handle);
+                let labels = [partition, ("part", part.to_owned())];
+                metric.encode_family(&labels)?.encode_gauge(&size_of(&folder.join(part)))?;
+            }
+        }
+        if let Ok(disk) = rustix::fs::statvfs(&self.data) {
+            let (about, free) = ("Free space on the disk", disk.f_bavail * disk.f_frsize);
+            encoder
+                .encode_descriptor("disk_free", about, Some(&Unit::Bytes), MetricType::Gauge)?
+                .encode_gauge(&free)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the size of a file, or of all files in a folder. Files can disappear meanwhile.
+fn size_of(path: &Path) -> u64 {
+    let size = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.len());
+    match fs::read_dir(path) {
+        Ok(files) => files.filter_map(|file| Some(size(&file.ok()?.path()))).sum(),
+        Err(_) => size(path),
+    }
+}

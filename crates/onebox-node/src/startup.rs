@@ -1,0 +1,6 @@
+//! Starts and stops a node with data, and creates or joins its cluster.
+
+pub(crate) mod awaiting_cluster;
+pub(crate) mod cluster;
+pub(crate) mod node;
+pub(crate) mod opening;

@@ -1,0 +1,370 @@
+//! Opens the partitions of a data directory before their threads start.
+//!
+//! If a checkpoint is corrupt, a node of a cluster moves the file aside and rebuilds the checkpoint
+//! from its log and history, or fetches a snapshot from another node.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use onebox_replica::archive::{ArchiveConfig, Descriptor, Progress, fetch_missing_state};
+use onebox_replica::replica::Opened;
+use onebox_replica::{Bootstrap, Input, PeerId, Replica, ReplicaConfig, Status, StopReason};
+use onebox_service::{Fault, FaultKind, Format, Service};
+use onebox_store::Disk;
+use onebox_store::names::NodeId;
+use onebox_store::objects::ObjectStore;
+use tokio::sync::mpsc;
+
+use crate::access::client_ids::ClientIds;
+use crate::directory::folder::Folder;
+use crate::directory::identity;
+use crate::directory::keyring::Keyring;
+use crate::machine::clocks::Clocks;
+use crate::partition::handle::PartitionHandle;
+use crate::partition::partitions::{check_count, folder_of, span_of};
+use crate::partition::queries::Readers;
+use crate::partition::slow_request_file::SlowRequestFile;
+use crate::partition::threads::{self, PartitionParts, PartitionReport, Reports};
+use crate::partition::turn_scheduler::TurnScheduler;
+use crate::settings::{DurabilitySetting, Settings};
+use crate::startup::node::{ClusterEndpoint, Exit, StartError};
+
+/// The shortest election timeout, in heartbeat intervals. Each replica draws a random timeout
+/// between this value and twice this value.
+pub(crate) const ELECTION_TICKS: usize = 5;
+
+/// The interval between two log messages about the progress of a start.
+pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Opens the partitions of a node.
+pub(crate) struct PartitionOpener<'a> {
+    pub(crate) settings: &'a Settings,
+    pub(crate) service: &'a Arc<dyn Service>,
+    pub(crate) node: NodeId,
+    pub(crate) keyring: Keyring,
+    pub(crate) endpoint: Option<&'a ClusterEndpoint>,
+    /// The store of the archive.
+    pub(crate) store: Option<Arc<dyn ObjectStore>>,
+}
+
+/// An opened partition whose threads have not started.
+pub(crate) struct OpenPartition {
+    pub(crate) data: PathBuf,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) handle: Arc<PartitionHandle>,
+    pub(crate) scheduler: Arc<TurnScheduler>,
+    opened: Opened,
+}
+
+impl PartitionOpener<'_> {
+    /// Opens all partitions. Creates them at the first start.
+    pub(crate) fn open_all(
+        &self,
+        clocks: Clocks,
+        client_ids: ClientIds,
+    ) -> Result<Vec<OpenPartition>, StartError> {
+        let count = self.endpoint.and_then(|endpoint| endpoint.cluster.partitions);
+        let partitions = check_count(self.settings, count)?;
+        let is_initialized = identity::is_initialized(&self.settings.data)?;
+        let open = |partition| {
+            let _span = span_of(partition, partitions).entered();
+            let data = folder_of(&self.settings.data, partition, partitions);
+            // The file `reset` exists during the installation of a snapshot. The log may be missing
+            // at that time.
+            if is_initialized && !has_segments(&data) && !data.join("reset").exists() {
+                return Err(StartError::Other(self.missing_log(&data)));
+            }
+            let opened = self.open(data, (partition, partitions), clocks, client_ids);
+            opened.map_err(|error| {
+                if partitions == 1 {
+                    error
+                } else {
+                    StartError::Other(format!("partition {partition}: {error}"))
+                }
+            })
+        };
+        let opened = (0..partitions).map(open).collect::<Result<_, _>>()?;
+        if !is_initialized {
+            identity::set_initialized(&self.settings.data)?;
+        }
+        Ok(opened)
+    }
+
+    /// Returns the error message for a node that has lost its log. Starting with an empty log could
+    /// lose committed entries:
+    ///
+    /// 1. A voter acknowledges an entry and loses its log.
+    /// 2. It restarts without the log and votes for a candidate that lacks the entry.
+    /// 3. The new leader does not have the entry, although a majority had acknowledged it.
+    fn missing_log(&self, data: &Path) -> String {
+        let solution = match self.endpoint {
+            Some(_) => {
+                "this node must not vote: start it with an empty --data, and it joins the cluster \
+                 as a new node"
+            }
+            None => "put it back, or start with an empty --data",
+        };
+        format!("the log {} is missing; {solution}", data.join("log").display())
+    }
+
+    fn open(
+        &self,
+        data: PathBuf,
+        (partition, partitions): (u32, u32),
+        clocks: Clocks,
+        client_ids: ClientIds,
+    ) -> Result<OpenPartition, StartError> {
+        let disk = Folder::of_partition(&data, &self.keyring, partition)?;
+        let joined = self.endpoint.is_some_and(|endpoint| endpoint.cluster.joined);
+        let seed = u64::from_le_bytes(identity::entropy()?);
+        let bootstrap = if joined { Bootstrap::Join } else { Bootstrap::Single };
+        let config = replica_config(self.settings, self.node, bootstrap, seed, partitions)?;
+        let service = self.service.schema().service;
+        let descriptor = Descriptor::new(service, client_ids.timeline, partition, partitions);
+        let archive = self
+            .store
+            .as_ref()
+            .map(|store| crate::tools::archive::config(self.settings, store, descriptor));
+        let open = || open(&disk, self.service, config.clone(), archive.as_ref());
+        let mut opened =
+            if self.endpoint.is_some() { open_or_rebuild(&data, &disk, open)? } else { open()? };
+        let scheduler = Arc::new(TurnScheduler::default());
+        if matches!(self.settings.durability, DurabilitySetting::Memory) {
+            tracing::info!("durability is memory: four or more voters acknowledge before the sync");
+        }
+        scheduler.set_durability(self.settings.durability.into());
+        let handle = PartitionHandle::new(
+            Arc::clone(self.service),
+            PeerId::of(self.node),
+            (partition, partitions),
+            Arc::clone(&scheduler),
+            clocks,
+            client_ids,
+        );
+
+        opened.replica.set_observer(handle.measurements.observer(clocks));
+        handle.set_published(opened.replica.view().position().index);
+        let clock = clocks.read();
+        handle.set_log_time_estimate(opened.replica.log_time(clock), clock.uptime);
+        if self.settings.start_paused {
+            opened.replica.start_paused();
+        }
+        Ok(OpenPartition { data, disk, handle, scheduler, opened })
+    }
+}
+
+impl OpenPartition {
+    /// Starts the threads of the partition. They report to `events`.
+    pub(crate) fn start(
+        self,
+        settings: &Settings,
+        service: &Arc<dyn Service>,
+        clocks: Clocks,
+        events: &mpsc::UnboundedSender<(u32, PartitionReport)>,
+    ) {
+        let OpenPartition { data, disk, handle, scheduler, opened } = self;
+        let (sender, partition) = (events.clone(), handle.partition);
+        let events: Reports = Arc::new(move |event| {
+            // The receiver is gone once the node has stopped.
+            let _ = sender.send((partition, event));
+        });
+        let threads = settings.query_threads / handle.partitions as usize;
+        let budget = settings.limits().query_budget;
+        let on_fault = {
+            let handle = Arc::clone(&handle);
+            move |fault| handle.report_fault(fault)
+        };
+        let (readers, reader_pool) =
+            Readers::start(threads, &handle, service, budget, on_fault, &events);
+        let slow_request_file = Arc::new(SlowRequestFile::open(&data, clocks));
+        for request in slow_request_file.refused() {
+            // This cannot fail, because the replica has not started. Its first turn takes the
+            // inputs.
+            let _ = scheduler.submit_internal(Input::SlowRequest(request));
+        }
+        let tick = Duration::from_millis(settings.heartbeat_ms);
+        threads::start(PartitionParts {
+            disk,
+            opened,
+            scheduler,
+            handle,
+            readers,
+            reader_pool,
+            slow_request_file,
+            clocks,
+            events,
+            tick,
+        });
+    }
+}
+
+/// Returns the configuration of a partition's replica. All partitions of a node share its cache
+/// equally.
+pub(crate) fn replica_config(
+    settings: &Settings,
+    node: NodeId,
+    bootstrap: Bootstrap,
+    seed: u64,
+    partitions: u32,
+) -> Result<ReplicaConfig, String> {
+    Ok(ReplicaConfig {
+        limits: settings.limits(),
+        node,
+        seed,
+        segment_bytes: settings.segment_bytes,
+        cache_bytes: settings.cache_bytes / partitions as usize,
+        flush_bytes_target: settings.flush_bytes,
+        election_ticks: ELECTION_TICKS,
+        bootstrap,
+        ack_policy: settings.ack_policy.try_into()?,
+        durability: settings.durability.into(),
+        format_max: Format::NEWEST,
+    })
+}
+
+/// Opens a replica and logs the result.
+fn open(
+    disk: &Arc<dyn Disk>,
+    service: &Arc<dyn Service>,
+    config: ReplicaConfig,
+    archive: Option<&ArchiveConfig>,
+) -> Result<Opened, Fault> {
+    if let Some(archive) = archive {
+        fetch_state(archive, disk, service, &config);
+    }
+    let mut opened = Replica::open(disk, Arc::clone(service), config)?;
+    if let Some(archive) = archive {
+        opened.replica.set_archive(archive.clone());
+    }
+    if let Some(torn) = &opened.torn_write {
+        tracing::info!(
+            file = torn.file,
+            offset = torn.offset,
+            "truncated a torn write at the end of the log; it was never synced"
+        );
+    }
+    let Status { applied: checkpoint, last: log, .. } = opened.replica.status();
+    tracing::info!(
+        checkpoint = checkpoint.0,
+        log = log.0,
+        to_apply = log.0 - checkpoint.0,
+        "opened the partition; applying the log entries after the checkpoint"
+    );
+    Ok(opened)
+}
+
+/// Fetches a missing state from the archive, and logs the progress.
+fn fetch_state(
+    archive: &ArchiveConfig,
+    disk: &Arc<dyn Disk>,
+    service: &Arc<dyn Service>,
+    config: &ReplicaConfig,
+) {
+    let mut logged_at = Instant::now();
+    let fetched = fetch_missing_state(archive, disk, service, config, &mut |progress| {
+        if logged_at.elapsed() >= PROGRESS_INTERVAL {
+            logged_at = Instant::now();
+            match progress {
+                Progress::Rows(rows, total) => tracing::info!(rows, total, "reading archived rows"),
+                Progress::Entries(at) => tracing::info!(entry = at.index.0, "applying the archive"),
+            }
+        }
+    });
+    match fetched {
+        Ok(Some(at)) => tracing::info!(entry = at.index.0, "fetched the state from the archive"),
+        Ok(None) => {}
+        Err(fault) => tracing::warn!(%fault, "starting without a state from the archive"),
+    }
+}
+
+/// Moves the checkpoint aside and requests a restart if the node stopped because the checkpoint is
+/// damaged and can be rebuilt. Otherwise returns `exit` unchanged.
+pub(crate) fn recover_checkpoint(
+    exit: Exit,
+    data: &Path,
+    disk: &dyn Disk,
+) -> Result<Exit, StartError> {
+    match exit {
+        Exit::Failed(StopReason::Fault(fault))
+            if is_damaged_checkpoint(&fault) && can_rebuild_checkpoint(data) =>
+        {
+            move_checkpoint_aside(disk, &fault)?;
+            Ok(Exit::Restart)
+        }
+        exit => Ok(exit),
+    }
+}
+
+fn has_segments(data: &Path) -> bool {
+    std::fs::read_dir(data.join("log")).is_ok_and(|mut entries| {
+        entries.any(|entry| {
+            entry.is_ok_and(|entry| entry.file_name().to_string_lossy().ends_with(".seg"))
+        })
+    })
+}
+
+/// Returns true if the log exists, and no checkpoint was moved aside in the last
+/// [`REBUILD_INTERVAL_SECONDS`]. A second corruption in a short time points to a defective disk.
+fn can_rebuild_checkpoint(data: &Path) -> bool {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
+    // The last change of the file's metadata was the rename, so `ctime` is the time of the rename.
+    let is_rebuild_allowed = std::fs::metadata(data.join(CORRUPT_CHECKPOINT))
+        .map_or(true, |file| now - file.ctime() > REBUILD_INTERVAL_SECONDS);
+    has_segments(data) && is_rebuild_allowed
+}
+
+/// Returns true if the checkpoint is corrupt, or a part of it cannot be read. The operating system
+/// has already repeated the read, so another attempt would fail, too.
+fn is_damaged_checkpoint(fault: &Fault) -> bool {
+    let is_unreadable = fault.kind == FaultKind::Io && fault.operation == "read";
+    (fault.kind == FaultKind::Corruption || is_unreadable) && fault.file.ends_with(CHECKPOINT)
+}
+
+const CHECKPOINT: &str = "checkpoint.redb";
+/// The last corrupt checkpoint, kept for analysis.
+const CORRUPT_CHECKPOINT: &str = "checkpoint.corrupt";
+/// The shortest time between two rebuilds of the checkpoint.
+const REBUILD_INTERVAL_SECONDS: i64 = 30;
+
+/// Opens a replica. If its checkpoint is corrupt, opens it without the checkpoint.
+fn open_or_rebuild(
+    data: &Path,
+    disk: &Arc<dyn Disk>,
+    open: impl Fn() -> Result<Opened, Fault>,
+) -> Result<Opened, StartError> {
+    match open() {
+        Err(fault) if is_damaged_checkpoint(&fault) && can_rebuild_checkpoint(data) => {
+            move_checkpoint_aside(&**disk, &fault)?;
+            Ok(open()?)
+        }
+        opened => Ok(opened?),
+    }
+}
+
+fn move_checkpoint_aside(disk: &dyn Disk, fault: &Fault) -> Result<(), StartError> {
+    tracing::error!(
+        %fault,
+        "the checkpoint is corrupt: rebuilding it; the corrupt file is kept as \
+         {CORRUPT_CHECKPOINT}; check this machine's disk"
+    );
+    disk.rename(CHECKPOINT, CORRUPT_CHECKPOINT)?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_checkpoint_is_rebuilt_like_a_corrupt_one() {
+        let is_damaged = |kind, operation, file: &str| {
+            is_damaged_checkpoint(&Fault::new(kind, operation, file, "at offset 4096"))
+        };
+        assert!(is_damaged(FaultKind::Corruption, "open", CHECKPOINT));
+        assert!(is_damaged(FaultKind::Io, "read", CHECKPOINT));
+        assert!(!is_damaged(FaultKind::Io, "write", CHECKPOINT));
+        assert!(!is_damaged(FaultKind::Io, "read", "log/0000000000000001.seg"));
+    }
+}

@@ -1,0 +1,6 @@
+//! The background tasks of a node. Each performs the decisions of a pure state machine.
+
+pub(crate) mod census;
+pub(crate) mod compiler;
+pub(crate) mod dispatcher_host;
+pub(crate) mod mover;

@@ -1,0 +1,34 @@
+//! Repeats the [census](onebox_replica::census) of a partition, for its metrics and the console.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use onebox_replica::census::Census;
+use onebox_service::Fault;
+
+use crate::partition::handle::PartitionHandle;
+use crate::peers::lock;
+
+/// The pause after each step. A large partition has many steps, so its census takes longer.
+const STEP_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Default)]
+pub(crate) struct CensusTaker {
+    census: Census,
+    stepped_at: Option<Instant>,
+}
+
+impl CensusTaker {
+    /// Takes a step if one is due. Passes a complete result to the handle.
+    pub(crate) fn step(&mut self, handle: &PartitionHandle) -> Result<(), Fault> {
+        if self.stepped_at.is_some_and(|at| at.elapsed() < STEP_INTERVAL) {
+            return Ok(());
+        }
+        let Some(view) = handle.published_view() else { return Ok(()) };
+        if let Some(stuck) = self.census.step(&view)? {
+            *lock(&handle.stuck) = Arc::new(stuck);
+        }
+        self.stepped_at = Some(Instant::now());
+        Ok(())
+    }
+}

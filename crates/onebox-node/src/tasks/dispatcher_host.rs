@@ -1,0 +1,109 @@
+//! Runs the [`Dispatcher`] of a partition, and performs its actions.
+//!
+//! The dispatcher has a thread of its own, because it reads rows from the disk. The actions run on
+//! the network threads.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use onebox_gateway::{Backend, EventsQuery, SharedPort};
+use onebox_replica::dispatcher::{Action, Completion, Dispatcher, DispatcherConfig, TaskId};
+use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
+use tokio::runtime::Handle;
+
+use crate::outgoing_http::OutgoingHttp;
+use crate::partition::handle::PartitionHandle;
+use crate::tasks::census::CensusTaker;
+
+/// The interval between two searches for new work. Polling costs a write nothing, unlike a wake-up.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The deadline of a command.
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
+/// The shortest time between two warnings about failed actions.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The services and webhooks that the dispatchers of a node can reach.
+pub(crate) struct Destinations {
+    pub(crate) own: Arc<dyn Backend>,
+    /// The other services of this process.
+    pub(crate) port: Option<Arc<SharedPort>>,
+    pub(crate) http: OutgoingHttp,
+}
+
+/// Dispatches until the node stops.
+pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, runtime: &Handle) {
+    let is_home = onebox_client::home_partition("default", handle.partitions) == handle.partition;
+    let mut dispatcher = Dispatcher::new(&**handle.service(), DispatcherConfig::default(), is_home);
+    // The dispatcher limits the number of actions in progress, and with it this queue.
+    let (sender, completions) = crossbeam_channel::unbounded::<(TaskId, Completion)>();
+    let mut census = CensusTaker::default();
+    let mut warned_at: Option<Instant> = None;
+    let mut may_warn = || {
+        let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+        warned_at = if is_due { Some(Instant::now()) } else { warned_at };
+        is_due
+    };
+    while !handle.is_stopping() {
+        let first = completions.recv_timeout(POLL_INTERVAL).ok();
+        for (id, completion) in first.into_iter().chain(completions.try_iter()) {
+            if let Completion::Failed(error) | Completion::Rejected(error) = &completion
+                && !handle.is_stopping()
+                && may_warn()
+            {
+                tracing::warn!(
+                    kind = ?id.kind,
+                    name = id.name,
+                    tenant = id.tenant.0,
+                    error,
+                    "a delivery failed; see the commands `subscription list` and `messages`"
+                );
+            }
+            dispatcher.complete(handle.uptime(), id, completion);
+        }
+        if let Err(fault) = census.step(handle) {
+            return handle.report_fault(fault);
+        }
+        let Some(view) = handle.view_for_deliveries() else { continue };
+        let polled = dispatcher.poll(handle.uptime(), &view, &mut |id, action| {
+            let (destinations, sender) = (Arc::clone(destinations), sender.clone());
+            // The receiver is gone once the node has stopped.
+            runtime
+                .spawn(async move { drop(sender.send((id, destinations.perform(action).await))) });
+        });
+        if let Err(fault) = polled {
+            return handle.report_fault(fault);
+        }
+    }
+}
+
+impl Destinations {
+    async fn perform(&self, action: Action) -> Completion {
+        let result = match action {
+            Action::Post { url, secret, event } => {
+                return self.http.post(&url, &secret, event).await;
+            }
+            Action::Execute(to, command) => match (self.local(&to.service), command) {
+                (Some(local), command) => local.deliver(to.tenant, command, COMMAND_TIME_MAX).await,
+                (None, DeliveryCommand { operation: Some(Operation::Receive(batch)), .. }) => {
+                    self.http.send_messages(&to, &batch).await
+                }
+                (None, _) => unreachable!("other services receive only messages"),
+            }
+            .map(Completion::Executed),
+            Action::Read(from, read) => match self.local(&from.service) {
+                Some(local) => local.events(from.tenant, EventsQuery::of(read, BATCH_BYTES)).await,
+                None => self.http.read_events(&from, &read).await,
+            }
+            .map(Completion::Read),
+        };
+        result.unwrap_or_else(Completion::from)
+    }
+
+    /// Returns a service of this process.
+    fn local(&self, service: &str) -> Option<Arc<dyn Backend>> {
+        if service == self.own.service().schema().name {
+            return Some(Arc::clone(&self.own));
+        }
+        self.port.as_ref()?.backend(service)
+    }
+}

@@ -1,0 +1,3 @@
+//! Measures requests for the operators of a node.
+
+pub(crate) mod traces;

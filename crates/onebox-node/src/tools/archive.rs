@@ -1,0 +1,185 @@
+//! Opens the object store behind a URL, and selects a timeline and a moment in its archive.
+//!
+//! [`onebox_replica::archive`] contains the logic of the archive.
+
+#[cfg(feature = "cloud")]
+mod cloud_store;
+pub mod compaction;
+mod folder_store;
+pub mod replay;
+mod restore;
+
+use std::path::Path;
+use std::sync::Arc;
+
+pub use onebox_replica::TimelineId;
+use onebox_replica::archive::{self, Archive, ArchiveConfig, Descriptor};
+pub use onebox_replica::archive::{Progress, Verified};
+use onebox_service::{Fault, FaultKind, Schema, Time, Timestamp};
+use onebox_store::LogIndex;
+use onebox_store::objects::ObjectStore;
+
+pub use self::restore::{ArchiveRestore, RestoreOptions, restore, verify};
+use crate::access::client_ids::{ClientIds, Position};
+use crate::settings::Settings;
+
+/// The uncompressed size of an object. A read of one old event downloads one object.
+pub(crate) const CHUNK_BYTES: usize = 4 << 20;
+
+/// Returns true if an argument names an archive, and not a file.
+pub fn is_url(text: &str) -> bool {
+    text.contains("://")
+}
+
+/// Opens a store without sending a request.
+pub(crate) fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
+    match url.split_once("://") {
+        Some(("file", path)) if path.starts_with('/') => {
+            Ok(Arc::new(folder_store::FolderStore::new(Path::new(path))))
+        }
+        #[cfg(feature = "cloud")]
+        Some(("s3" | "gs" | "az", _)) => match cloud_store::CloudStore::open(url) {
+            Ok(store) => Ok(Arc::new(store)),
+            Err(error) => Err(format!("cannot open the archive {url}: {error}")),
+        },
+        #[cfg(not(feature = "cloud"))]
+        Some(("s3" | "gs" | "az", _)) => Err(format!(
+            "cannot open the archive {url}: this binary supports only file:// URLs; add the feature \
+             to Cargo.toml: onebox = {{ ..., features = [\"cloud\"] }}"
+        )),
+        _ => Err(format!(
+            "the archive {url:?} is invalid; use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
+             az://CONTAINER/PREFIX or file:///ABSOLUTE/PATH"
+        )),
+    }
+}
+
+fn store_fault(operation: &'static str, name: &str, error: impl ToString) -> Fault {
+    Fault::new(FaultKind::Archive, operation, name, error.to_string())
+}
+
+/// Returns the configuration of a partition's archiver.
+pub(crate) fn config(
+    settings: &Settings,
+    store: &Arc<dyn ObjectStore>,
+    descriptor: Descriptor,
+) -> ArchiveConfig {
+    ArchiveConfig {
+        store: Arc::clone(store),
+        descriptor,
+        interval_ticks: (settings.archive_interval_ms / settings.heartbeat_ms).max(1),
+        chunk_bytes: CHUNK_BYTES,
+        checkpoint_bytes: settings.archive_checkpoint_bytes,
+        history_bytes: settings.history_bytes,
+        samples: settings.archive_samples,
+    }
+}
+
+/// A moment in the life of a cluster, as an operator names it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Target {
+    /// The end of the archive.
+    End,
+    /// A log time.
+    Time(Time),
+    /// The entry of a position token or an event id, with its timeline and partition.
+    Entry(TimelineId, u32, LogIndex),
+}
+
+impl Target {
+    /// Parses a time, a position token or the id of an event.
+    ///
+    /// # Errors
+    /// The text is none of these.
+    pub fn parse(text: &str) -> Result<Target, String> {
+        let position = ClientIds::read(text).or_else(|| Some(ClientIds::read_event(text)?.0));
+        if let Some(Position { timeline, partition, index }) = position {
+            return Ok(Target::Entry(timeline, partition, index));
+        }
+        text.parse().ok().and_then(Timestamp::to_log_time).map(Target::Time).ok_or_else(|| {
+            "expected a time like 2026-11-27T18:30:00Z, the header Onebox-Position of a response, or \
+             the id of an event"
+                .to_owned()
+        })
+    }
+
+    /// Returns the timeline that the target names.
+    pub fn timeline(self) -> Option<TimelineId> {
+        match self {
+            Target::Entry(timeline, ..) => Some(timeline),
+            Target::End | Target::Time(_) => None,
+        }
+    }
+}
+
+/// The archives of all partitions of one cluster.
+#[derive(Debug, Clone)]
+pub struct ClusterArchive {
+    /// The timeline of the cluster.
+    pub timeline: TimelineId,
+    /// The archive of each partition.
+    pub partitions: Vec<Archive>,
+}
+
+impl ClusterArchive {
+    /// Opens a timeline. `None` selects the only one.
+    ///
+    /// # Errors
+    /// The store failed, or the timeline is missing, incomplete or ambiguous.
+    pub fn open(
+        schema: &Schema,
+        url: &str,
+        timeline: Option<TimelineId>,
+    ) -> Result<ClusterArchive, String> {
+        let store = open_store(url)?;
+        let all = descriptors(schema, &store, url)?;
+        let is_selected = |found: &&Descriptor| timeline.is_none_or(|id| id.0 == found.timeline);
+        if let [selected] = all.iter().filter(is_selected).collect::<Vec<_>>()[..] {
+            return ClusterArchive::of(&store, selected);
+        }
+        let names: Vec<_> =
+            all.iter().map(|found| TimelineId(found.timeline).to_string()).collect();
+        Err(format!(
+            "the archive {url} has these timelines: {}; select one with --timeline (`{} archive \
+             list` describes them)",
+            names.join(", "),
+            schema.name
+        ))
+    }
+
+    /// Opens each timeline of a service.
+    ///
+    /// # Errors
+    /// The store failed, or has no archive of the service.
+    pub fn open_all(schema: &Schema, url: &str) -> Result<Vec<Result<Self, String>>, String> {
+        let store = open_store(url)?;
+        let all = descriptors(schema, &store, url)?;
+        Ok(all.iter().map(|descriptor| ClusterArchive::of(&store, descriptor)).collect())
+    }
+
+    fn of(store: &Arc<dyn ObjectStore>, first: &Descriptor) -> Result<ClusterArchive, String> {
+        let timeline = TimelineId(first.timeline);
+        let open = |partition| {
+            let archive = Archive::open(store, timeline, partition);
+            archive.map_err(|fault| fault.to_string())?.ok_or_else(|| {
+                format!("partition {partition} of timeline {timeline} has not uploaded anything")
+            })
+        };
+        let partitions = (0..first.partitions).map(open).collect::<Result<_, _>>()?;
+        Ok(ClusterArchive { timeline, partitions })
+    }
+}
+
+/// Returns the descriptor of partition 0 for each timeline of a service.
+fn descriptors(
+    schema: &Schema,
+    store: &Arc<dyn ObjectStore>,
+    url: &str,
+) -> Result<Vec<Descriptor>, String> {
+    let mut all = archive::timelines(&**store, 0).map_err(|fault| fault.to_string())?;
+    all.retain(|descriptor| descriptor.service == schema.service);
+    if all.is_empty() {
+        return Err(format!("{url} has no archive of the service {}; check the URL", schema.name));
+    }
+    Ok(all)
+}

@@ -1,0 +1,25 @@
+//! Backups of a running cluster, and new clusters from them.
+//!
+//! ```text
+//! node ──rows, log──► fetch ──► backup file ──► restore ──► data directory of a new cluster
+//! ```
+//!
+//! `fetch` reads the rows and the log of each partition through one node, as an observer: writes
+//! continue, and the members of the cluster do not change. `restore` verifies the whole file before
+//! it writes anything.
+
+mod content;
+mod fetch;
+mod file;
+mod recover;
+mod restore;
+mod rows;
+mod session;
+
+pub use fetch::{Backup, BackupProgress, MissingEvents, PartitionProgress};
+pub use recover::{PartitionPlan, RecoveryPlan, RecoveryReason};
+pub(crate) use restore::NewData;
+pub use restore::{BackupSummary, FileRestore, PartitionSummary, RestoreProgress, restore, verify};
+pub use rows::copy_rows;
+
+pub use crate::tools::consistent_cut::{Inconsistency, RestoredService};

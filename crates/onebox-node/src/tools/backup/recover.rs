@@ -1,0 +1,361 @@
+//! Creates a new cluster from the surviving nodes after the permanent loss of a majority, or to set
+//! log time back.
+//!
+//! [`RecoveryPlan::new`] compares the survivors and changes nothing. The operator decides, then
+//! [`RecoveryPlan::run`] copies the most complete data to a new directory.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use onebox_replica::restore::RestoredPartition;
+use onebox_replica::survivor::{LogEnd, Survivor, have_quorum, most_complete};
+use onebox_replica::{EndedTimeline, Input, PeerId, timeline};
+use onebox_service::{Service, Time};
+use onebox_store::log::LogOptions;
+use onebox_store::names::NodeId;
+use onebox_store::{LogIndex, Term};
+
+use super::restore::NewData;
+use crate::access::client_ids::timeline_of;
+use crate::directory::directory_lock::DirectoryLock;
+use crate::directory::folder::Folder;
+use crate::directory::identity;
+use crate::directory::keyring::Keyring;
+use crate::partition::partitions;
+use crate::partition::partitions::folder_of;
+use crate::peers::PeerRegistry;
+use crate::settings::Settings;
+use crate::startup::cluster;
+use crate::tools::admin::{self, ClusterStatus};
+use crate::tools::archive::ClusterArchive;
+use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
+
+/// A stopped node whose data directory is on this machine.
+struct StoppedNode {
+    data: PathBuf,
+    node: NodeId,
+    cluster: NodeId,
+    partitions: Vec<Survivor>,
+    _lock: DirectoryLock,
+}
+
+/// The reason for a new cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RecoveryReason {
+    /// The survivors are a minority. Acknowledged writes may be lost.
+    MajorityLost,
+    /// Log time must return to this machine's clock. The survivors must be a majority, so that the
+    /// most complete log has all acknowledged writes.
+    LogTimeAhead,
+}
+
+/// What a recovery would do. It holds the locks of the data directories.
+pub struct RecoveryPlan {
+    reason: RecoveryReason,
+    stopped: Vec<StoppedNode>,
+    /// The most complete replica of each partition.
+    survivors: Vec<Survivor>,
+    cut: CutPlan,
+    /// The addresses of the running survivors, and their statuses when the plan was made.
+    running: Vec<(String, Vec<ClusterStatus>)>,
+    /// The partitions, in order.
+    pub partitions: Vec<PartitionPlan>,
+}
+
+/// What a recovery would do with a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartitionPlan {
+    /// The position of the stopped node in the list.
+    from: usize,
+    /// The data directory with the most complete log.
+    pub data: PathBuf,
+    /// The last entry of that log.
+    pub last: u64,
+    /// The last entry that is known to be committed. The entries after it are kept.
+    pub committed: u64,
+    /// A log time, in microseconds since 1970, up to which nothing is lost.
+    pub complete_until: u64,
+    /// The first entry that the survivor still has. Older events are lost.
+    pub events_from: u64,
+    /// The voters that are not among the survivors.
+    pub lost: Vec<u64>,
+    /// A second site has fenced the partition. The new cluster has no fence.
+    pub is_fenced: bool,
+}
+
+impl RecoveryPlan {
+    /// Compares the survivors: stopped nodes, by their data directories, and running ones, by their
+    /// peer addresses.
+    ///
+    /// # Errors
+    /// A survivor cannot be read, they belong to different clusters, the cluster does not need a
+    /// recovery, or a running node has the most complete log.
+    pub fn new(
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        stopped: &[PathBuf],
+        running: &[String],
+        (reason, inconsistency): (RecoveryReason, Inconsistency),
+    ) -> Result<RecoveryPlan, String> {
+        let keyring = Keyring::open(service.schema(), settings)?;
+        let mut stopped: Vec<StoppedNode> = stopped
+            .iter()
+            .map(|data| StoppedNode::open(data, settings, &keyring))
+            .collect::<Result<_, _>>()?;
+        let first = stopped.first().ok_or("a recovery needs the data directory of a survivor")?;
+        let running: Vec<(&String, Vec<ClusterStatus>)> = running
+            .iter()
+            .map(|at| Ok((at, admin::statuses(service.schema(), settings, &admin::address(at)?)?)))
+            .collect::<Result<_, String>>()?;
+        for (at, statuses) in &running {
+            require_no_leader(at, statuses, reason)?;
+        }
+        // The operator may have omitted nodes that still run.
+        for address in stopped.iter().flat_map(|node| PeerRegistry::stored_addresses(&node.data)) {
+            if let Ok(statuses) = admin::statuses(service.schema(), settings, &address) {
+                require_no_leader(&address, &statuses, reason)?;
+            }
+        }
+        let belongs = |cluster: &str, partitions: usize, name: &dyn std::fmt::Display| {
+            if cluster == first.cluster.to_string() && partitions == first.partitions.len() {
+                return Ok(());
+            }
+            Err(format!(
+                "{} belongs to cluster {}, but {name} belongs to cluster {cluster}",
+                first.data.display(),
+                first.cluster
+            ))
+        };
+        for node in &stopped {
+            belongs(&node.cluster.to_string(), node.partitions.len(), &node.data.display())?;
+        }
+        for (at, statuses) in &running {
+            belongs(&statuses[0].cluster, statuses.len(), at)?;
+        }
+        require_best_logs(&stopped, &running)?;
+        let mut partitions: Vec<PartitionPlan> = (0..first.partitions.len())
+            .map(|partition| plan_partition(partition, &stopped, &running, reason))
+            .collect::<Result<_, _>>()?;
+        let running = running.into_iter().map(|(at, statuses)| (at.clone(), statuses)).collect();
+        // The last partition first, so that the positions of the others stay valid.
+        let selected = partitions.iter().enumerate().rev();
+        let mut survivors =
+            Vec::from_iter(selected.map(|(number, it)| stopped[it.from].partitions.remove(number)));
+        survivors.reverse();
+        if survivors.len() > 1 && !settings.archive.is_empty() {
+            // The store may be lost, too. The report then warns if the cut needs it.
+            let timeline = Some(timeline_of(stopped[0].cluster));
+            let archive = ClusterArchive::open(service.schema(), &settings.archive, timeline);
+            let archives = archive.map(|archive| archive.partitions).unwrap_or_default();
+            survivors
+                .iter_mut()
+                .zip(archives)
+                .for_each(|(it, archive)| drop(it.use_archive(archive)));
+        }
+        let clusters = vec![cluster_of(&**service, survivors.len())];
+        let cut = CutPlan::find(clusters, inconsistency, &mut survivors, &mut |_, _, _| {})?;
+        let earliest = partitions.iter().map(|plan| plan.complete_until).min().unwrap_or(0);
+        for (number, plan) in (0..).zip(&mut partitions) {
+            if let Some(LogIndex(last)) = cut.last(number).filter(|last| last.0 < plan.last) {
+                (plan.committed, plan.complete_until) = (plan.committed.min(last), earliest);
+            }
+        }
+        Ok(RecoveryPlan { reason, stopped, survivors, cut, running, partitions })
+    }
+
+    /// Describes the writes that the survivors have, and that the recovery gives up because their
+    /// causes in other partitions are lost.
+    pub fn report(&self) -> String {
+        self.cut.report()
+    }
+
+    /// Creates the data directory of the new cluster. `progress` receives the number of copied rows
+    /// and the total of each partition. The data of the survivors stays as it is.
+    ///
+    /// # Errors
+    /// The directory is not empty or cannot be written, or the data of a survivor is corrupt.
+    pub fn run(
+        self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        data: &Path,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<(), String> {
+        let RecoveryPlan { reason, stopped, survivors, cut, running, partitions } = self;
+        let ended = timeline_of(stopped[0].cluster);
+        let new = NewData::create(service.schema(), data, settings, partitions.len() as u32)?;
+        let mut ties = Vec::new();
+        for (number, mut survivor) in (0..).zip(survivors) {
+            if let Some(last) = cut.last(ties.len()) {
+                survivor.give_up_after(last);
+            }
+            let restored = RestoredPartition::new(new.disk(number)?, new.log_options());
+            let last = survivor.copy_to(restored, progress).map_err(|fault| fault.to_string())?;
+            let mut replica =
+                new.begin_timeline(service, number, EndedTimeline { id: ended, last })?;
+            if reason == RecoveryReason::LogTimeAhead {
+                timeline::reset_time(|tenant| {
+                    replica.execute(|token| Input::ResetTime(token, tenant))
+                })?;
+            }
+            ties.push(replica.ties()?);
+            replica.finish()?;
+        }
+        cut.check(&ties)?;
+        if reason == RecoveryReason::LogTimeAhead {
+            for (at, before) in &running {
+                let now = admin::statuses(service.schema(), settings, &admin::address(at)?)?;
+                let log_end = |status: &ClusterStatus| (status.last_term, status.last);
+                if now.iter().map(log_end).ne(before.iter().map(log_end)) {
+                    return Err(format!(
+                        "the log of the node at {at} has changed, so the old cluster runs again; \
+                         keep a majority of the voters stopped, and repeat the command"
+                    ));
+                }
+            }
+        }
+        new.finish()
+    }
+}
+
+impl StoppedNode {
+    fn open(data: &Path, settings: &Settings, keyring: &Keyring) -> Result<StoppedNode, String> {
+        let shown = data.display();
+        if !identity::is_initialized(data)? {
+            return Err(format!("{shown} is not the data directory of a node"));
+        }
+        let lock = DirectoryLock::acquire(data, "recovering the cluster")?;
+        let node = identity::node_id(data)?;
+        let cluster = cluster::read(data)?.map_or(node, |cluster| cluster.creator);
+        let count = partitions::read_or_set_count(data, 0, None)?;
+        let options = LogOptions { segment_bytes: settings.segment_bytes, node };
+        let open = |partition| {
+            Folder::of_partition(&folder_of(data, partition, count), keyring, partition)
+                .and_then(|disk| Survivor::open(&disk, options))
+                .map_err(|fault| format!("cannot recover from {shown}: {fault}"))
+        };
+        let partitions = (0..count).map(open).collect::<Result<_, _>>()?;
+        Ok(StoppedNode { data: data.to_owned(), node, cluster, partitions, _lock: lock })
+    }
+}
+
+/// Fails if the node at an address knows a leader: the cluster can still commit writes then, and a
+/// recovery would create a second cluster beside it.
+fn require_no_leader(
+    address: &str,
+    statuses: &[ClusterStatus],
+    reason: RecoveryReason,
+) -> Result<(), String> {
+    if statuses.iter().all(|status| status.leader.is_none()) {
+        return Ok(());
+    }
+    if reason == RecoveryReason::LogTimeAhead {
+        return Err(format!(
+            "the node at {address} has a leader, so the cluster still accepts writes; stop a \
+             majority of the voters, and try again after a few seconds"
+        ));
+    }
+    Err(format!(
+        "the node at {address} has a leader, so the cluster works without a recovery; replace the \
+         lost nodes instead (if they were stopped only now, try again in a few seconds)"
+    ))
+}
+
+/// Fails if a running node has a more complete log than all stopped ones.
+fn require_best_logs(
+    stopped: &[StoppedNode],
+    running: &[(&String, Vec<ClusterStatus>)],
+) -> Result<(), String> {
+    let best_stopped = |partition: usize| {
+        stopped.iter().map(|node| node.partitions[partition].log_end()).max().unwrap_or_default()
+    };
+    let log_end =
+        |it: &ClusterStatus| LogEnd { term: Term(it.last_term), index: LogIndex(it.last) };
+    let running = running.iter().map(|(at, all)| (&at[..], all.iter().map(log_end).collect()));
+    let stopped = Vec::from_iter((0..stopped[0].partitions.len()).map(best_stopped));
+    advise(&stopped, &Vec::from_iter(running)).map_or(Ok(()), Err)
+}
+
+/// Names the running nodes that a recovery needs. Each node has a log end for each partition.
+fn advise(stopped: &[LogEnd], running: &[(&str, Vec<LogEnd>)]) -> Option<String> {
+    let best = |at: usize| running.iter().map(|(_, logs)| logs[at]).fold(stopped[at], LogEnd::max);
+    let partition = (0..stopped.len()).find(|at| best(*at) > stopped[*at])?;
+    let has_all = |logs: &[LogEnd]| (0..stopped.len()).all(|at| logs[at] == best(at));
+    if let Some((at, _)) = running.iter().find(|(_, logs)| has_all(logs)) {
+        return Some(format!(
+            "the running node at {at} has the most complete log of partition {partition}; start this \
+             node again, stop that one, and run the command on its machine"
+        ));
+    }
+    let is_needed = |logs: &[LogEnd]| logs.iter().zip(stopped).any(|(log, own)| log > own);
+    let needed = running.iter().filter(|(_, logs)| is_needed(logs)).map(|(at, _)| *at);
+    Some(format!(
+        "no single node has the most complete logs of all partitions; stop the nodes at {}, copy \
+         their data directories to this machine, and name each of them with another --data",
+        Vec::from_iter(needed).join(" and ")
+    ))
+}
+
+fn plan_partition(
+    partition: usize,
+    stopped: &[StoppedNode],
+    running: &[(&String, Vec<ClusterStatus>)],
+    reason: RecoveryReason,
+) -> Result<PartitionPlan, String> {
+    let logs = Vec::from_iter(stopped.iter().map(|node| node.partitions[partition].log_end()));
+    let from = most_complete(&logs).expect("there is a survivor");
+    let node = &stopped[from];
+    let survivor = &node.partitions[partition];
+    let members = survivor.members();
+    // A node that cannot vote in some partition counts as lost in all partitions, because they are
+    // recovered together.
+    let clean = stopped.iter().filter(|node| !node.partitions.iter().any(Survivor::is_unclean));
+    let voting = running.iter().filter(|(_, statuses)| !statuses.iter().any(|it| it.is_rejoining));
+    let mut survivors: Vec<PeerId> = clean.map(|node| PeerId::of(node.node)).collect();
+    survivors.extend(voting.map(|(_, statuses)| PeerId(statuses[partition].node)));
+    let is_majority = have_quorum(members, &survivors);
+    if reason == RecoveryReason::LogTimeAhead && !is_majority {
+        return Err(format!(
+            "the named nodes are not a majority of the voters of partition {partition}, and may \
+             lack acknowledged writes; name more nodes with --survivor or --data (nodes that must \
+             rejoin after an unclean stop do not count, see docs/durability.md)"
+        ));
+    }
+    if reason == RecoveryReason::MajorityLost && is_majority {
+        return Err(
+            "a majority of the voters survives, so nothing is lost: start these nodes with their \
+             usual command lines, then replace the others"
+                .to_owned(),
+        );
+    }
+    let Time(complete_until) = survivor.time();
+    Ok(PartitionPlan {
+        from,
+        data: node.data.clone(),
+        last: survivor.log_end().index.0,
+        committed: survivor.committed().0,
+        complete_until,
+        events_from: survivor.first_entry().0,
+        is_fenced: survivor.is_fenced(),
+        lost: members
+            .voters
+            .iter()
+            .copied()
+            .filter(|voter| !survivors.contains(&PeerId(*voter)))
+            .collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_never_leads_back_to_the_first_survivor() {
+        let logs = |last: [u64; 2]| last.map(|it| LogEnd { term: Term(1), index: LogIndex(it) });
+        let advice = |own, other| advise(&logs(own), &[("b:1", logs(other).to_vec())]);
+        assert_eq!(advice([5, 5], [5, 4]), None);
+        assert!(advice([5, 4], [5, 5]).unwrap().contains("run the command on its machine"));
+        assert!(advice([5, 4], [4, 5]).unwrap().contains("stop the nodes at b:1, copy"));
+    }
+}

@@ -1,0 +1,187 @@
+//! Erases a tenant in all partitions, waits for all members, and signs the receipt.
+//!
+//! Invariant: a receipt exists only if each member of each partition has confirmed that it has
+//! destroyed the keys. Each step can be repeated.
+
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use onebox_replica::erasure::{ErasureCommand, ErasureStatus};
+use onebox_service::{Schema, Time, Timestamp};
+use onebox_store::keys::KeyTree;
+use prost::Message;
+use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+
+use crate::machine::clocks::Clocks;
+use crate::peers::tls::Security;
+use crate::peers::wire::{ReplyMessage, RequestBody};
+use crate::tools::admin::{AdminClient, ClusterStatus, block_on};
+use crate::{Keyring, Settings};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SIGNATURE: &str = "signature: ";
+
+/// The choices of an erasure.
+#[derive(Debug, Clone, Copy)]
+pub struct Erasure<'e> {
+    /// The name of the tenant.
+    pub tenant: &'e str,
+    /// The address of any node, see [`address`](crate::tools::admin::address).
+    pub at: &'e str,
+    /// Allows a cluster without encryption, whose old files keep the data.
+    pub rows_only: bool,
+    /// The longest wait for the confirmations.
+    pub timeout: Duration,
+}
+
+impl Erasure<'_> {
+    /// Erases the tenant. Returns the receipt, or `None` without encryption. `progress` receives the
+    /// reason of each wait.
+    ///
+    /// # Errors
+    /// The tenant does not exist, the keyring differs, or a member has not confirmed in time.
+    pub fn run(
+        self,
+        schema: &Schema,
+        settings: &Settings,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Option<String>, String> {
+        let (keyring, security) =
+            (Keyring::open(schema, settings)?, Security::read(&settings.peer_tls)?);
+        let first = AdminClient { security: &security, schema, partition: 0 };
+        block_on(async {
+            let ClusterStatus { cluster, partitions, .. } = first.status(self.at).await?;
+            let clients: Vec<_> =
+                (0..partitions).map(|partition| AdminClient { partition, ..first }).collect();
+            self.check(&clients, &keyring).await?;
+            for client in &clients {
+                status_of(Some(client.ask_leader(self.at, &self.request(true)).await?))?;
+            }
+            let (name, service, until) =
+                (self.tenant, schema.service, Instant::now() + self.timeout);
+            let mut text = format!(
+                "receipt of erasure\ntenant: {name}\nservice: {service}\ncluster: {cluster}\n"
+            );
+            for client in clients {
+                text += &self.await_members(client, until, progress).await?;
+            }
+            text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
+            Ok(keyring.tree().map(|tree| sign(&tree, text)))
+        })
+    }
+
+    /// Checks all partitions before the first change.
+    async fn check(self, clients: &[AdminClient<'_>], keyring: &Keyring) -> Result<(), String> {
+        let (name, mut exists) = (self.tenant, false);
+        for client in clients {
+            let status = status_of(Some(client.ask_leader(self.at, &self.request(false)).await?))?;
+            let same = keyring.keys(client.partition).check_id(status.keyring, "the node");
+            same.map_err(|fault| fault.to_string())?;
+            if status.is_moving {
+                return Err(format!("tenant {name:?} is moving; wait for the move, or cancel it"));
+            }
+            exists |= !status.ids.is_empty();
+        }
+        match (exists, keyring.tree().is_some(), self.rows_only) {
+            (false, ..) => Err(format!("there is no tenant {name:?}; `tenant list` prints all")),
+            (true, false, false) => Err(format!(
+                "the cluster has no encryption, so its log, archive and backups would keep the data \
+                 of {name:?}; add --rows-only to delete the tenant nevertheless"
+            )),
+            (true, true, true) => Err("--rows-only is for clusters without encryption".to_owned()),
+            (true, true, false) | (true, false, true) => Ok(()),
+        }
+    }
+
+    async fn await_members(
+        self,
+        client: AdminClient<'_>,
+        until: Instant,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<String, String> {
+        loop {
+            let reason = match self.confirm(client).await {
+                Ok(confirmed) => return Ok(confirmed),
+                Err(reason) => format!("partition {}: {reason}", client.partition),
+            };
+            if Instant::now() >= until {
+                return Err(format!(
+                    "no receipt yet: {reason}. The erasure continues by itself. Start or remove \
+                     stopped nodes, and repeat the command"
+                ));
+            }
+            progress(&reason);
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns the lines of the receipt, if all members have confirmed.
+    async fn confirm(self, client: AdminClient<'_>) -> Result<String, String> {
+        let cluster = client.status(self.at).await?;
+        let (mut lines, mut status) = (String::new(), ErasureStatus::default());
+        for node in cluster.voters.iter().chain(&cluster.learners) {
+            let known = cluster.known.iter().find(|known| known.node == *node);
+            let address = &known.ok_or_else(|| format!("node {node:x} has no address"))?.address;
+            let at = if *node == cluster.node { self.at } else { address };
+            let reply = client.request(at, self.request(false)).await;
+            let reply = reply.ok().filter(|reply| reply.hello.node == *node);
+            let reply = reply.ok_or_else(|| format!("node {node:x} at {at} does not respond"))?;
+            status = status_of(reply.response.reply)?;
+            if !status.is_complete {
+                return Err(format!("node {node:x} still has rows or keys of the tenant"));
+            }
+            lines += &format!("  confirmed by node {node:x} at {address}\n");
+        }
+        // The first status may be older than the erasure.
+        let now = client.status(self.at).await?;
+        let is_stable = now.is_member(now.node) && !now.is_changing;
+        if !is_stable || (now.voters, now.learners) != (cluster.voters, cluster.learners) {
+            return Err(format!("the members are changing, or {} is not a member", self.at));
+        }
+        let (partition, began) = (client.partition, Timestamp::from(Time(status.began_at)));
+        Ok(match &status.ids[..] {
+            [] => format!("partition {partition}: never had the tenant\n"),
+            ids => format!(
+                "partition {partition}: blocked at {began}, rows deleted, keys {ids:?} destroyed\n{lines}"
+            ),
+        })
+    }
+
+    fn request(self, begins: bool) -> RequestBody {
+        RequestBody::Erasure(ErasureCommand { tenant: self.tenant.to_owned(), begins })
+    }
+}
+
+fn status_of(reply: Option<ReplyMessage>) -> Result<ErasureStatus, String> {
+    match reply {
+        Some(ReplyMessage::Done(done)) => {
+            ErasureStatus::decode(&done.response[..]).map_err(|error| error.to_string())
+        }
+        Some(ReplyMessage::Refused(refusal)) => Err(refusal.message),
+        other => Err(format!("a node sent an unexpected reply: {other:?}")),
+    }
+}
+
+fn sign(tree: &KeyTree, mut text: String) -> String {
+    text += &format!("keyring: {:016x}\n", tree.id());
+    format!("{text}{SIGNATURE}{}\n", STANDARD.encode(key_pair(tree).sign(text.as_bytes())))
+}
+
+/// Returns the Ed25519 key that verifies the receipts of a keyring, in Base64.
+pub fn public_key(tree: &KeyTree) -> String {
+    STANDARD.encode(key_pair(tree).public_key())
+}
+
+/// Returns true if the last line of a receipt is the signature of all earlier bytes.
+pub fn is_authentic(receipt: &str, public_key: &str) -> bool {
+    let verify = |(text, signature): (&str, &str)| {
+        let key = UnparsedPublicKey::new(&ED25519, STANDARD.decode(public_key).ok()?);
+        key.verify(text.as_bytes(), &STANDARD.decode(signature.trim()).ok()?).ok()
+    };
+    receipt.rsplit_once(SIGNATURE).and_then(verify).is_some()
+}
+
+fn key_pair(tree: &KeyTree) -> Ed25519KeyPair {
+    Ed25519KeyPair::from_seed_unchecked(&tree.signing_key()).expect("a seed has 32 bytes")
+}

@@ -1,0 +1,134 @@
+//! Reads the requests that changed something from the committed log, through a running node.
+
+use std::time::Duration;
+
+use onebox_replica::encryption::decrypt_entry;
+use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
+use onebox_replica::peer::RaftEntry;
+use onebox_service::{EventId, Schema, TenantId, Time};
+use onebox_store::keys::Keys;
+
+use crate::directory::keyring::Keyring;
+use crate::peers::ObserverConnection;
+use crate::peers::tls::Security;
+use crate::settings::Settings;
+use crate::tools::admin::{AdminClient, block_on};
+
+/// The interval between two checks for new entries.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
+/// The checks without a leader after which following the log fails.
+const POLLS_WITHOUT_LEADER_MAX: u32 = 10;
+
+/// A request that changed something, without secrets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoggedRequest {
+    /// The log entry.
+    pub entry: u64,
+    /// The time of the entry.
+    pub time: Time,
+    /// The tenant whose data the request changed.
+    pub tenant: TenantId,
+    /// The name of the method.
+    pub method: String,
+    /// The encoded request.
+    pub request: Vec<u8>,
+    /// The encoded response.
+    pub response: Vec<u8>,
+    /// The encoded events.
+    pub events: Vec<(EventId, Vec<u8>)>,
+}
+
+/// The part of the log to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// From this entry to the last one that is committed now.
+    From(u64),
+    /// From this entry on, without an end. `None` begins with the next new entry.
+    Follow(Option<u64>),
+}
+
+/// Passes each request of a partition to `take`, in order. `at` is the address of any node, see
+/// [`address`](crate::tools::admin::address).
+///
+/// # Errors
+/// The node cannot be reached, or `take` failed.
+pub fn read(
+    schema: &Schema,
+    settings: &Settings,
+    at: &str,
+    partition: u32,
+    part: Part,
+    take: &mut dyn FnMut(LoggedRequest) -> Result<(), String>,
+) -> Result<(), String> {
+    let security = Security::read(&settings.peer_tls)?;
+    let client = AdminClient { security: &security, schema, partition };
+    let keys = Keyring::open(schema, settings)?.keys(partition);
+    block_on(async {
+        let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
+        let status = client.status(at).await?;
+        let (mut committed, mut without_leader) = (status.committed, 0);
+        let mut next = match part {
+            Part::From(first) | Part::Follow(Some(first)) => first.max(1),
+            // A node that has just started does not know yet that its last entries are committed.
+            Part::Follow(None) => status.last.max(committed) + 1,
+        };
+        loop {
+            while next <= committed {
+                let chunk = connection.entries(partition, next, committed).await?;
+                let missing = chunk.missing.map_or(0, |missing| missing.last);
+                let last = chunk.entries.last().map_or(missing, |entry| entry.index);
+                if last < next {
+                    return Err(format!("the node does not have entry {next}; use another node"));
+                }
+                for entry in &chunk.entries {
+                    let decoded = decode(&keys, entry, take);
+                    decoded.map_err(|what| format!("entry {}: {what}", entry.index))?;
+                }
+                next = last + 1;
+            }
+            if matches!(part, Part::From(_)) {
+                return Ok(());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let status = client.status(at).await?;
+            committed = status.committed;
+            without_leader = if status.leader.is_some() { 0 } else { without_leader + 1 };
+            if without_leader > POLLS_WITHOUT_LEADER_MAX {
+                return Err(
+                    "the node has no leader, and may lack new entries; use another node".into()
+                );
+            }
+        }
+    })
+}
+
+fn decode(
+    keys: &Keys,
+    entry: &RaftEntry,
+    take: &mut dyn FnMut(LoggedRequest) -> Result<(), String>,
+) -> Result<(), String> {
+    if entry.kind != u32::from(KIND_DATA) || entry.data.is_empty() {
+        return Ok(());
+    }
+    let data = decrypt_entry(keys, &entry.data)?;
+    let decoded = Entry::decode(&data)?;
+    for record in decoded.records() {
+        let record = record?;
+        if record.is_erased()
+            || !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
+        {
+            continue;
+        }
+        let private = record.private()?;
+        take(LoggedRequest {
+            entry: entry.index,
+            time: decoded.header.time,
+            tenant: record.tenant,
+            method: record.method.to_owned(),
+            request: private.request.to_vec(),
+            response: private.response.to_vec(),
+            events: private.events().map(|event| (event.id, event.data.to_vec())).collect(),
+        })?;
+    }
+    Ok(())
+}
