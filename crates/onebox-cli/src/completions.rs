@@ -1,1 +1,1 @@
-../../onebox/src/commands/completions.rs
+../../onebox/src/cli/completions.rs

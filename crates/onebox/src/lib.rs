@@ -3,10 +3,15 @@
 //!
 //! A service needs no other crate of onebox, except `onebox-schema` in its `build.rs`.
 
-pub use binary::{Binary, main};
+pub use api::load::{Load, ServiceClient};
+pub use api::scenario::{Check, Scenario, ServiceClients};
+#[cfg(feature = "functions")]
+pub use api::testing::check_function;
+pub use api::testing::{check_specs, uncovered_by_specs};
+pub use cli::binary::{Binary, main};
+pub use cli::services::Services;
 #[doc(hidden)]
 pub use legacy::api::*;
-pub use load::{Load, ServiceClient};
 #[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
@@ -18,27 +23,14 @@ pub use onebox_service::{
     Time, Timestamp, To, Tx, refuse, spec,
 };
 pub use onebox_simulator::{Call, CallResult, Operation, Random, SentMessage, Workload};
-pub use scenario::{Check, Scenario, ServiceClients};
-pub use services::Services;
-#[cfg(feature = "functions")]
-pub use testing::check_function;
-pub use testing::{check_specs, uncovered_by_specs};
 pub use web::WebFile;
 
-mod binary;
-mod commands;
-mod functions;
-mod json;
+mod api;
+mod cli;
 mod legacy;
-mod load;
-mod logging;
 #[doc(hidden)]
 pub mod private;
-mod rules;
-mod scenario;
-mod services;
-mod testing;
-mod this_program;
+mod sql;
 mod web;
 
 /// Everything that a feature, a query or an `apply` needs: `use onebox::prelude::*;`

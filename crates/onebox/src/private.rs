@@ -24,11 +24,11 @@ pub use onebox_service::{
 use prost::Message;
 pub use {onebox_service, pbjson, prost, serde, serde_json};
 
-pub use crate::json::{
+pub use crate::api::json::{
     VariableError, Variables, refusal_to_json, request_from_binary, request_from_json,
     response_to_json, set_enumeration, set_scalar,
 };
-pub use crate::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
+pub use crate::api::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
 
 /// The runtime of functions.
 #[cfg(feature = "functions")]

@@ -12,7 +12,7 @@ use onebox_node::legacy::{self, Conversion, Progress};
 use onebox_service::Service;
 use onebox_simulator::legacy::RENAMED_FAULTS;
 
-use crate::commands::terminal::{grouped, print};
+use crate::cli::terminal::{grouped, print};
 
 /// The interval between two reports of the progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,11 +54,11 @@ fn convert_command() -> Command {
 /// `export` needs no node of its own, so it ignores `--peer-listen`.
 fn export_command() -> Command {
     #[cfg(feature = "sqlite")]
-    let export = crate::commands::export::command()
+    let export = crate::cli::data::export::command()
         .mut_arg("at", |at| at.default_value("127.0.0.1:7400"))
         .arg(Arg::new("peer-listen").long("peer-listen"));
     #[cfg(not(feature = "sqlite"))]
-    let export = crate::commands::without_sqlite::command("export");
+    let export = crate::cli::data::without_sqlite::command("export");
     export.hide(true)
 }
 
@@ -72,9 +72,9 @@ pub(crate) fn run_cluster(
         ("convert", arguments) => Some(convert(service, settings, arguments)),
         ("init", arguments) if arguments.contains_id("data") => Some(init(settings, arguments)),
         #[cfg(feature = "sqlite")]
-        ("export", arguments) => Some(crate::commands::export::run(service, settings, arguments)),
+        ("export", arguments) => Some(crate::cli::data::export::run(service, settings, arguments)),
         #[cfg(not(feature = "sqlite"))]
-        ("export", _) => Some(crate::commands::without_sqlite::run("export")),
+        ("export", _) => Some(crate::cli::data::without_sqlite::run("export")),
         _ => None,
     }
 }

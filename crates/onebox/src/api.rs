@@ -1,0 +1,8 @@
+//! The parts of the public API that join the other crates: JSON, rules, loads and checks for tests.
+
+pub(crate) mod functions;
+pub(crate) mod json;
+pub(crate) mod load;
+pub(crate) mod rules;
+pub(crate) mod scenario;
+pub(crate) mod testing;

@@ -1,0 +1,264 @@
+//! `archive compact`, `archive drop-originals`, and the hidden `archive generate` for benchmarks.
+
+use std::cell::Cell;
+use std::io::{BufRead, IsTerminal, Read};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use onebox_node::Settings;
+use onebox_node::archive::compaction::{
+    Compacted, CompactedStream, Compaction, CompactionError, CompactionProgress, Cut, Moment,
+    StreamManifest, Workspace,
+};
+use onebox_node::archive::{ClusterArchive, Progress, Target};
+use onebox_service::execute::RecordedEvents;
+use onebox_service::{EventId, Service, Timestamp};
+use onebox_spec::Catalogue;
+
+use super::archive::{from, open, scratch, scratch_folder, timeline, url};
+use super::backup::Report;
+use crate::cli::terminal::{grouped, print};
+
+/// The events in each entry of `archive generate`.
+const GENERATED_EVENTS_PER_ENTRY: usize = 1_000;
+
+pub(crate) fn commands() -> [Command; 3] {
+    let flag =
+        |name, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
+    let compact = Command::new("compact")
+        .about("Adds a shorter stream of the events up to the newest checkpoint, and verifies it")
+        .args([from(), timeline(), scratch()])
+        .arg(flag("from-originals", "Reads all original events, and not the previous stream"))
+        .arg(flag("measure", "Also replays the original events, to compare the durations"));
+    let before = Arg::new("before")
+        .long("before")
+        .value_name("TIME")
+        .value_parser(|text: &str| {
+            let time = text.parse().ok().and_then(Timestamp::to_log_time);
+            time.map(Moment::Time).ok_or("expected a time like 2026-11-27T18:30:00Z")
+        })
+        .help("Uses the last compacted stream that ends before this time [default: the newest]");
+    let drop = Command::new("drop-originals")
+        .about("Deletes the entries and checkpoints that a compacted stream stands for")
+        .args([from(), timeline(), scratch(), before])
+        .arg(flag("yes", "Does not ask for a confirmation"));
+    let generate = Command::new("generate")
+        .about(
+            "Writes a new timeline from events on standard input, for benchmarks. Each event has \
+             its id and its length (4 bytes each, little endian), and its encoding",
+        )
+        .args([from().long("to"), scratch()])
+        .hide(true);
+    [compact, drop, generate]
+}
+
+pub(crate) fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    (name, arguments): (&str, &ArgMatches),
+) -> Result<ExitCode, String> {
+    let scratch = scratch_folder(arguments)?;
+    let workspace = Workspace::open(service, settings, scratch.path())?;
+    if name == "generate" {
+        return generate(&workspace, url(settings, arguments)?).map(|()| ExitCode::SUCCESS);
+    }
+    let cluster = open(service.schema(), settings, arguments, Target::End)?;
+    let run = Run { catalogue: Catalogue::new(service.schema()), workspace, cluster };
+    if name == "drop-originals" {
+        return run.drop_originals(arguments);
+    }
+    for partition in 0..run.cluster.partitions.len() {
+        run.compact(partition, arguments)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Describes a stream in one line.
+pub(crate) fn describe(stream: &StreamManifest) -> String {
+    let checkpoint = stream.checkpoint();
+    format!(
+        "compacted stream {} up to entry {} at {}, with {} of {} events",
+        stream.number,
+        checkpoint.index,
+        Timestamp::from(checkpoint.time),
+        grouped(stream.compacted.events),
+        grouped(stream.original.events)
+    )
+}
+
+struct Run<'a> {
+    catalogue: Catalogue,
+    workspace: Workspace<'a>,
+    cluster: ClusterArchive,
+}
+
+impl Run<'_> {
+    /// Returns the result of `work`, and the duration of its last replay. Prints the progress.
+    fn in_partition<T>(
+        &self,
+        partition: usize,
+        work: impl FnOnce(&mut Compaction<'_>) -> Result<T, CompactionError>,
+    ) -> Result<(T, Duration), String> {
+        let (mut report, began, took) = (Report::begin(), Cell::new(None), Cell::default());
+        let progress = &mut |step| {
+            match step {
+                CompactionProgress::Replayed(0) => began.set(Some(Instant::now())),
+                CompactionProgress::Compared(_) => {
+                    took.set(began.take().map_or(took.get(), |began| began.elapsed()));
+                }
+                CompactionProgress::Checkpoint(..)
+                | CompactionProgress::Read(..)
+                | CompactionProgress::Uploaded(..)
+                | CompactionProgress::Replayed(..) => {}
+            }
+            report.print(|| format!("partition {partition}: {}\n", progress_text(step)));
+        };
+        match self.workspace.with(&self.cluster.partitions[partition], progress, work) {
+            Ok(result) => Ok((result, took.get())),
+            Err(CompactionError::Fault(fault)) => Err(fault.to_string()),
+            Err(CompactionError::Refused(tenant, effect)) => Err(format!(
+                "the compaction of partition {partition} is refused, for tenant {tenant}: {}\n\
+                 Correct the rules (see docs/compaction.md#a-refused-compaction)",
+                onebox_spec::compaction::describe(&self.catalogue, &effect)
+            )),
+        }
+    }
+
+    fn compact(&self, partition: usize, arguments: &ArgMatches) -> Result<(), String> {
+        let options = Workspace::options(arguments.get_flag("from-originals"))?;
+        let (compacted, took) = self.in_partition(partition, |work| work.run(options))?;
+        let (stream, rows) = match compacted {
+            Compacted::Published(stream, rows) => (stream, rows),
+            Compacted::UpToDate(stream) => {
+                let stream = describe(&stream);
+                return print(&format!("partition {partition}: no checkpoint is after {stream}\n"));
+            }
+            Compacted::Overtaken => {
+                return print(&format!("partition {partition}: another compaction was faster\n"));
+            }
+        };
+        print(&format!("partition {partition}: {}", summary(&stream, rows, took)))?;
+        if arguments.get_flag("measure") {
+            let ((), took) = self.in_partition(partition, |work| work.replay_originals(&stream))?;
+            print(&format!("  replay of the original events: {:.2} s\n", took.as_secs_f64()))?;
+        }
+        Ok(())
+    }
+
+    fn drop_originals(mut self, arguments: &ArgMatches) -> Result<ExitCode, String> {
+        let until = arguments.get_one("before").copied().unwrap_or(Moment::End);
+        let (mut cuts, mut lost) = (Vec::<Option<Cut>>::new(), Vec::new());
+        for (partition, archive) in self.cluster.partitions.iter().enumerate() {
+            let (cut, _) = self.in_partition(partition, |work| work.plan_cut(until))?;
+            let new = cut.as_ref().filter(|cut| cut.last() > archive.given_up());
+            let plan = new.map_or("no further entries can be given up".to_owned(), |cut| {
+                let (last, oldest) = (cut.last(), cut.oldest_state());
+                format!("gives up the entries up to {last}, and the moments before entry {oldest}")
+            });
+            print(&format!("partition {partition}: {plan}\n"))?;
+            if let Some(newest) = archive.checkpoints().map_err(|it| it.to_string())?.first() {
+                let time = Timestamp::from(newest.time);
+                print(&format!("  subscriptions are checked as of the checkpoint at {time}\n"))?;
+            }
+            lost.push(new.map(Cut::last).unwrap_or_default());
+            cuts.push(cut);
+        }
+        if cuts.iter().all(Option::is_none) {
+            print(
+                "nothing was changed, because no compacted stream ends early enough; run `archive \
+                 compact`, or choose a later --before\n",
+            )?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        self.workspace.check_subscriptions(&self.cluster, &lost)?;
+        print(
+            "These requests and events are then gone for good. Restores, replays and subscribers \
+             cannot read them, and new tables can be built only from the compacted events.\n",
+        )?;
+        if !arguments.get_flag("yes") && !is_confirmed()? {
+            print("nothing was changed\n")?;
+            return Ok(ExitCode::FAILURE);
+        }
+        for (partition, (archive, cut)) in self.cluster.partitions.iter_mut().zip(cuts).enumerate()
+        {
+            let (Some(cut), mut report) = (cut, Report::begin()) else { continue };
+            let text =
+                |count| format!("partition {partition}: deleted {} objects\n", grouped(count));
+            let deleted = archive.give_up(&cut, &mut |count| report.print(|| text(count)));
+            print(&text(deleted.map_err(|fault| format!("{fault}; repeat the command"))?))?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn progress_text(step: CompactionProgress) -> String {
+    match step {
+        CompactionProgress::Checkpoint(Progress::Rows(rows, total)) => {
+            format!("read {} of {} rows of the checkpoint", grouped(rows), grouped(total))
+        }
+        CompactionProgress::Checkpoint(Progress::Entries(at)) => format!("entry {}", at.index),
+        CompactionProgress::Read(events) => format!("read {} events", grouped(events)),
+        CompactionProgress::Uploaded(events) => format!("uploaded {} events", grouped(events)),
+        CompactionProgress::Replayed(events) => format!("replayed {} events", grouped(events)),
+        CompactionProgress::Compared(rows) => format!("compared {} rows", grouped(rows)),
+    }
+}
+
+fn summary(stream: &CompactedStream, rows: u64, replay: Duration) -> String {
+    let manifest = stream.manifest();
+    let mut text = format!(
+        "published {}\n  bytes of the events: {} of {}\n  equal to the checkpoint: {} rows with \
+         the digest {:016x}\n",
+        describe(manifest),
+        grouped(manifest.compacted.bytes),
+        grouped(manifest.original.bytes),
+        grouped(rows),
+        manifest.digest
+    );
+    let moved = stream.tenants().values().filter(|tenant| tenant.has_moved).count();
+    if moved > 0 {
+        text += &format!("  tenants that have moved, copied without rules: {moved}\n");
+    }
+    text + &format!("  replay of the compacted events: {:.2} s\n", replay.as_secs_f64())
+}
+
+fn is_confirmed() -> Result<bool, String> {
+    let input = std::io::stdin();
+    if !input.is_terminal() {
+        return Err("a confirmation is required; to delete without one, add --yes".to_owned());
+    }
+    print("Type yes to delete them: ")?;
+    let mut answer = String::new();
+    let read = input.lock().read_line(&mut answer);
+    read.map_err(|error| format!("cannot read the confirmation: {error}"))?;
+    Ok(answer.trim() == "yes")
+}
+
+fn generate(workspace: &Workspace<'_>, url: &str) -> Result<(), String> {
+    let (mut generator, mut input) = (workspace.generator(url)?, std::io::stdin().lock());
+    loop {
+        let events = read_events(&mut input);
+        let events = events.map_err(|error| format!("cannot read the events: {error}"))?;
+        if events.is_empty() {
+            return generator.finish().map_err(|fault| fault.to_string());
+        }
+        generator.add(&events).map_err(|fault| fault.to_string())?;
+    }
+}
+
+fn read_events(input: &mut impl BufRead) -> std::io::Result<RecordedEvents> {
+    let (mut events, mut data) = (RecordedEvents::default(), Vec::new());
+    while events.iter().len() < GENERATED_EVENTS_PER_ENTRY && !input.fill_buf()?.is_empty() {
+        let mut head = [[0; 4]; 2];
+        input.read_exact(head.as_flattened_mut())?;
+        let [id, length] = head.map(u32::from_le_bytes);
+        data.clear();
+        if input.take(length.into()).read_to_end(&mut data)? < length as usize {
+            return Err(std::io::ErrorKind::UnexpectedEof.into());
+        }
+        events.push_encoded(EventId(id), &data);
+    }
+    Ok(events)
+}

@@ -1,0 +1,163 @@
+//! `export`: writes the rows of a running cluster, or of an archived moment, to a SQLite database
+//! or to Parquet files.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use onebox_node::Settings;
+use onebox_node::archive::{RestoreOptions, Target};
+use onebox_node::backup::{self, Inconsistency};
+use onebox_node::mirror::LogIndex;
+use onebox_service::Service;
+use onebox_spec::Catalogue;
+use onebox_spec::sandbox::tenant_rows;
+
+use super::archive;
+use super::backup::{Report, address, at, describe_progress};
+use crate::cli::terminal::{grouped, print};
+use crate::sql::sqlite;
+
+/// With one of these flags, the rows come from the archive.
+const ARCHIVE_FLAGS: [&str; 3] = ["target", "from", "timeline"];
+
+pub(crate) fn command() -> Command {
+    Command::new("export")
+        .about("Writes the current or former rows of a tenant to SQLite or Parquet")
+        .arg(
+            Arg::new("out")
+                .long("out")
+                .value_name("FILE")
+                .required(true)
+                .value_parser(value_parser!(PathBuf))
+                .help("The database, or a new directory for --parquet; FILE.data is temporary"),
+        )
+        .arg(
+            Arg::new("tenant")
+                .long("tenant")
+                .value_name("NAME")
+                .default_value("default")
+                .help("Tenant whose rows are written"),
+        )
+        .args([
+            Arg::new("parquet")
+                .long("parquet")
+                .action(ArgAction::SetTrue)
+                .help("Writes one Parquet file for each table"),
+            Arg::new("all-tenants")
+                .long("all-tenants")
+                .action(ArgAction::SetTrue)
+                .requires("parquet")
+                .conflicts_with("tenant")
+                .help("Writes the rows of all tenants"),
+        ])
+        .arg(at().conflicts_with_all(ARCHIVE_FLAGS))
+        .args([
+            archive::target("until").help("Reads this moment from the archive, see `restore --at`"),
+            archive::from(),
+            archive::timeline(),
+        ])
+}
+
+pub(crate) fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let out = arguments.get_one::<PathBuf>("out").expect("clap requires it");
+    let tenant = arguments.get_one::<String>("tenant").expect("it has a default");
+    // Without its last slash, a directory is not the parent of the temporary one.
+    let out = &out.components().collect::<PathBuf>();
+    let data = &PathBuf::from(format!("{}.data", out.display()));
+    let is_parquet = arguments.get_flag("parquet");
+    if is_parquet && !cfg!(feature = "parquet") {
+        return Err("--parquet needs the feature \"parquet\" of onebox in Cargo.toml".to_owned());
+    }
+    if is_parquet && out.exists() {
+        return Err(format!("{} exists already; choose another --out", out.display()));
+    }
+    if data.exists() {
+        return Err(format!(
+            "{} exists already, perhaps from an interrupted export; remove it, or choose another \
+             --out",
+            data.display()
+        ));
+    }
+    let copied = if ARCHIVE_FLAGS.iter().any(|flag| arguments.contains_id(flag)) {
+        let target = arguments.get_one("target").copied().unwrap_or(Target::End);
+        let options = RestoreOptions {
+            target,
+            events_only: false,
+            is_for_reading: true,
+            inconsistency: Inconsistency::Avoided,
+        };
+        archive::restore(service, settings, arguments, data, options).map(|()| Vec::new())
+    } else {
+        let (at, mut report) = (address(settings, arguments)?, Report::begin());
+        backup::copy_rows(service, settings, &at, data, &mut |progress| {
+            report.print(|| describe_progress(progress));
+        })
+    };
+    let written = copied.and_then(|ends| {
+        #[cfg(feature = "parquet")]
+        if is_parquet {
+            let tenant = (!arguments.get_flag("all-tenants")).then_some(&tenant[..]);
+            return write_parquet(service, settings, tenant, (data, out));
+        }
+        write(service, settings, tenant, (data, out), &ends)
+    });
+    let removed = if data.exists() { std::fs::remove_dir_all(data) } else { Ok(()) };
+    print(&format!("wrote {}: {}\n", out.display(), written?))?;
+    removed.map_err(|error| format!("cannot remove {}: {error}", data.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Writes the rows of the tenant to the database. Returns a summary. `ends` has the last entry of
+/// each partition, if the directory has further ones of its own.
+fn write(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    tenant: &str,
+    (data, out): (&Path, &Path),
+    ends: &[LogIndex],
+) -> Result<String, String> {
+    let read = onebox_node::read_offline(service, data, settings, tenant, |view, tenant| {
+        Ok((view.position().index, tenant_rows(view, tenant)?))
+    });
+    let (partition, (entry, rows)) = read.map_err(|error| error.to_string())?;
+    let entry = ends.get(partition as usize).unwrap_or(&entry);
+    sqlite::write(out, &sqlite::tables(&Catalogue::new(service.schema()), &rows)?)?;
+    Ok(format!("{} rows as of entry {entry}, of the tenant {tenant}", grouped(rows.len() as u64)))
+}
+
+/// Writes the rows of a tenant, or of all tenants, to Parquet files. Returns a summary.
+#[cfg(feature = "parquet")]
+fn write_parquet(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    tenant: Option<&str>,
+    (data, out): (&Path, &Path),
+) -> Result<String, String> {
+    let mut files =
+        crate::sql::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
+    let (mut tenants, mut report) = (0, Report::begin());
+    let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
+        tenants += 1;
+        files.add(space, (name, id), &mut |rows| {
+            report.print(|| format!("{} rows written\n", grouped(rows)));
+        })
+    };
+    let read = match tenant {
+        Some(name) => onebox_node::read_offline(service, data, settings, name, |view, id| {
+            Ok(add(view, name, id))
+        })
+        .and_then(|(_, added)| Ok(added?)),
+        None => onebox_node::read_all_offline(service, data, settings, |view, name, id| {
+            add(view, name, id)
+        }),
+    };
+    read.map_err(|error| error.to_string())?;
+    let of = tenant.map_or_else(|| format!("{tenants} tenants"), |it| format!("the tenant {it}"));
+    Ok(format!("{} rows of {of}", grouped(files.finish(out)?)))
+}

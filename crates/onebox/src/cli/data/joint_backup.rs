@@ -1,0 +1,145 @@
+//! `backup`, `restore`, `pause` and `resume` for all services of a process, as one moment.
+
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::{ArgMatches, Command};
+use onebox_node::archive::{ClusterArchive, Target, TimelineId, is_url};
+use onebox_node::backup::RestoredService;
+use onebox_node::{Settings, admin};
+use onebox_service::Service;
+
+use super::{archive, backup};
+use crate::cli::services::{of_service, shift_port};
+use crate::cli::terminal::print;
+
+/// A service of the process, with its own settings.
+type Member<'a> = (&'a Arc<dyn Service>, Settings);
+
+pub(crate) fn commands() -> [Command; 4] {
+    [
+        backup::backup_command()
+            .about("Writes a backup of all services, while they serve")
+            .mut_arg("to", |to| {
+                to.value_name("DIR|URL").help("A directory for one new file per service, or an archive")
+            }),
+        backup::restore_command()
+            .about("Creates a node of all services from a backup, as one moment; outgoing work is paused")
+            .mut_arg("from", |from| from.value_name("DIR|URL").help("The directory of a backup, or an archive"))
+            .mut_arg("target", |at| {
+                at.value_name("TIME").help("The time of the last write to include [default: the end of the archive]")
+            })
+            .mut_arg("timeline", |timeline| {
+                timeline.value_name("IDS").value_delimiter(',').help("Selects a timeline of each service that has several")
+            }),
+        backup::pause_command(),
+        backup::resume_command(),
+    ]
+}
+
+pub(crate) fn run(
+    program: &str,
+    services: &[&Arc<dyn Service>],
+    settings: &Settings,
+    (verb, arguments): (&str, &ArgMatches),
+) -> Result<ExitCode, String> {
+    let mut members = Vec::new();
+    for (position, service) in services.iter().enumerate() {
+        members.push((*service, of_service(settings.clone(), service.schema().name, position)?));
+    }
+    let (command, done) = match verb {
+        "backup" => return back_up(&members, arguments),
+        "restore" => return restore(program, members, arguments),
+        "pause" => (admin::Command::Pause, "done: outgoing work is paused until `resume`\n"),
+        _ => (admin::Command::Resume, "done: outgoing work is not paused\n"),
+    };
+    for ((service, settings), at) in members.iter().zip(addresses(&members, arguments)?) {
+        admin::command(service.schema(), settings, &at, command).map_err(of(service))?;
+    }
+    print(done).map(|()| ExitCode::SUCCESS)
+}
+
+/// Returns a function that adds the name of a service to an error.
+fn of(service: &Arc<dyn Service>) -> impl Fn(String) -> String {
+    |error| format!("{}: {error}", service.schema().name)
+}
+
+/// Returns the address of each service. `--at` names the directory of all, or the first peer port.
+fn addresses(members: &[Member<'_>], arguments: &ArgMatches) -> Result<Vec<String>, String> {
+    let address = |(position, (service, settings)): (usize, &Member<'_>)| {
+        let at = match arguments.get_one::<String>("at") {
+            None => settings.data.clone(),
+            Some(at) if Path::new(at).is_dir() => Path::new(at).join(service.schema().name),
+            Some(at) => shift_port(&admin::address(at)?, position)?.into(),
+        };
+        admin::address(&at.to_string_lossy())
+    };
+    members.iter().enumerate().map(address).collect()
+}
+
+fn file_of(directory: &str, service: &Arc<dyn Service>) -> PathBuf {
+    Path::new(directory).join(format!("{}.backup", service.schema().name))
+}
+
+fn back_up(members: &[Member<'_>], arguments: &ArgMatches) -> Result<ExitCode, String> {
+    let to = arguments.get_one::<String>("to").expect("clap requires it");
+    let addresses = addresses(members, arguments)?;
+    if !is_url(to) {
+        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(to);
+        created.map_err(|error| format!("cannot create the directory {to}: {error}"))?;
+    }
+    let mut backups = Vec::new();
+    for ((service, settings), at) in members.iter().zip(addresses) {
+        let file = file_of(to, service);
+        let to = if is_url(to) { &to[..] } else { &file.to_string_lossy() };
+        backups.push(backup::begin(service, settings, arguments, (&at, to)).map_err(of(service))?);
+    }
+    let mut content = String::new();
+    for ((service, _), backup) in members.iter().zip(backups) {
+        let summary = backup.finish(true).map_err(of(service))?;
+        content += &format!("{}, {}", service.schema().name, backup::describe(&summary));
+    }
+    print(&format!("wrote {to}\n{content}")).map(|()| ExitCode::SUCCESS)
+}
+
+fn restore(
+    program: &str,
+    members: Vec<Member<'_>>,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let from = arguments.get_one::<String>("from").expect("clap requires it");
+    let directory = arguments.get_one::<PathBuf>("data").cloned().unwrap_or_default();
+    let data = |service: &Arc<dyn Service>| directory.join(service.schema().name);
+    if !is_url(from) {
+        let files = members.into_iter().map(|(service, settings)| RestoredService {
+            service,
+            settings,
+            from: file_of(from, service),
+            data: data(service),
+        });
+        return backup::restore_files(program, &Vec::from_iter(files), arguments);
+    }
+    let (directory, options) = backup::archive_options(arguments)?;
+    if let Target::Entry(..) = options.target {
+        return Err("a position belongs to one service; name a time with --at".to_owned());
+    }
+    let mut timelines =
+        Vec::from_iter(arguments.get_many::<TimelineId>("timeline").into_iter().flatten());
+    let mut archives = Vec::new();
+    for (service, settings) in members {
+        let open = |timeline| ClusterArchive::open(service.schema(), from, timeline);
+        let selected = timelines.iter().find_map(|timeline| open(Some(**timeline)).ok());
+        let from = selected.map_or_else(|| open(None), Ok).map_err(of(service))?;
+        timelines.retain(|timeline| **timeline != from.timeline);
+        archives.push(RestoredService { service, settings, from, data: data(service) });
+    }
+    if let Some(unused) = timelines.first() {
+        return Err(format!(
+            "no further service has the timeline {unused}; name at most one of each"
+        ));
+    }
+    archive::restore_all(&archives, options)?;
+    backup::print_next_steps(program, directory, &backup::describe_archive(from))
+}

@@ -1,0 +1,236 @@
+//! `function`: creates, pushes, lists and rolls back WebAssembly functions.
+
+mod batch;
+mod init;
+
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::{Arg, ArgMatches, Command, value_parser};
+use http::Method;
+use onebox_node::Settings;
+use onebox_service::function::registry::check_size;
+use onebox_service::{Schema, Service};
+use serde_json::{Value, json};
+
+use crate::cli::admin_api::{self, items, text};
+use crate::cli::data::backup::Report;
+use crate::cli::terminal::print;
+
+const PATH: &str = "/onebox/v1/admin/functions";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The wait for the compilation on all ready nodes.
+const COMPILATION_TIME_MAX: Duration = Duration::from_secs(60);
+
+pub(crate) fn command() -> Command {
+    let remote = |name, about| Command::new(name).about(about).args(admin_api::arguments());
+    let module = || Arg::new("module").value_name("MODULE");
+    Command::new("function")
+        .about("Creates, pushes and rolls back WebAssembly functions, and runs batch functions")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommand(init::command())
+        .subcommand(
+            remote(
+                "push",
+                "Stores a module, waits until the nodes have compiled it, and activates it",
+            )
+            .arg(file()),
+        )
+        .subcommand(remote("list", "Lists the stored modules, and the methods that they serve"))
+        .subcommand(
+            remote("rollback", "Returns the methods of a module to their previous implementation")
+                .arg(module().help("Id or name of an active module [default: the last activated]")),
+        )
+        .subcommand(
+            remote("activate", "Activates a stored module again")
+                .arg(module().required(true).help("Id or name of the module")),
+        )
+        .subcommand(batch::command())
+}
+
+fn file() -> Arg {
+    let file = Arg::new("file").value_name("FILE").value_parser(value_parser!(PathBuf));
+    file.required(true).help("The module, for example pricing.wasm")
+}
+
+pub(crate) fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let (verb, arguments) = arguments.subcommand().expect("clap requires a subcommand");
+    let cluster = Cluster { schema: service.schema(), settings, arguments };
+    if ["push", "rollback", "activate"].contains(&verb) && arguments.contains_id("tenant") {
+        return Err("a function serves all tenants; remove --tenant".to_owned());
+    }
+    match verb {
+        "init" => init::run(service.schema(), arguments),
+        "push" => cluster.push(arguments.get_one::<PathBuf>("file").expect("clap requires it")),
+        "list" => print(&describe(&cluster.list()?)),
+        "rollback" => cluster.roll_back(),
+        "activate" => cluster.activate_again(),
+        "run" => batch::run(service, settings, arguments),
+        _ => unreachable!("clap accepts no subcommand {verb}"),
+    }
+    .map(|()| ExitCode::SUCCESS)
+}
+
+/// Reads the file of a module.
+pub(crate) fn read_module(file: &Path) -> Result<Vec<u8>, String> {
+    let name = file.display();
+    let code = std::fs::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
+    check_size(&code).map_err(|reason| format!("cannot use {name}: {reason}"))?;
+    Ok(code)
+}
+
+struct Cluster<'a> {
+    schema: &'static Schema,
+    settings: &'a Settings,
+    arguments: &'a ArgMatches,
+}
+
+impl Cluster<'_> {
+    fn push(&self, file: &Path) -> Result<(), String> {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let code = STANDARD.encode(read_module(file)?);
+        let stored = self.post(json!({ "action": "store", "name": name, "code": code }))?;
+        print(&format!("stored {name} as module {}\n", text(&stored["module"])))?;
+        self.activate(text(&stored["module"]))
+    }
+
+    fn activate_again(&self) -> Result<(), String> {
+        let (list, wanted) = (self.list()?, self.wanted().expect("clap requires it"));
+        let ids = items(&list["modules"]).filter(|module| self.is_wanted(module));
+        match Vec::from_iter(ids.map(|module| text(&module["id"])))[..] {
+            [] => Err(format!("no stored module has the id or name {wanted}; see `function list`")),
+            [id] => self.activate(id),
+            ref ids => {
+                Err(format!("several modules are called {wanted}; use one of {}", ids.join(", ")))
+            }
+        }
+    }
+
+    fn activate(&self, id: &str) -> Result<(), String> {
+        let list = self.await_compilation(id);
+        let list = list.map_err(|why| format!("{why}; module {id} was not activated"))?;
+        self.change("activate", id, &list)
+    }
+
+    fn roll_back(&self) -> Result<(), String> {
+        let list = self.list()?;
+        let active = items(&list["modules"]).filter(|module| !module["activatedAt"].is_null());
+        match (active.filter(|module| self.is_wanted(module)).last(), self.wanted()) {
+            (Some(module), _) => self.change("deactivate", text(&module["id"]), &list),
+            (None, Some(wanted)) => Err(format!("no active module has the id or name {wanted}")),
+            (None, None) => Err("no module is active".to_owned()),
+        }
+    }
+
+    fn wanted(&self) -> Option<&String> {
+        self.arguments.get_one("module")
+    }
+
+    fn is_wanted(&self, module: &Value) -> bool {
+        self.wanted().is_none_or(|wanted| module["id"] == *wanted || module["name"] == *wanted)
+    }
+
+    /// Returns the last list of modules. A node that is not ready compiles the module later.
+    fn await_compilation(&self, id: &str) -> Result<Value, String> {
+        let (began, mut report) = (Instant::now(), Report::begin());
+        loop {
+            let list = self.list()?;
+            let module = find(&list, id).ok_or("another push has replaced the stored module")?;
+            let nodes = || items(&module["nodes"]).filter(|node| !node["state"].is_null());
+            let Some(node) = nodes().find(|node| node["state"] != "compiled") else {
+                let (count, all) = (nodes().count(), items(&module["nodes"]).count());
+                return print(&format!("compiled on {count} of {all} nodes\n"))
+                    .map(|()| list.clone());
+            };
+            let (address, state) = (text(&node["address"]), text(&node["state"]));
+            if state != "compiling" {
+                return Err(format!("the node {address} cannot run the module: {state}"));
+            } else if began.elapsed() > COMPILATION_TIME_MAX {
+                return Err(format!("the node {address} has not compiled the module in time"));
+            }
+            report.print(|| format!("waiting for the node {address}\n"));
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Sends a command, and prints the new implementation of each method of the module.
+    fn change(&self, action: &str, id: &str, seen: &Value) -> Result<(), String> {
+        self.post(json!({ "action": action, "module": id, "revisions": seen["revisions"] }))
+            .map_err(|error| {
+                let verb = if action == "activate" { action } else { "rollback" };
+                format!(
+                    "{error}. If only some partitions have switched, run `function {verb} {id}`"
+                )
+            })?;
+        let mut out = format!("{action}d module {id}\n");
+        let list = self.list().unwrap_or_default();
+        let has_builtin = |name: &Value| {
+            let method = self.schema.methods.iter().find(|method| name == method.name);
+            method.and_then(|method| method.function).is_some_and(|it| it.has_builtin)
+        };
+        for method in find(&list, id).into_iter().flat_map(|module| items(&module["methods"])) {
+            let serves = |module: &&Value| items(&module["serves"]).any(|it| it == method);
+            let _ = match items(&list["modules"]).filter(serves).last() {
+                Some(it) => writeln!(out, "  {} runs {}", text(method), title(it)),
+                None if has_builtin(method) => {
+                    writeln!(out, "  {} runs its code in Rust", text(method))
+                }
+                None => writeln!(out, "  {} returns UNIMPLEMENTED", text(method)),
+            };
+        }
+        print(&out)
+    }
+
+    fn list(&self) -> Result<Value, String> {
+        admin_api::send(self.settings, self.arguments, Method::GET, PATH.to_owned(), None)
+    }
+
+    fn post(&self, body: Value) -> Result<Value, String> {
+        admin_api::send(self.settings, self.arguments, Method::POST, PATH.to_owned(), Some(body))
+    }
+}
+
+fn find<'l>(list: &'l Value, id: &str) -> Option<&'l Value> {
+    items(&list["modules"]).find(|module| module["id"] == id)
+}
+
+fn title(module: &Value) -> String {
+    format!("{} ({})", text(&module["id"]), text(&module["name"]))
+}
+
+/// Describes all modules, the last activated one first.
+fn describe(list: &Value) -> String {
+    let join = |names: &Value| Vec::from_iter(items(names).map(text)).join(", ");
+    let mut out = String::new();
+    for module in Vec::from_iter(items(&list["modules"])).into_iter().rev() {
+        let role = match (join(&module["serves"]), module["activatedAt"].as_str()) {
+            (_, None) => format!("is not active; exports {}", join(&module["methods"])),
+            (none, Some(_)) if none.is_empty() => {
+                format!("is superseded; a rollback can return {} to it", join(&module["methods"]))
+            }
+            (methods, Some(since)) => format!("serves {methods}; activated at {since}"),
+        };
+        let by = Some(text(&module["caller"])).filter(|caller| !caller.is_empty());
+        let by = by.map(|caller| format!("; pushed by {caller}")).unwrap_or_default();
+        let _ = writeln!(out, "{} {role}{by}", title(module));
+        let (active, all) = (&module["activePartitions"], &list["partitions"]);
+        if active != 0 && active != all {
+            let _ = writeln!(out, "  active in only {active} of {all} partitions");
+        }
+        for node in items(&module["nodes"]).filter(|node| node["state"] != "compiled") {
+            let state = node["state"].as_str().unwrap_or("is not ready");
+            let _ = writeln!(out, "  node {}: {state}", text(&node["address"]));
+        }
+    }
+    if out.is_empty() { "no module is stored; see docs/functions.md\n".to_owned() } else { out }
+}

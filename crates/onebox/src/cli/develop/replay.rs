@@ -1,0 +1,166 @@
+//! `replay`: runs archived requests through this build and reports the differences, or prints a
+//! request as a spec. Progress goes to standard error.
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use clap::{Arg, ArgMatches, Command};
+use onebox_node::Settings;
+use onebox_node::archive::replay::{
+    Change, Detail, Export, ReplayOptions, Report, Skip, format_id, replay,
+};
+use onebox_node::archive::{ClusterArchive, Progress};
+use onebox_service::spec::Given;
+use onebox_service::{Service, Timestamp};
+use onebox_spec::{Catalogue, export, text};
+
+use crate::cli::data::archive;
+use crate::cli::terminal::{grouped, print};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// Lines of a request, and differing fields, that an example shows.
+const EXAMPLE_LINES_MAX: usize = 8;
+
+pub(crate) fn command() -> Command {
+    let value = |name: &'static str, shown: &'static str, help: &'static str| {
+        Arg::new(name).long(name).value_name(shown).help(help)
+    };
+    let time = |text: &str| {
+        let time = text.parse().ok().and_then(Timestamp::to_log_time);
+        time.ok_or("expected a time like 2026-11-27T18:30:00Z")
+    };
+    Command::new("replay")
+        .about("Runs the archived requests through this build, and fails if a result differs")
+        .args([archive::from(), archive::timeline(), archive::scratch()])
+        .arg(value("tenant", "NAME", "Runs only the requests of this tenant"))
+        .arg(value("since", "TIME", "Runs only the requests from this time on").value_parser(time))
+        .arg(
+            value(
+                "export",
+                "ID",
+                "Prints a request as a spec; takes an id from the report or of an event",
+            )
+            .value_parser(Export::parse)
+            .conflicts_with("since"),
+        )
+}
+
+pub(crate) fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let options = ReplayOptions {
+        tenant: arguments.get_one("tenant").map(String::as_str),
+        since: arguments.get_one("since").copied(),
+        export: arguments.get_one("export").copied(),
+    };
+    let timeline = arguments.get_one("timeline").copied().or(options.export.map(Export::timeline));
+    let from =
+        ClusterArchive::open(service.schema(), archive::url(settings, arguments)?, timeline)?;
+    let (scratch, started) = (archive::scratch_folder(arguments)?, Instant::now());
+    let mut progress = progress(&from, started);
+    let report = replay(service, settings, from, scratch.path(), options, &mut progress)?;
+    let (summary, catalogue) = (summary(&report, started), Catalogue::new(service.schema()));
+    if report.records + report.samples == 0 && report.groups.is_empty() {
+        return Err(format!(
+            "{}no archived request could run; check the flags, or wait for the next upload",
+            skipped(&report)
+        ));
+    }
+    if options.export.is_some() && !report.exported.is_empty() {
+        print(&specs(service, &catalogue, &report)?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    print(&format!("{}{}{summary}\n", groups(&catalogue, &report), skipped(&report)))?;
+    Ok(if report.groups.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn progress(from: &ClusterArchive, started: Instant) -> impl FnMut(u32, Progress, &Report) + use<> {
+    let (describe, mut printed) = (archive::progress_text(from), started);
+    move |partition, progress, report| {
+        if printed.elapsed() >= PROGRESS_INTERVAL {
+            printed = Instant::now();
+            eprintln!("{}  {}", describe(partition, progress), summary(report, started));
+        }
+    }
+}
+
+fn summary(report: &Report, started: Instant) -> String {
+    let seconds = started.elapsed().as_secs_f64();
+    format!(
+        "differences: {}; logged requests: {}; samples: {}; events: {} in {seconds:.1} s, \
+         {} events/s",
+        grouped(report.differences()),
+        grouped(report.records),
+        grouped(report.samples),
+        grouped(report.events),
+        grouped((report.events as f64 / seconds) as u64),
+    )
+}
+
+fn groups(catalogue: &Catalogue, report: &Report) -> String {
+    let mut out = String::new();
+    for ((method, change), group) in &report.groups {
+        let kind = match change {
+            Change::MethodRemoved => "method removed",
+            Change::Accepted => "no longer refused",
+            Change::Refused => "now refused",
+            Change::Refusal => "other refusal",
+            Change::Events => "other events",
+            Change::Response => "other response",
+            Change::Rows => "other rows",
+        };
+        out += &format!("{method}: {kind} ({})\n", grouped(group.count));
+        for (id, detail) in &group.examples {
+            out += &format!("  {}\n", format_id(*id));
+            out.extend(example(catalogue, detail).iter().map(|line| format!("    {line}\n")));
+        }
+    }
+    out
+}
+
+fn example(catalogue: &Catalogue, detail: &Detail) -> Vec<String> {
+    let case = match detail {
+        Detail::Case(case) => case,
+        Detail::Text(text) => return vec![text.clone()],
+    };
+    let request = text::given(catalogue, &Given::Request(case.method, case.request.clone()));
+    let differences = export::differences(catalogue, case);
+    let differences = differences.iter().take(EXAMPLE_LINES_MAX).map(ToString::to_string);
+    request.lines().take(EXAMPLE_LINES_MAX).map(str::to_owned).chain(differences).collect()
+}
+
+fn skipped(report: &Report) -> String {
+    let line = |(skip, count): (&Skip, &u64)| {
+        let requests = match skip {
+            Skip::Secrets => "requests with secret fields",
+            Skip::Interrupted => "timers and messages that had failed",
+            Skip::RowsDiffer => "later requests of tenants with other rows",
+        };
+        format!("skipped: {requests} ({})\n", grouped(*count))
+    };
+    report.skipped.iter().map(line).collect()
+}
+
+fn specs(
+    service: &Arc<dyn Service>,
+    catalogue: &Catalogue,
+    report: &Report,
+) -> Result<String, String> {
+    let mut specs = Vec::new();
+    for (id, case) in &report.exported {
+        let id = format_id(*id);
+        let name = format!("{} as recorded in {id}", service.schema().info(case.method).name);
+        let spec = export::spec(service, case, &name);
+        specs.push(spec.map_err(|why| format!("cannot export {id}: {why}"))?);
+        if case.recorded != case.got {
+            eprintln!(
+                "warning: this build does not reproduce {id}, so the spec may lack rows that the \
+                 recorded result needs; export with the build that has served the request"
+            );
+        }
+    }
+    Ok(text::print_all(catalogue, &specs))
+}

@@ -1,0 +1,264 @@
+//! `stress`: sends the workload of `simulate` to a running node or cluster, prints rates and
+//! latencies, and checks the invariants of the workload.
+//!
+//! Invariant: every request goes to a tenant that this run has created.
+
+mod connection;
+mod statistics;
+mod tenant;
+
+use std::cell::{Cell, RefCell};
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use onebox_node::{Settings, admin, backup};
+use onebox_service::Service;
+use onebox_simulator::Random;
+use onebox_spec::Catalogue;
+use tokio::task::{JoinSet, LocalSet, spawn_local};
+use tokio::time::{Instant, interval_at, sleep, sleep_until};
+
+use self::connection::Connection;
+use self::statistics::{HEADER, Statistics};
+use self::tenant::Tenant;
+use super::call::connection_arguments;
+use super::simulate::NewWorkload;
+use crate::cli::binary::stop_signal;
+use crate::cli::terminal::print;
+
+/// The time between two rows of the table.
+const ROW_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause of a client after an error.
+const BACKOFF: Duration = Duration::from_millis(10);
+/// Clients that share an HTTP/2 connection to a node.
+const CLIENTS_PER_CONNECTION: usize = 16;
+/// The largest value of `--clients`.
+const CLIENTS_MAX: u64 = 10_000;
+/// The largest value of `--tenants`.
+const TENANTS_MAX: u64 = 1_000;
+
+pub(crate) fn command() -> Command {
+    let number = |name: &'static str, max: u64, help: &'static str| {
+        let parser = value_parser!(u64).range(1..=max);
+        Arg::new(name).long(name).value_name("N").value_parser(parser).help(help)
+    };
+    let [at, _, token] = connection_arguments();
+    let any = u32::MAX.into();
+    Command::new("stress")
+        .about("Sends the workload of `simulate` to new tenants of a running service")
+        .arg(at.value_name("ADDRS").help(
+            "Addresses or URLs for clients, separated by commas [default: the setting listen]",
+        ))
+        .arg(token)
+        .arg(number("seconds", any, "Duration; Ctrl-C ends the run earlier").default_value("30"))
+        .arg(number("requests", any, "Ends the run earlier, after this number of requests"))
+        .arg(number("rate", any, "Requests per second [default: full speed]"))
+        .arg(number("clients", CLIENTS_MAX, "Concurrent requests").default_value("64"))
+        .arg(number("tenants", TENANTS_MAX, "New tenants, which remain").default_value("2"))
+        .arg(Arg::new("check-at").long("check-at").value_name("DIR|ADDR").help(
+            "Data directory or peer address of the node whose rows are checked [default: the \
+             setting data]",
+        ))
+        .arg(
+            Arg::new("no-check")
+                .long("no-check")
+                .action(ArgAction::SetTrue)
+                .conflicts_with("check-at")
+                .help("Skips the check, which copies all rows to a temporary directory"),
+        )
+}
+
+pub(crate) fn run(
+    service: &Arc<dyn Service>,
+    workload: Option<&NewWorkload<'_>>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    // Specs are no substitute here, because their requests may name any tenant.
+    let workload = workload.ok_or(
+        "this service has no workload; set one with Binary::simulation_workload (see \
+         docs/simulation.md)",
+    )?;
+    let option = |name: &str| arguments.get_one::<u64>(name).copied();
+    let number = |name: &str| option(name).expect("it has a default");
+    let check_at = check_address(&**service, settings, arguments)?;
+    let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
+    let tenants = Tenant::all(seed, number("tenants") as usize, workload);
+    let urls = urls(settings, arguments);
+    let connection = Connection::new(service.schema(), arguments.get_one("token").cloned());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    for tenant in &tenants {
+        runtime.block_on(connection.create_tenant(&urls[0], tenant.name()))?;
+    }
+    let (first, last) = (tenants[0].name(), tenants[tenants.len() - 1].name());
+    print(&format!("created the tenants {first} to {last}\n\n{HEADER}"))?;
+    let started = Instant::now();
+    let run = Rc::new(Run {
+        catalogue: Catalogue::new(service.schema()),
+        urls,
+        tenants,
+        seed,
+        rate: option("rate"),
+        requests_max: option("requests").unwrap_or(u64::MAX),
+        started,
+        end: started + Duration::from_secs(number("seconds")),
+        requests: Cell::new(0),
+        recent: RefCell::default(),
+        disk_bytes: Cell::new(None),
+    });
+    let clients = Rc::clone(&run).run_clients(connection, number("clients") as usize);
+    let total = LocalSet::new().block_on(&runtime, clients)?;
+    print(&total.describe_errors())?;
+    if let Some(at) = check_at {
+        check(service, settings, &at, &run.tenants)?;
+        print("the invariants of the workload hold in all tenants\n")?;
+    }
+    total.check().map(|()| ExitCode::SUCCESS)
+}
+
+fn urls(settings: &Settings, arguments: &ArgMatches) -> Vec<String> {
+    let at = arguments.get_one::<String>("at").cloned().unwrap_or(settings.listen.to_string());
+    let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
+    let url = |at: &str| {
+        let (scheme, host) = at.split_once("://").unwrap_or((default, at));
+        format!("{scheme}://{}", host.trim_end_matches('/'))
+    };
+    at.split(',').map(str::trim).map(url).collect()
+}
+
+/// Returns the address of the node whose rows are checked. A wrong address fails before the run.
+fn check_address(
+    service: &dyn Service,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<Option<String>, String> {
+    if arguments.get_flag("no-check") {
+        return Ok(None);
+    }
+    let data = settings.data.display().to_string();
+    let at = arguments.get_one::<String>("check-at").unwrap_or(&data);
+    let reach = |at: String| admin::status(service.schema(), settings, &at, 0).map(|_| Some(at));
+    admin::address(at).and_then(reach).map_err(|error| {
+        let error = error.replace("--at", "--check-at");
+        format!("cannot read rows for the final check, which --no-check skips: {error}")
+    })
+}
+
+/// Copies the rows of the node, and checks those of each tenant.
+fn check(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    at: &str,
+    tenants: &[Tenant],
+) -> Result<(), String> {
+    // The copy contains the rows of all tenants, so only the owner may read it.
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    let folder = tempfile::Builder::new().prefix("onebox-stress").permissions(private).tempdir();
+    let folder = folder.map_err(|error| format!("cannot create a directory in TMPDIR: {error}"))?;
+    let data = folder.path().join("data");
+    backup::copy_rows(service, settings, at, &data, &mut |_| {})?;
+    tenants.iter().try_for_each(|tenant| tenant.check(service, settings, &data))
+}
+
+/// The state that the clients share. All clients run on one thread, because workloads are not
+/// `Send`.
+struct Run {
+    catalogue: Catalogue,
+    urls: Vec<String>,
+    tenants: Vec<Tenant>,
+    seed: u64,
+    rate: Option<u64>,
+    requests_max: u64,
+    started: Instant,
+    end: Instant,
+    /// The number of scheduled requests.
+    requests: Cell<u64>,
+    /// The results since the last row of the table.
+    recent: RefCell<Statistics>,
+    disk_bytes: Cell<Option<u64>>,
+}
+
+impl Run {
+    /// Prints the table until all clients have ended. Returns the results of the whole run.
+    async fn run_clients(
+        self: Rc<Run>,
+        mut connection: Connection,
+        count: usize,
+    ) -> Result<Statistics, String> {
+        spawn_local(Rc::clone(&self).watch_disk(connection.clone()));
+        let mut clients = JoinSet::new();
+        for client in 0..count {
+            if client.is_multiple_of(CLIENTS_PER_CONNECTION) {
+                connection = connection.with_own_sockets();
+            }
+            clients.spawn_local(Rc::clone(&self).send_requests(connection.clone(), client));
+        }
+        let (mut ended, mut stop) = (Box::pin(clients.join_all()), Box::pin(stop_signal()));
+        let mut rows = interval_at(self.started + ROW_INTERVAL, ROW_INTERVAL);
+        let (mut total, mut last_row) = (Statistics::default(), self.started);
+        loop {
+            tokio::select! {
+                _ = &mut ended => break,
+                () = &mut stop => break,
+                _ = rows.tick() => {}
+            }
+            let (recent, second) = (self.recent.take(), self.started.elapsed().as_secs());
+            print(&recent.row(&second.to_string(), last_row.elapsed(), self.disk_bytes.get()))?;
+            last_row = Instant::now();
+            total.merge(recent);
+        }
+        drop(ended);
+        total.merge(self.recent.take());
+        let elapsed = self.started.elapsed();
+        print(&total.row("total", elapsed, connection.disk_bytes(&self.urls[0]).await))?;
+        Ok(total)
+    }
+
+    async fn watch_disk(self: Rc<Run>, connection: Connection) {
+        loop {
+            self.disk_bytes.set(connection.disk_bytes(&self.urls[0]).await);
+            sleep(ROW_INTERVAL).await;
+        }
+    }
+
+    /// Sends one request after the other. There are no retries: they need idempotency keys, which
+    /// would count against the limit that real tenants share.
+    async fn send_requests(self: Rc<Run>, connection: Connection, client: usize) {
+        let mut random = Random::stream(self.seed, "stress", client as u64);
+        let mut node = client;
+        while let Some(began) = self.await_next_request().await {
+            let tenant = &self.tenants[random.index(self.tenants.len())];
+            let (call, body) = tenant.next_call(&self.catalogue, client, &mut random);
+            let url = &self.urls[node % self.urls.len()];
+            let result = connection.call(url, tenant.name(), call.method, &body).await;
+            self.recent.borrow_mut().record(began.elapsed(), &result);
+            if let Ok(outcome) = result {
+                tenant.completed(&call, &outcome);
+            } else {
+                node += 1;
+                sleep(BACKOFF).await;
+            }
+        }
+    }
+
+    /// Waits until the next request is due. Returns the time from which its latency counts, or
+    /// `None` at the end of the run.
+    async fn await_next_request(&self) -> Option<Instant> {
+        let (number, now) = (self.requests.replace(self.requests.get() + 1), Instant::now());
+        let scheduled = |rate| self.started + Duration::from_secs_f64(number as f64 / rate as f64);
+        let due = self.rate.map_or(now, scheduled);
+        if number >= self.requests_max || due.max(now) >= self.end {
+            return None;
+        }
+        if due <= now {
+            // The wait for a free client counts. Otherwise a stall would hide its own effect.
+            return Some(due);
+        }
+        sleep_until(due).await;
+        Some(Instant::now())
+    }
+}

@@ -1,0 +1,320 @@
+//! The HTTP/JSON client of `demo` and `call`. It retries requests on any node, as a client of the
+//! service would.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::{Method as HttpMethod, Request, StatusCode, header};
+use http_body_util::{BodyExt, Full};
+use onebox_node::outgoing_http;
+use onebox_service::service::Verb;
+use onebox_service::{Method, MethodId, Schema};
+use onebox_spec::{Catalogue, catalogue};
+use prost::Message;
+use prost_reflect::{DynamicMessage, ReflectMessage, Value};
+use tokio::runtime::Handle;
+
+/// The time limit of an attempt. A node without a leader responds within this time.
+const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(5);
+/// The time limit of a request, including all retries.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
+/// The pause after a failed attempt.
+const BACKOFF: Duration = Duration::from_millis(10);
+
+/// An HTTP request to the service.
+#[derive(Debug, Clone)]
+pub(crate) struct HttpRequest {
+    pub(crate) method: HttpMethod,
+    pub(crate) path: String,
+    pub(crate) body: Bytes,
+    /// The tenant, or `None` for the default one.
+    pub(crate) tenant: Option<String>,
+    /// The API key or JWT, if there is one.
+    pub(crate) token: Option<String>,
+}
+
+impl HttpRequest {
+    fn media_type(&self) -> &'static str {
+        let is_stream = self.path == super::develop::call_stream::PATH;
+        if is_stream { "application/x-ndjson" } else { "application/json" }
+    }
+
+    pub(crate) fn get(path: String) -> HttpRequest {
+        let (method, body) = (HttpMethod::GET, Bytes::new());
+        HttpRequest { method, path, body, tenant: None, token: None }
+    }
+}
+
+/// A successful response.
+#[derive(Debug)]
+pub(crate) struct HttpResponse {
+    pub(crate) body: Bytes,
+    /// The service returned the response of an earlier attempt (`Onebox-Repeated`).
+    pub(crate) is_repeated: bool,
+}
+
+/// Sends requests to the nodes of a cluster.
+#[derive(Debug, Clone)]
+pub(crate) struct HttpClient {
+    client: outgoing_http::HttpClient,
+    /// The URLs of the nodes, without a path.
+    nodes: Arc<[String]>,
+    /// Selects one of several services behind the same port.
+    service: Option<Arc<str>>,
+}
+
+/// The reason why an attempt failed.
+enum Failure {
+    /// The request may succeed on another node or later.
+    Retry(String),
+    /// The service refused the request.
+    Refused(String),
+}
+
+impl HttpClient {
+    pub(crate) fn new(nodes: Arc<[SocketAddr]>) -> HttpClient {
+        HttpClient::of_urls(nodes.iter().map(|address| format!("http://{address}")).collect())
+    }
+
+    pub(crate) fn of_urls(nodes: Arc<[String]>) -> HttpClient {
+        HttpClient { client: outgoing_http::new_client(), nodes, service: None }
+    }
+
+    /// Returns a client whose first node is this one.
+    pub(crate) fn beginning_at(&self, node: usize) -> HttpClient {
+        let nodes = [&self.nodes[node..], &self.nodes[..node]].concat().into();
+        HttpClient { nodes, ..self.clone() }
+    }
+
+    /// Returns a client for one of several services behind the same port.
+    pub(crate) fn of_service(&self, name: &str) -> HttpClient {
+        HttpClient { service: Some(name.into()), ..self.clone() }
+    }
+
+    /// Sends a request, starting with `node`, until a node responds. Sets `node` to the number of
+    /// that node. All attempts have the same idempotency key, so the request takes effect once.
+    ///
+    /// # Errors
+    /// Returns a description if the service refuses the request or does not respond in time.
+    pub(crate) async fn send(
+        &self,
+        request: &HttpRequest,
+        key: Option<&str>,
+        node: &mut usize,
+    ) -> Result<HttpResponse, String> {
+        let started = Instant::now();
+        loop {
+            let address = &self.nodes[*node % self.nodes.len()];
+            let attempt = self.attempt(address, request, key);
+            let outcome = tokio::time::timeout(ATTEMPT_TIME_MAX, attempt).await;
+            let what = format!("{} {}", request.method, request.path);
+            match outcome.unwrap_or_else(|_| Err(Failure::Retry("timeout".to_owned()))) {
+                Ok(response) => return Ok(response),
+                Err(Failure::Refused(why)) => {
+                    return Err(format!("the service refused {what}: {why}"));
+                }
+                Err(Failure::Retry(why)) if started.elapsed() > REQUEST_TIME_MAX => {
+                    let seconds = REQUEST_TIME_MAX.as_secs();
+                    return Err(format!(
+                        "no node responded to {what} within {seconds} s; the last attempt: {why}"
+                    ));
+                }
+                Err(Failure::Retry(_)) => {}
+            }
+            *node += 1;
+            tokio::time::sleep(BACKOFF).await;
+        }
+    }
+
+    async fn attempt(
+        &self,
+        address: &str,
+        request: &HttpRequest,
+        key: Option<&str>,
+    ) -> Result<HttpResponse, Failure> {
+        let failed = |error: &dyn std::error::Error| {
+            Failure::Retry(format!("{address}: {}", outgoing_http::root_cause(error)))
+        };
+        let mut builder = Request::builder()
+            .method(&request.method)
+            .uri(format!("{address}{}", request.path))
+            .header(header::CONTENT_TYPE, request.media_type());
+        if let Some(service) = &self.service {
+            builder = builder.header(header::HOST, format!("{service}.localhost"));
+        }
+        if let Some(key) = key {
+            builder = builder.header("Idempotency-Key", key);
+        }
+        if let Some(tenant) = &request.tenant {
+            builder = builder.header("Onebox-Tenant", tenant);
+        }
+        if let Some(token) = &request.token {
+            builder = builder.header("Authorization", format!("Bearer {token}"));
+        }
+        let request = builder.body(Full::from(request.body.clone())).map_err(|e| failed(&e))?;
+        let response = self.client.request(request).await.map_err(|e| failed(&e))?;
+        let status = response.status();
+        let is_repeated = response.headers().contains_key("onebox-repeated");
+        // A bug and an exceeded limit would end each retry in the same way.
+        let may_succeed_later = match status {
+            StatusCode::INTERNAL_SERVER_ERROR | StatusCode::NOT_IMPLEMENTED => false,
+            StatusCode::TOO_MANY_REQUESTS => response.headers().contains_key(header::RETRY_AFTER),
+            _ => status.is_server_error(),
+        };
+        let body = response.into_body().collect().await.map_err(|e| failed(&e))?.to_bytes();
+        if status.is_success() {
+            return Ok(HttpResponse { body, is_repeated });
+        }
+        let problem: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+        Err(if may_succeed_later { Failure::Retry(detail) } else { Failure::Refused(detail) })
+    }
+}
+
+/// A typed client of the service, for the code of a [`Load`](crate::Load).
+#[derive(Debug)]
+pub struct ServiceClient {
+    pub(crate) codec: Codec,
+    pub(crate) client: HttpClient,
+    /// Runs the blocking calls.
+    pub(crate) runtime: Handle,
+}
+
+impl ServiceClient {
+    /// Sends a request over HTTP and waits for the response. Retries while no node responds.
+    ///
+    /// # Errors
+    /// Returns a description if the service refuses the request or does not respond in time.
+    pub fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, String> {
+        let response = self.call_encoded(M::ID, M::NAME, &request.encode_to_vec())?;
+        M::Response::decode(&response[..])
+            .map_err(|error| format!("the response of {} does not decode: {error}", M::NAME))
+    }
+
+    /// The part of [`call`](Self::call) that does not depend on the types of the method. Otherwise
+    /// each service would compile the HTTP client again.
+    fn call_encoded(&self, id: MethodId, name: &str, request: &[u8]) -> Result<Vec<u8>, String> {
+        /// Distinguishes the keys of threads that read the same time.
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let call = CALLS.fetch_add(1, Ordering::Relaxed);
+        let request = self.codec.request(id, request)?;
+        // Without a key, a retry after a lost response would execute the request again.
+        let key = format!("{name}-{call}-{:?}", std::time::SystemTime::now());
+        let key = (!self.codec.0.schema.info(id).read_only).then_some(&*key);
+        let response = self.runtime.block_on(self.client.send(&request, key, &mut 0))?;
+        self.codec.response(id, &response.body)
+    }
+}
+
+/// Converts encoded messages to HTTP/JSON and back, according to the schema.
+#[derive(Debug, Clone)]
+pub(crate) struct Codec(Catalogue);
+
+impl Codec {
+    pub(crate) fn new(schema: &'static Schema) -> Codec {
+        Codec(Catalogue::new(schema))
+    }
+
+    /// Converts an encoded request to HTTP, with the first route of its method.
+    ///
+    /// # Errors
+    /// Returns a description if the method has no route, or if the request does not match the
+    /// route.
+    pub(crate) fn request(&self, method: MethodId, body: &[u8]) -> Result<HttpRequest, String> {
+        let info = self.0.schema.info(method);
+        let route = info.routes.first().ok_or_else(|| {
+            format!("method {} has no HTTP route, so this command cannot call it", info.name)
+        })?;
+        let message = catalogue::decode(self.0.request(method), body)?;
+        let mut path = route.path.to_owned();
+        let mut query = Vec::new();
+        for field in message.descriptor().fields() {
+            let variable = format!("{{{}}}", field.name());
+            let value = || text(&message.get_field(&field));
+            if path.contains(&variable) {
+                path = path.replace(&variable, &value());
+            } else if !route.body && message.has_field(&field) {
+                query.push(format!("{}={}", field.name(), value()));
+            }
+        }
+        if !query.is_empty() {
+            path = format!("{path}?{}", query.join("&"));
+        }
+        let body = if route.body {
+            serde_json::to_vec(&message)
+                .map_err(|error| format!("a request of {} is not JSON: {error}", info.name))?
+        } else {
+            Vec::new()
+        };
+        let method = match route.verb {
+            Verb::Get => HttpMethod::GET,
+            Verb::Post => HttpMethod::POST,
+            Verb::Put => HttpMethod::PUT,
+            Verb::Patch => HttpMethod::PATCH,
+            Verb::Delete => HttpMethod::DELETE,
+        };
+        Ok(HttpRequest { method, path, body: body.into(), tenant: None, token: None })
+    }
+
+    /// Encodes a JSON response as protobuf.
+    fn response(&self, method: MethodId, json: &[u8]) -> Result<Vec<u8>, String> {
+        let name = self.0.schema.info(method).name;
+        let mut json = serde_json::Deserializer::from_slice(json);
+        let message = DynamicMessage::deserialize(self.0.response(method), &mut json)
+            .map_err(|error| format!("the response of {name} does not fit the schema: {error}"))?;
+        Ok(message.encode_to_vec())
+    }
+}
+
+/// Formats a field for a URL.
+fn text(value: &Value) -> String {
+    let plain = match value {
+        Value::String(text) => text.clone(),
+        Value::Bool(value) => value.to_string(),
+        Value::I32(value) | Value::EnumNumber(value) => value.to_string(),
+        Value::I64(value) => value.to_string(),
+        Value::U32(value) => value.to_string(),
+        Value::U64(value) => value.to_string(),
+        Value::F32(value) => value.to_string(),
+        Value::F64(value) => value.to_string(),
+        // A time or a duration is a text in JSON. The gateway rejects other messages in a URL, with
+        // the name of the field.
+        Value::Message(message) => match serde_json::to_value(message) {
+            Ok(serde_json::Value::String(text)) => text,
+            _ => String::new(),
+        },
+        // The gateway rejects these, too.
+        Value::Bytes(_) | Value::List(_) | Value::Map(_) => String::new(),
+    };
+    percent_encoded(&plain)
+}
+
+/// Encodes a value for a URL.
+pub(crate) fn percent_encoded(value: &str) -> String {
+    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    let encode = |byte| match is_safe(byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    value.bytes().map(encode).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use prost_reflect::DescriptorPool;
+
+    use super::*;
+
+    #[test]
+    fn a_time_can_be_in_a_url() {
+        let timestamp = DescriptorPool::global()
+            .get_message_by_name("google.protobuf.Timestamp")
+            .expect("the pool has the well-known types");
+        let mut time = DynamicMessage::new(timestamp);
+        time.set_field_by_name("seconds", Value::I64(86_400));
+        assert_eq!(text(&Value::Message(time)), "1970-01-02T00%3A00%3A00Z");
+    }
+}

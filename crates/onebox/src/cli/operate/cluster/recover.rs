@@ -1,0 +1,163 @@
+//! `cluster recover`: creates a new cluster after the permanent loss of a majority.
+//! `cluster reset-time`: creates a new cluster whose log time is set back.
+
+use std::io::{BufRead, IsTerminal};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use onebox_node::Settings;
+use onebox_node::backup::{Inconsistency, PartitionPlan, RecoveryPlan, RecoveryReason};
+use onebox_service::Service;
+
+use super::print;
+use crate::cli::data::backup;
+
+pub(super) fn command() -> Command {
+    with_arguments(Command::new("recover")).arg(backup::allow_inconsistent()).about(
+        "Creates a new cluster from the surviving nodes, if a majority is lost for good; \
+             acknowledged writes may be lost",
+    )
+}
+
+pub(super) fn reset_time_command() -> Command {
+    with_arguments(Command::new("reset-time")).about(
+        "Creates a new cluster with all data of a stopped one, and sets its log time back to this \
+         machine's clock",
+    )
+}
+
+fn with_arguments(command: Command) -> Command {
+    command
+        .arg(
+            Arg::new("data")
+                .long("data")
+                .value_name("DIR")
+                .required(true)
+                .action(ArgAction::Append)
+                .value_parser(value_parser!(PathBuf))
+                .help("Data directory of a stopped surviving node; can be repeated"),
+        )
+        .arg(
+            Arg::new("survivor")
+                .long("survivor")
+                .value_name("ADDR")
+                .action(ArgAction::Append)
+                .help("Peer address of another surviving node, which runs; can be repeated"),
+        )
+        .arg(
+            Arg::new("to")
+                .long("to")
+                .value_name("DIR")
+                .required(true)
+                .value_parser(value_parser!(PathBuf))
+                .help("The data directory of the new node; it must be empty or missing"),
+        )
+        .arg(
+            Arg::new("yes")
+                .long("yes")
+                .action(ArgAction::SetTrue)
+                .help("Does not ask for a confirmation"),
+        )
+}
+
+pub(super) fn run(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    arguments: &ArgMatches,
+    reason: RecoveryReason,
+) -> Result<ExitCode, String> {
+    let stopped: Vec<PathBuf> =
+        arguments.get_many("data").expect("clap requires it").cloned().collect();
+    let running: Vec<String> =
+        arguments.get_many("survivor").unwrap_or_default().cloned().collect();
+    let to = arguments.get_one::<PathBuf>("to").expect("clap requires it");
+    let inconsistency = match reason {
+        RecoveryReason::MajorityLost => backup::inconsistency(arguments),
+        // A majority has all causes.
+        RecoveryReason::LogTimeAhead => Inconsistency::Allowed,
+    };
+    let plan = RecoveryPlan::new(service, settings, &stopped, &running, (reason, inconsistency))?;
+    print(&match reason {
+        RecoveryReason::MajorityLost => describe(&plan.partitions) + &plan.report(),
+        RecoveryReason::LogTimeAhead => describe_time_reset(&plan.partitions),
+    });
+    if plan.partitions.iter().any(|partition| partition.is_fenced) {
+        print(
+            "WARNING: a second site has fenced this cluster. The new cluster has no fence, and lacks \
+             the writes of that site. Continue only if that site is permanently stopped.\n",
+        );
+    }
+    if !arguments.get_flag("yes") && !is_confirmed()? {
+        print("nothing was changed\n");
+        return Ok(ExitCode::FAILURE);
+    }
+    plan.run(service, settings, to, &mut |_, _| {})?;
+    let (name, to) = (service.schema().name, to.display());
+    print(&format!(
+        "recovered {to}\nStart the new node with --data {to}, then the others with an empty --data \
+         and its address in --peers. Never start the old data directories again.\nOutgoing work is \
+         paused until: {name} resume --at {to}\n"
+    ));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn describe(partitions: &[PartitionPlan]) -> String {
+    let mut text = String::new();
+    for (number, plan) in partitions.iter().enumerate() {
+        let PartitionPlan { data, last, committed, complete_until, events_from, lost, .. } = plan;
+        let age = UNIX_EPOCH
+            .checked_add(Duration::from_micros(*complete_until))
+            .and_then(|time| time.elapsed().ok())
+            .map_or(0, |age| age.as_secs());
+        let lost: Vec<String> = lost.iter().map(|node| format!("{node:x}")).collect();
+        text.push_str(&format!(
+            "partition {number}: the most complete log is in {}\n  it ends at entry {last}; \
+             everything up to entry {committed} is certainly complete\n  nothing is lost that \
+             was written more than {age} seconds ago\n  it has the events from entry {events_from} on\n  lost voters: {}\n",
+            data.display(),
+            lost.join(" ")
+        ));
+    }
+    if partitions.iter().any(|plan| plan.events_from > 1) {
+        text.push_str(
+            "Some old events are lost with the other nodes, unless an archive has them. The state is \
+             complete without them. If another survivor has all events, recover from that one.\n",
+        );
+    }
+    text.push_str(
+        "Writes that only the lost nodes had are lost, also if clients received a response. If one \
+         of these nodes can be repaired, stop here and repair it.\n",
+    );
+    text
+}
+
+fn describe_time_reset(partitions: &[PartitionPlan]) -> String {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let mut text = String::new();
+    for (number, PartitionPlan { complete_until, events_from, .. }) in partitions.iter().enumerate()
+    {
+        let ahead = Duration::from_micros(*complete_until).saturating_sub(now).as_secs();
+        text.push_str(&format!(
+            "partition {number}: log time is at least {ahead} seconds ahead of this machine's \
+             clock\n  the new cluster gets the events from entry {events_from} on\n"
+        ));
+    }
+    text + "Check that this machine's clock is correct. No acknowledged write is lost if the \
+            stopped nodes stay stopped. Timers, events and rows keep their times, \
+            also those in the future.\n"
+}
+
+fn is_confirmed() -> Result<bool, String> {
+    let input = std::io::stdin();
+    if !input.is_terminal() {
+        return Err("a confirmation is required; to recover without one, add --yes".to_owned());
+    }
+    print("Type yes to create the new cluster: ");
+    let mut answer = String::new();
+    let read = input.lock().read_line(&mut answer);
+    read.map_err(|error| format!("cannot read the confirmation: {error}"))?;
+    Ok(answer.trim() == "yes")
+}

@@ -1,0 +1,308 @@
+//! `migrate`: replaces tables while the service runs. Each subcommand sets a goal in all partitions,
+//! and waits for it. The work continues if the command ends, except for the replay of a rebuild.
+
+mod report;
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use onebox_node::Settings;
+use onebox_node::migration::{ListedTenant, Listing, MigrationClient, MigrationCommand, Verb};
+use onebox_service::Schema;
+use onebox_service::migration::progress::{Phase, Stage, TenantProgress};
+use onebox_service::migration::step::next_work;
+use onebox_service::migration::{Kind, Migration};
+
+use crate::cli::data::backup::{address, at};
+use crate::cli::develop::simulate::duration;
+use crate::cli::terminal::print;
+
+/// The interval between two queries of the progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval between two lines of progress.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// The attempts of `finish`. An attempt fails if a tenant was created just before.
+const FINISH_ATTEMPTS_MAX: u32 = 10;
+
+pub(crate) fn command() -> Command {
+    let tenants = || {
+        let tenants = Arg::new("tenant").long("tenant").value_name("NAME");
+        tenants.action(ArgAction::Append).help("Only this tenant; can be repeated [default: all]")
+    };
+    let rate = Arg::new("rate").long("rate").value_name("N");
+    let rate = rate.value_parser(value_parser!(u32).range(1..));
+    let force = Arg::new("force").long("force").action(ArgAction::SetTrue);
+    let wipe_after = Arg::new("wipe-after").long("wipe-after").value_name("D").required(true);
+    Command::new("migrate")
+        .about("Replaces tables for a new version of apply, while the service runs")
+        .arg(at().global(true))
+        .subcommand_required(true)
+        .subcommands([
+            Command::new("status").about("Prints the progress, and the problems of tenants"),
+            Command::new("start")
+                .about("Begins the migration; a rebuild fills the new tables beside the old ones")
+                .arg(rate.help("Rows or events per second in each partition [default: 20000]"))
+                .arg(Arg::new("compacted").long("compacted").value_name("URL").help(
+                    "Rebuilds from the compacted events in this archive, and then from the log",
+                )),
+            Command::new("switch")
+                .about("Lets tenants use the new tables; a conversion then converts their rows")
+                .arg(tenants())
+                .arg(force.help("Switches although compared requests have other results, or functions are active")),
+            Command::new("back").about("Lets tenants use the old tables again").arg(tenants()),
+            Command::new("cancel")
+                .about("Returns all tenants to the old tables, and deletes the new rows"),
+            Command::new("finish")
+                .about("Activates the new version for good, and seals the old tables")
+                .arg(wipe_after.value_parser(duration_with_unit).help(
+                    "Time until the old rows are deleted: 1s, 5m, 1h, 7d; a repetition changes it",
+                )),
+        ])
+}
+
+/// Rejects a bare number, because `7` may be meant as days, and a wipe cannot be undone.
+fn duration_with_unit(text: &str) -> Result<Duration, &'static str> {
+    let parsed = duration(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
+    parsed.ok_or("expected a duration from 1s to 366d with its unit, for example 5m, 1h or 7d")
+}
+
+pub(crate) fn run(
+    schema: &'static Schema,
+    settings: &Settings,
+    arguments: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let (name, arguments) = arguments.subcommand().expect("clap requires a subcommand");
+    let mut client = MigrationClient::connect(schema, settings, &address(settings, arguments)?)?;
+    let listings = client.list()?;
+    let active = listings.iter().map(|listing| listing.active_version).min().unwrap_or_default();
+    let migration = Migration::after(schema, active);
+    let names = arguments.try_get_many::<String>("tenant").ok().flatten();
+    let names = names.into_iter().flatten().cloned().collect();
+    if let Ok(Some(archive)) = arguments.try_get_one::<String>("compacted") {
+        if migration.is_some_and(|migration| migration.kind == Kind::Conversion) {
+            return Err("a conversion reads no events; omit --compacted".to_owned());
+        }
+        client.use_compacted(archive)?;
+    }
+    let mut operator = Operator { schema, client, listings, migration, names };
+    match name {
+        "status" => {}
+        "finish" => operator.finish(*arguments.get_one("wipe-after").expect("clap requires it"))?,
+        _ if migration.is_none() && Migration::after(schema, 0).is_some() => {
+            return Err(format!(
+                "version {active} of apply is active, so the migration of this build is finished \
+                 and has no way back; another migration needs a new build"
+            ));
+        }
+        _ if migration.is_none() => {
+            return Err(format!(
+                "version {active} of apply is active, and this build has no later version that \
+                 replaces tables; run the command with the new build"
+            ));
+        }
+        "start" => operator.start(arguments.get_one("rate").copied().unwrap_or(0))?,
+        "switch" => operator.switch(arguments.get_flag("force"))?,
+        "back" => operator.back()?,
+        "cancel" => operator.cancel()?,
+        other => unreachable!("clap accepts no subcommand {other}"),
+    }
+    print(&report::status(schema, &operator.client.list()?)).map(|()| ExitCode::SUCCESS)
+}
+
+struct Operator {
+    schema: &'static Schema,
+    client: MigrationClient,
+    /// The last known progress of each partition.
+    listings: Vec<Listing>,
+    /// `None` if all partitions have activated its version.
+    migration: Option<Migration>,
+    /// The selected tenants. Empty selects all.
+    names: Vec<String>,
+}
+
+impl Operator {
+    fn is_rebuild(&self) -> bool {
+        self.migration.is_some_and(|migration| migration.kind == Kind::Rebuild)
+    }
+
+    /// Returns the selected tenants of the partitions whose migration is not finished.
+    fn tenants(&self) -> impl Iterator<Item = (u32, &ListedTenant, &TenantProgress)> {
+        let all = report::migrating_tenants(&self.listings);
+        all.filter(|(_, tenant, _)| self.names.is_empty() || self.names.contains(&tenant.name))
+    }
+
+    fn start(&mut self, rows_per_second: u32) -> Result<(), String> {
+        let version = self.migration.map_or(0, |migration| migration.version);
+        self.client.send_to_all(&MigrationCommand {
+            rows_per_second,
+            version,
+            ..Verb::Start.into()
+        })?;
+        if !self.is_rebuild() {
+            return Ok(());
+        }
+        self.await_tenants(|it| {
+            matches!(it.phase(), Phase::Ready | Phase::Switched) && it.problem.is_none()
+        })
+    }
+
+    fn switch(&mut self, is_forced: bool) -> Result<(), String> {
+        let compared = self.listings.iter().map(|listing| &listing.compared);
+        if let Some(different) = compared.into_iter().find(|it| it.different > 0 && !is_forced) {
+            return Err(format!(
+                "{} of {} compared requests have other results with the new version, first {}; if \
+                 you intend that, add --force",
+                different.different, different.requests, different.first
+            ));
+        }
+        self.choose(&MigrationCommand { accepts_functions: is_forced, ..Verb::Switch.into() })?;
+        self.await_tenants(|tenant| tenant.phase() == Phase::Switched)
+    }
+
+    fn back(&mut self) -> Result<(), String> {
+        self.check_way_back()?;
+        self.choose(&Verb::Back.into())?;
+        let is_rebuild = self.is_rebuild();
+        self.await_progress(|operator| {
+            operator.check_way_back()?;
+            let is_back = |it: &TenantProgress| match is_rebuild {
+                true => !it.uses_new_tables(),
+                false => it.phase() == Phase::Old,
+            };
+            operator.check_tenants(is_back)
+        })
+    }
+
+    fn cancel(&mut self) -> Result<(), String> {
+        if self.listings.iter().any(|it| Migration::after(self.schema, it.active_version).is_none())
+        {
+            return Err(
+                "a partition has activated the new version; run `migrate finish`".to_owned()
+            );
+        }
+        self.check_way_back()?;
+        self.client.send_to_all(&Verb::Cancel.into())?;
+        self.await_progress(|operator| {
+            operator.check_way_back()?;
+            // Only a failed restoration can block the end.
+            operator.check_tenants(|tenant| tenant.phase() != Phase::Restoring)?;
+            Ok(operator.listings.iter().all(|listing| listing.partition.stage() == Stage::Idle))
+        })
+    }
+
+    fn finish(&mut self, wipe_after: Duration) -> Result<(), String> {
+        let wipe_after = wipe_after.as_micros() as u64;
+        // No partition may finish while another one cannot.
+        for (number, Listing { partition, active_version, .. }) in self.listings.iter().enumerate()
+        {
+            let is_pending = self.migration.is_some_and(|it| *active_version < it.version);
+            let is_ready = partition.wants_new || partition.stage() == Stage::Finished;
+            if is_pending && !is_ready {
+                return Err(format!(
+                    "partition {number} has not switched all tenants; run `migrate start` and \
+                     `migrate switch`"
+                ));
+            }
+        }
+        let mut attempts = 1;
+        loop {
+            self.await_tenants(|tenant| tenant.phase() == Phase::Switched)?;
+            match self.client.send_to_all(&MigrationCommand { wipe_after, ..Verb::Finish.into() }) {
+                Err(_) if attempts < FINISH_ATTEMPTS_MAX => attempts += 1,
+                result => return result,
+            }
+        }
+    }
+
+    /// Sends `Switch` or `Back` for the selected tenants.
+    fn choose(&mut self, command: &MigrationCommand) -> Result<(), String> {
+        // A leader with the old build knows no migration, and would accept the command.
+        let is_pending = |it: &Listing| Migration::after(self.schema, it.active_version).is_some();
+        if self.listings.iter().any(|it| is_pending(it) && it.partition.stage() == Stage::Idle) {
+            return Err("the migration is not running; run `migrate start`".to_owned());
+        }
+        if self.names.is_empty() {
+            return self.client.send_to_all(command);
+        }
+        let is_known = |name: &&String| self.tenants().any(|(_, tenant, _)| tenant.name == **name);
+        if let Some(name) = self.names.iter().find(|name| !is_known(name)) {
+            return Err(format!("no tenant {name:?} is being migrated; `tenant list` prints all"));
+        }
+        let ids: Vec<_> = self.tenants().map(|(partition, it, _)| (partition, it.id)).collect();
+        ids.into_iter().try_for_each(|(partition, tenant)| {
+            self.client.send(partition, MigrationCommand { tenant, ..command.clone() }).map(drop)
+        })
+    }
+
+    fn check_way_back(&self) -> Result<(), String> {
+        self.tenants().try_for_each(|(_, tenant, progress)| match &progress.no_way_back {
+            None => Ok(()),
+            Some(reason) => Err(format!(
+                "tenant {:?} cannot return to the old tables: {}",
+                tenant.name,
+                reason.describe(self.schema)
+            )),
+        })
+    }
+
+    /// Returns true if all selected tenants meet a condition. Fails if one of the others cannot
+    /// continue.
+    fn check_tenants(&self, is_done: impl Fn(&TenantProgress) -> bool) -> Result<bool, String> {
+        let mut are_all_done = true;
+        for (partition, tenant, progress) in self.tenants() {
+            let row = &self.listings[partition as usize].partition;
+            let kind = self.migration.map(|migration| migration.kind);
+            if !is_done(progress) && next_work(kind, row, Some(progress)).is_none() {
+                let name = &tenant.name;
+                return Err(match &progress.problem {
+                    Some(problem) => format!(
+                        "the migration of tenant {name:?} has failed, and the tenant still serves: \
+                         {}; see docs/migrations.md#failures",
+                        problem.describe(self.schema)
+                    ),
+                    None => format!(
+                        "another command has chosen other tables for tenant {name:?}; run `migrate \
+                         switch` or `migrate back`"
+                    ),
+                });
+            }
+            are_all_done &= is_done(progress);
+        }
+        Ok(are_all_done)
+    }
+
+    fn await_tenants(&mut self, is_done: impl Fn(&TenantProgress) -> bool) -> Result<(), String> {
+        self.await_progress(|operator| {
+            let is_complete = operator.check_tenants(&is_done)?;
+            let is_running = |it: &Listing| it.partition.stage() != Stage::Cancelling;
+            if !operator.listings.iter().all(is_running) {
+                return Err("the migration is being cancelled; run `migrate start`".to_owned());
+            }
+            if !is_complete && operator.is_rebuild() {
+                operator.client.replay(&operator.listings, Instant::now() + REPORT_INTERVAL)?;
+            }
+            Ok(is_complete)
+        })
+    }
+
+    /// Prints the progress until `is_complete` returns true.
+    fn await_progress(
+        &mut self,
+        mut is_complete: impl FnMut(&mut Operator) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        let mut reported_at = Instant::now();
+        loop {
+            let polled_at = Instant::now();
+            self.listings = self.client.list()?;
+            if reported_at.elapsed() >= REPORT_INTERVAL {
+                reported_at = Instant::now();
+                eprintln!("{}", report::progress(&self.listings));
+            }
+            if is_complete(self)? {
+                return Ok(());
+            }
+            std::thread::sleep(POLL_INTERVAL.saturating_sub(polled_at.elapsed()));
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! `trace`: lists the traces of nodes, or writes them in the Trace Event Format of Chrome.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use onebox_node::Settings;
+use onebox_service::Timestamp;
+use serde_json::{Value, json};
+
+use crate::cli::admin_api::{items, text};
+use crate::cli::develop::call::{client_at, connection_arguments};
+use crate::cli::http_client::HttpRequest;
+use crate::cli::terminal::print;
+
+pub(crate) fn command() -> Command {
+    let [at, _, token] = connection_arguments();
+    let at = at.action(ArgAction::Append).value_delimiter(',');
+    let slow = Arg::new("slow").long("slow").value_name("DURATION").value_parser(milliseconds);
+    let out = Arg::new("out").long("out").value_name("FILE");
+    Command::new("trace").about("Shows where slow and failed requests spent their time").args([
+        at.help("Addresses or URLs of nodes, separated by commas [default: the setting listen]"),
+        token,
+        slow.help("Omits successful requests that were faster than this, like 50ms or 2s"),
+        out.help("Writes a file for Perfetto and chrome://tracing instead of a list"),
+    ])
+}
+
+pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String> {
+    let given = arguments.get_many::<String>("at").map(|nodes| nodes.cloned().collect());
+    let nodes: Vec<String> = given.unwrap_or_else(|| vec![settings.listen.to_string()]);
+    let mut reports = Vec::new();
+    for node in &nodes {
+        // During an incident, the traces of the remaining nodes are still useful.
+        match fetch(settings, arguments, node) {
+            Ok(traces) => reports.push((&node[..], traces)),
+            Err(error) => eprintln!("cannot read the traces of {node}: {error}"),
+        }
+    }
+    if reports.is_empty() {
+        return Ok(ExitCode::FAILURE);
+    }
+    let count: usize = reports.iter().map(|(_, traces)| traces.len()).sum();
+    let output = match arguments.get_one::<String>("out") {
+        Some(path) => {
+            let events = (1..).zip(&reports).flat_map(|(pid, (node, all))| events(pid, node, all));
+            std::fs::write(path, json!({"traceEvents": events.collect::<Value>()}).to_string())
+                .map_err(|error| format!("cannot write {path}: {error}"))?;
+            format!("wrote {count} traces to {path}; open it in Perfetto or chrome://tracing\n")
+        }
+        None if count == 0 => "none\n".to_owned(),
+        None => {
+            reports.iter().flat_map(|(node, all)| all.iter().map(|it| line(node, it))).collect()
+        }
+    };
+    print(&output)?;
+    Ok(if reports.len() == nodes.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns the traces of a node, oldest first.
+fn fetch(settings: &Settings, arguments: &ArgMatches, node: &str) -> Result<Vec<Value>, String> {
+    let slow_ms = arguments.get_one::<u64>("slow").copied();
+    let mut request =
+        HttpRequest::get(format!("/onebox/v1/traces?slow_ms={}", slow_ms.unwrap_or(0)));
+    request.token = arguments.get_one::<String>("token").cloned();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    let response = runtime.block_on(client_at(settings, node)?.send(&request, None, &mut 0))?;
+    let report: Value = serde_json::from_slice(&response.body)
+        .map_err(|error| format!("the response is not JSON: {error}"))?;
+    let kept_ms = number(&report["slowMs"]);
+    if slow_ms.is_some_and(|wanted| wanted < kept_ms) {
+        eprintln!(
+            "{node} counts requests as slow from {kept_ms} ms; see the setting trace_slow_ms"
+        );
+    }
+    let mut traces: Vec<Value> = items(&report["traces"]).cloned().collect();
+    traces.reverse();
+    Ok(traces)
+}
+
+/// Describes a trace and its longest phase.
+fn line(node: &str, trace: &Value) -> String {
+    let took = |value: &Value| Duration::from_micros(number(&value["micros"]));
+    let longest = items(&trace["spans"]).max_by_key(|span| took(span)).unwrap_or(&Value::Null);
+    let fields = ["time", "tenant", "method", "code"].map(|name| text(&trace[name])).join("  ");
+    let phase = text(&longest["name"]);
+    format!("{node}  {fields}  {:.1?} ({phase} {:.1?})\n", took(trace), took(longest))
+}
+
+/// Returns the events of a node, which appears as a process. The events of a thread must nest, so
+/// each request goes to the first thread that is free.
+fn events(pid: u32, node: &str, traces: &[Value]) -> Vec<Value> {
+    let mut events =
+        vec![json!({"ph": "M", "name": "process_name", "pid": pid, "args": {"name": node}})];
+    let mut busy_until: Vec<u64> = Vec::new();
+    for trace in traces {
+        let time = text(&trace["time"]).parse::<Timestamp>().ok();
+        let start = time.and_then(|time| time.to_log_time()).unwrap_or_default().0;
+        let thread = busy_until.iter().position(|end| *end < start).unwrap_or(busy_until.len());
+        busy_until.resize(busy_until.len().max(thread + 1), 0);
+        busy_until[thread] = start + number(&trace["micros"]);
+        let event = |name: &str, span: &Value| {
+            json!({
+                "ph": "X", "cat": trace["reason"], "name": name, "pid": pid, "tid": thread + 1,
+                "ts": start + number(&span["startMicros"]), "dur": span["micros"],
+            })
+        };
+        let mut call =
+            event(&format!("{} {}", text(&trace["method"]), text(&trace["code"])), trace);
+        let fields = trace.as_object().cloned().into_iter().flatten();
+        call["args"] = fields.filter(|(name, _)| name != "spans").collect();
+        events.push(call);
+        let spans = items(&trace["spans"]).filter(|span| span["micros"] != 0);
+        events.extend(spans.map(|span| event(text(&span["name"]), span)));
+    }
+    events
+}
+
+fn milliseconds(text: &str) -> Result<u64, &'static str> {
+    let parse = |unit, factor| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(factor);
+    parse("ms", 1).or(parse("s", 1_000)).ok_or("expected a duration like 50ms or 2s")
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_u64().unwrap_or_default()
+}

@@ -1,0 +1,8 @@
+//! Writes the tables of a service to SQLite and Parquet.
+
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+pub(crate) mod columns;
+#[cfg(feature = "parquet")]
+pub(crate) mod parquet;
+#[cfg(feature = "sqlite")]
+pub(crate) mod sqlite;
