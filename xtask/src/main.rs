@@ -116,19 +116,19 @@ fn bench(arguments: &[OsString]) -> ExitCode {
 fn drill(name: &str) -> ExitCode {
     let mut command = cargo();
     let test = match name {
-        "pauses" => "pauses::pauses_of_a_writing_client",
-        "join" => "join::a_node_joins_a_loaded_cluster",
-        "format-1" => "format_1::a_large_log_and_a_cluster_are_converted",
-        _ => "drills::drills_on_a_network",
+        "pauses" => "drills::pauses::pauses_of_a_writing_client",
+        "join" => "drills::join::a_node_joins_a_loaded_cluster",
+        "format-1" => "upgrades::format_1::a_large_log_and_a_cluster_are_converted",
+        _ => "drills::failures::drills_on_a_network",
     };
     command.args([
         "test",
         "--quiet",
         "--release",
         "--package",
-        "inventory",
+        "system-tests",
         "--test",
-        "process",
+        "system",
         "--",
     ]);
     exit_code_of(

@@ -29,7 +29,7 @@ impl TestServer {
         let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/postgres");
         let mut folders = packaged.map(|it| it.path()).chain([own]).map(|it| it.join("bin"));
         let Some(programs) = folders.find(|folder| folder.join("initdb").exists()) else {
-            eprintln!("SKIPPED: no PostgreSQL; run services/inventory/tests/install-postgres");
+            eprintln!("SKIPPED: no PostgreSQL; run tests/system/install/postgres");
             return None;
         };
         let folder = std::env::temp_dir().join(format!("onebox-{name}-{}", std::process::id()));

@@ -1,0 +1,8 @@
+//! The protocols, headers and errors that clients see.
+
+pub(crate) mod call_streams;
+pub(crate) mod events;
+pub(crate) mod headers;
+pub(crate) mod invalid_requests;
+pub(crate) mod openapi;
+pub(crate) mod web_clients;

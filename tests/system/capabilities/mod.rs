@@ -1,0 +1,9 @@
+//! The capabilities of the platform, one file for each.
+
+pub(crate) mod erasure;
+pub(crate) mod functions;
+pub(crate) mod messages;
+pub(crate) mod migrations;
+pub(crate) mod subscriptions;
+pub(crate) mod tenant_moves;
+pub(crate) mod tenants;

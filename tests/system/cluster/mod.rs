@@ -1,0 +1,8 @@
+//! Several nodes: their roles, their partitions, and the failure of one of them.
+
+pub(crate) mod gateway_nodes;
+pub(crate) mod membership;
+pub(crate) mod memory_quorum;
+pub(crate) mod new_cluster;
+pub(crate) mod partitions;
+pub(crate) mod shop;

@@ -1,0 +1,214 @@
+//! The first start of nodes, and the start of a node whose data directory is lost. Every node
+//! always starts with the same command line, and only `cluster init` creates a cluster.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use serde_json::json;
+use tokio::net::TcpSocket;
+
+use crate::exclusive_turn;
+use crate::setup::client::{Connection, Reply, Request, number};
+use crate::setup::server::{Server, await_condition, command};
+use crate::setup::test_folder::TestFolder;
+
+/// Three nodes with fixed addresses, and thus with fixed command lines.
+struct Nodes {
+    folder: TestFolder,
+    /// The addresses for clients.
+    clients: Vec<SocketAddr>,
+    /// The addresses for other nodes.
+    peers: Vec<String>,
+    _reservations: Vec<TcpSocket>,
+}
+
+/// Reserves a free port. A node can listen on the port, but Linux assigns it to no other socket.
+///
+/// The socket must not listen. A process that another test starts has a copy of every socket until
+/// its `exec`. A listening copy would accept a connection that is meant for a node, and reset it.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().expect("a socket can be created");
+    socket.set_reuseaddr(true).expect("the option exists");
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a port is free");
+    socket
+}
+
+impl Nodes {
+    fn new(name: &str) -> Nodes {
+        let reservations: Vec<TcpSocket> = (0..6).map(|_| reserve_port()).collect();
+        let ports: Vec<SocketAddr> =
+            reservations.iter().map(|port| port.local_addr().expect("the port is bound")).collect();
+        Nodes {
+            folder: TestFolder::new(name),
+            clients: ports[..3].to_vec(),
+            peers: ports[3..].iter().map(SocketAddr::to_string).collect(),
+            _reservations: reservations,
+        }
+    }
+
+    fn data(&self, node: usize) -> PathBuf {
+        self.folder.join(&format!("node-{node}"))
+    }
+
+    fn start(&self, node: usize) -> Server {
+        let peers = self.peers.join(",");
+        let settings = [("ONEBOX_PEER_LISTEN", &self.peers[node][..]), ("ONEBOX_PEERS", &peers)];
+        Server::spawn(&self.data(node), &self.clients[node].to_string(), &settings)
+    }
+
+    fn send(&self, node: usize, request: &Request) -> Reply {
+        let mut connection = None;
+        await_condition("the node listens", || {
+            connection = Connection::open(self.clients[node]).ok();
+            connection.is_some()
+        });
+        connection.expect("the connection is open").request(request)
+    }
+
+    /// Waits until a node is not ready for a reason that contains `words`. It refuses writes then.
+    fn await_not_ready(&self, node: usize, words: &str) {
+        await_condition(words, || {
+            let health = self.send(node, &Request::get("/health/ready"));
+            assert_eq!(health.status, 503, "{health}");
+            health.to_string().contains(words)
+        });
+        let refused = self.send(node, &put(1));
+        assert!(refused.status == 503 && refused.code() == "UNAVAILABLE", "{refused}");
+        assert_eq!(self.send(node, &Request::get("/health/live")).status, 200);
+    }
+
+    fn await_ready(&self, node: usize) {
+        await_condition("the node is ready", || {
+            let ready = Connection::open(self.clients[node])
+                .and_then(|mut connection| connection.send(&Request::get("/health/ready")));
+            ready.is_ok_and(|health| health.status == 200)
+        });
+    }
+
+    fn init(&self, node: usize, options: &[&str]) -> Result<String, String> {
+        self.admin(node, &[&["init"], options].concat())
+    }
+
+    fn admin(&self, node: usize, words: &[&str]) -> Result<String, String> {
+        let ran = command(&[])
+            .arg("cluster")
+            .args(words)
+            .args(["--at", &self.peers[node]])
+            .output()
+            .expect("the binary can be started");
+        let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+        if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
+    }
+
+    /// Writes through a node as soon as it accepts a write. The other nodes must show the write.
+    fn write_through(&self, node: usize, stock: i64) {
+        await_condition("the node accepts a write", || {
+            let written = Connection::open(self.clients[node])
+                .and_then(|mut connection| connection.send(&put(stock)));
+            written.is_ok_and(|reply| {
+                // A node of another cluster would not have the location.
+                assert!(reply.status == 200 || reply.status >= 500, "{reply}");
+                reply.status == 200
+            })
+        });
+        for other in 0..3 {
+            self.await_ready(other);
+            let shown = self.send(other, &Request::get("/v1/locations/2/stock")).json();
+            assert_eq!(number(&shown["items"][0]["onHand"]), stock, "at node {other}: {shown}");
+        }
+    }
+}
+
+/// Adds one to the stock, which is `stock` afterwards. Has an effect only once.
+fn put(stock: i64) -> Request {
+    Request::post("/v1/locations/2/stock", &json!({ "product": "1", "change": "1" }))
+        .keyed(format!("put {stock}"))
+}
+
+/// Timeline to avoid:
+///
+/// 1. The data directory of a node is lost, or its volume is not mounted.
+/// 2. The node starts with its usual command line, and creates a second cluster.
+/// 3. It acknowledges writes that the other nodes never get.
+#[test]
+fn a_node_whose_data_is_lost_joins_its_cluster_and_creates_none() {
+    let _turn = exclusive_turn();
+    let nodes = Nodes::new("lost-data");
+    let mut servers: Vec<Server> = (0..3).map(|node| nodes.start(node)).collect();
+    (0..3).for_each(|node| nodes.await_not_ready(node, "cluster init --at"));
+    nodes.init(0, &[]).expect("the nodes are new");
+    for node in 0..3 {
+        nodes.await_ready(node);
+    }
+    for server in &servers[1..] {
+        server.await_voter();
+    }
+    for (path, body) in [
+        ("/v1/products", json!({ "skus": ["GPU"] })),
+        ("/v1/locations", json!({ "locations": [{ "name": "shelf" }] })),
+    ] {
+        let added = nodes.send(0, &Request::post(path, &body));
+        assert_eq!(added.status, 200, "{added}");
+    }
+    nodes.write_through(0, 1);
+
+    // The others run.
+    servers.remove(0).kill();
+    std::fs::remove_dir_all(nodes.data(0)).expect("the data can be removed");
+    servers.insert(0, nodes.start(0));
+    nodes.write_through(0, 2);
+    servers[0].await_line("removed the node that this node replaces");
+
+    // The others do not run, so that the node cannot find its cluster.
+    servers.drain(..).for_each(Server::kill);
+    std::fs::remove_dir_all(nodes.data(0)).expect("the data can be removed");
+    servers.push(nodes.start(0));
+    nodes.await_not_ready(0, "cannot reach all of its peers");
+    let refused = nodes.init(0, &[]).expect_err("the unreachable nodes may belong to a cluster");
+    assert!(refused.contains("which may belong to a cluster"), "{refused}");
+    servers.extend([nodes.start(1), nodes.start(2)]);
+    nodes.write_through(0, 3);
+    servers[0].await_line("removed the node that this node replaces");
+
+    let status = nodes.admin(1, &["status"]).expect("the node runs");
+    let votes = status.matches(" voter ").count() + status.matches(" leader ").count();
+    assert!(votes == 3 && !status.contains("unreachable"), "{status}");
+}
+
+#[test]
+fn a_cluster_is_created_once() {
+    let _turn = exclusive_turn();
+    let nodes = Nodes::new("create-once");
+    let mut servers = vec![nodes.start(0), nodes.start(1)];
+    nodes.await_not_ready(0, "cannot reach all of its peers");
+    let refused = nodes.init(0, &[]).expect_err("one of the nodes is not running");
+    assert!(refused.contains(&nodes.peers[2]) && refused.contains("--force"), "{refused}");
+    let refused = nodes
+        .init(0, &["--force", "--partitions", "40"])
+        .expect_err("the number of partitions is too large");
+    assert!(refused.contains("for each of the 40 partitions"), "{refused}");
+    let created = nodes.init(0, &["--force", "--partitions", "3"]).expect("the nodes are new");
+    assert!(created.contains("with 3 partitions"), "{created}");
+    for node in [0, 1] {
+        await_condition("the second node joins", || {
+            // A node that joins at this moment closes the connection.
+            let refused =
+                nodes.init(node, &["--force"]).expect_err("the nodes already belong to a cluster");
+            refused.contains("belongs to the cluster")
+                && !refused.contains("joins it automatically")
+        });
+    }
+    // A new node whose peers belong to a cluster joins it, whatever an operator does.
+    servers.push(nodes.start(2));
+    await_condition("the third node listens", || {
+        let refused =
+            nodes.init(2, &["--force"]).expect_err("the nodes already belong to a cluster");
+        refused.contains("belongs to the cluster")
+    });
+    servers[1..].iter().for_each(Server::await_voter);
+    let name = created.split(' ').nth(3).expect("the output contains the id of the cluster");
+    for node in 0..3 {
+        let status = nodes.admin(node, &["status"]).expect("the node runs");
+        assert!(status.contains(name) && status.contains("partition 2 of 3"), "{status}");
+    }
+}

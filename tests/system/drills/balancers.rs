@@ -1,0 +1,77 @@
+//! Runs the load balancers with the configurations in `deploy/` in front of three nodes.
+
+use std::fs;
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use crate::drills::network;
+use crate::setup::server::await_condition;
+use crate::setup::test_folder::TestFolder;
+
+/// The address in both configurations.
+const LISTEN: &str = "127.0.0.1:8080";
+
+/// The load balancers that the drill tests.
+pub(crate) const BALANCERS: [&str; 2] = ["haproxy", "nginx"];
+
+pub(crate) struct Balancer(Child);
+
+impl Balancer {
+    /// Starts a load balancer for the nodes at port 8080 of the first three machines.
+    pub(crate) fn start(name: &str, folder: &TestFolder) -> Result<Balancer, String> {
+        let file = if name == "haproxy" { "haproxy.cfg" } else { "nginx.conf" };
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(file);
+        let mut text =
+            fs::read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+        for machine in 1..=3 {
+            text = text.replace(
+                &format!("127.0.0.1:808{machine}"),
+                &format!("{}:8080", network::address(machine)),
+            );
+        }
+        let written = folder.join(file);
+        fs::write(&written, &text).expect("a file can be written");
+        let mut command = Command::new(name);
+        if name == "haproxy" {
+            command.arg("-db").arg("-f").arg(&written);
+        } else {
+            // A user namespace has only the user root, and the default directories are not
+            // writable.
+            let folder = folder.join("nginx");
+            fs::create_dir_all(&folder).expect("the directory can be created");
+            let with_paths = text.replace("access_log off;", "access_log off;\n    client_body_temp_path body;\n    proxy_temp_path proxy;\n    fastcgi_temp_path f;\n    uwsgi_temp_path u;\n    scgi_temp_path s;");
+            fs::write(&written, with_paths).expect("a file can be written");
+            command.arg("-p").arg(&folder).arg("-c").arg(&written).args([
+                "-e",
+                "stderr",
+                "-g",
+                "daemon off; user root; pid pid;",
+            ]);
+        }
+        let child =
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit()).spawn();
+        let child = child.map_err(|error| {
+            format!("{name} cannot be started (deploy/install-balancers installs it): {error}")
+        })?;
+        let mut balancer = Balancer(child);
+        await_condition("the load balancer accepts connections", || {
+            let ended = balancer.0.try_wait().expect("the status of the process can be read");
+            assert!(ended.is_none(), "{name} exited: {ended:?}; its output is above");
+            TcpStream::connect(Balancer::address()).is_ok()
+        });
+        Ok(balancer)
+    }
+
+    pub(crate) fn address() -> SocketAddr {
+        LISTEN.parse().expect("the address is valid")
+    }
+}
+
+impl Drop for Balancer {
+    fn drop(&mut self) {
+        // SIGTERM also ends its worker processes. SIGKILL would not.
+        let _ = Command::new("sh").arg("-c").arg(format!("kill -TERM {}", self.0.id())).status();
+        let _ = self.0.wait();
+    }
+}

@@ -1,0 +1,7 @@
+//! The tools for developers and operators, and the commands that the manual shows.
+
+pub(crate) mod console;
+pub(crate) mod demo;
+pub(crate) mod readme;
+pub(crate) mod stress;
+pub(crate) mod traces;
