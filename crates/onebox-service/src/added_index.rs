@@ -14,17 +14,11 @@ use prost::{DecodeError, Message};
 
 use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::mutant::mutant;
+use crate::row_numbers::{FILL_NEXT_ROW, FILL_NEXT_TENANT};
 use crate::tx::Abort;
 use crate::{
     Code, Fault, FaultKind, Keyspace, KeyspaceMut, Read, Refusal, Row, Schema, TenantId, version,
 };
-
-/// Index number, in the platform table of each tenant, of the primary key at which a fill
-/// continues.
-const NEXT_ROW_INDEX: u32 = 7;
-/// Index number, in the platform table of the platform tenant, of the tenant at which a fill
-/// continues. A complete index has no such row.
-const NEXT_TENANT_INDEX: u32 = 29;
 
 /// An index with a `since_version`. It is never unique, because older rows may have equal values.
 pub struct AddedIndex {
@@ -126,7 +120,7 @@ impl AddedIndex {
         tenant: TenantId,
         step: FillStep,
     ) -> Result<usize, Fault> {
-        let position = self.position_key(tenant, NEXT_ROW_INDEX);
+        let position = self.position_key(tenant, FILL_NEXT_ROW);
         let table = keyspace::key(tenant, self.table, 0, &());
         let from = [&table[..], &space.get(&position)?.unwrap_or_default()].concat();
         let (mut rows, mut bytes, mut next) = (Vec::new(), 0, None);
@@ -159,7 +153,7 @@ impl AddedIndex {
     /// # Errors
     /// Returns a fault if the row cannot be read.
     pub fn next_tenant(&self, space: &dyn Keyspace) -> Result<Option<TenantId>, Fault> {
-        let position = self.position_key(TenantId::PLATFORM, NEXT_TENANT_INDEX);
+        let position = self.position_key(TenantId::PLATFORM, FILL_NEXT_TENANT);
         let Some(value) = space.get(&position)? else { return Ok(None) };
         let bytes = value[..].try_into().map_err(|error| self.corruption(&error))?;
         Ok(Some(TenantId(u64::from_be_bytes(bytes))))
@@ -199,7 +193,7 @@ impl AddedIndex {
             next = keyspace::tenant_of(key);
             ControlFlow::Break(())
         })?;
-        let position = self.position_key(TenantId::PLATFORM, NEXT_TENANT_INDEX);
+        let position = self.position_key(TenantId::PLATFORM, FILL_NEXT_TENANT);
         match next {
             Some(next) => space.put(&position, &next.0.to_be_bytes()),
             None => space.delete(&position),

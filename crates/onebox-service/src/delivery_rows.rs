@@ -10,10 +10,8 @@ use prost::Message;
 use crate::delivery::{Inbox, ParkedEvent, Source, Subscription};
 use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::message::{MessageSent, Outbox, OutboxCount, Receipt};
-use crate::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId};
-
-/// The index of the active rows. A key has the index, the tenant and the name of a row.
-pub const ACTIVE: u32 = 31;
+pub use crate::row_numbers::ACTIVE;
+use crate::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId, row_numbers};
 
 /// A row in the platform table of a tenant. All methods return the fault of reading a row.
 pub trait DeliveryRow: Message + Default {
@@ -73,14 +71,14 @@ macro_rules! rows {
     };
 }
 rows! {
-    Outbox = 8;
-    OutboxCount = 9;
-    MessageSent = 10;
-    Receipt = 11;
-    Inbox = 12;
-    Source = 13;
-    Subscription = 14;
-    ParkedEvent = 15;
+    Outbox = row_numbers::OUTBOX;
+    OutboxCount = row_numbers::OUTBOX_COUNT;
+    MessageSent = row_numbers::MESSAGE;
+    Receipt = row_numbers::RECEIPT;
+    Inbox = row_numbers::INBOX;
+    Source = row_numbers::SOURCE;
+    Subscription = row_numbers::SUBSCRIPTION;
+    ParkedEvent = row_numbers::PARKED_EVENT;
 }
 
 /// Adds a row to the index of active rows.

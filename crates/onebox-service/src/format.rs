@@ -7,13 +7,11 @@
 use std::fmt;
 
 use crate::keyspace::{self, PLATFORM_TABLE};
+use crate::row_numbers::ACTIVE_FORMAT;
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
 
 /// The version of onebox.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
-
-/// Index number, in the platform table of the platform tenant, of the row with the active format.
-const FORMAT_INDEX: u32 = 56;
 
 /// A format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -113,7 +111,7 @@ impl fmt::Display for Format {
 /// Returns the key of the row with the active format.
 #[must_use]
 pub fn key() -> Vec<u8> {
-    keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, FORMAT_INDEX, &())
+    keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, ACTIVE_FORMAT, &())
 }
 
 /// Returns the active format.

@@ -37,6 +37,7 @@ pub mod older_build;
 pub mod prefetch;
 pub mod prepare;
 pub mod refusal;
+pub mod row_numbers;
 pub mod script;
 pub mod service;
 pub mod spec;

@@ -6,10 +6,8 @@
 use prost::Message;
 
 use crate::keyspace::{PLATFORM_TABLE, pack_onto};
+use crate::row_numbers::SCRIPT;
 use crate::{Apply, Read, Rows, Schema, Tx};
-
-/// The index of the platform table that contains the scripts of a tenant.
-pub(crate) const SCRIPT: u32 = 6;
 
 /// A place in a feature at which a script of the tenant can decide. The type that implements this
 /// trait is the message that the script receives. Generated code implements it for messages with the option `(onebox.hook)`.

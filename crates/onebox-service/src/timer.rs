@@ -19,6 +19,7 @@ use crate::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
 use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::message::{DeliveryRefused, MessageSent};
 use crate::mutant::mutant;
+pub use crate::row_numbers::{DUE, TIMER};
 use crate::{
     Apply, Code, Event, EventId, Fault, FaultKind, Keyspace, Read, Refusal, Request, Rows,
     ScriptInstalled, TenantId, Time, Timestamp,
@@ -26,11 +27,6 @@ use crate::{
 
 /// The smallest id of an event of the platform. Schemas use smaller ids.
 pub const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
-
-/// The index of the timers, in the platform table of each tenant.
-pub const TIMER: u32 = 5;
-/// The index of the due times, in the platform table of the platform.
-pub const DUE: u32 = 28;
 
 /// The prefix of type names in `google.protobuf.Any`.
 const TYPE_URL: &str = "type.googleapis.com/";

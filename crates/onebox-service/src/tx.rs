@@ -15,6 +15,7 @@ use crate::execute::{Context, Failure, RecordedEvents};
 use crate::identifiers::check_tenant_name;
 use crate::keyspace::{self, Bytes, EachRow, PLATFORM_TABLE};
 use crate::message::{MessageSent, ReplyRequest, Sendable, To};
+use crate::row_numbers::ID_COUNTER;
 use crate::table::{self, Key, Row};
 use crate::timer::{self, AnyRequest, TimerCancelled, TimerSet};
 use crate::version::FIRST_VERSION;
@@ -22,9 +23,6 @@ use crate::{
     Apply, Caller, Code, Duration, EventId, Fault, Feature, Keyspace, KeyspaceMut, Outcome,
     Refusal, Request, TenantId, Time, Timestamp, version,
 };
-
-/// Index number, in the platform table of each tenant, of the row with the id counter.
-const COUNTER_INDEX: u32 = 0;
 
 /// The initial size of the buffer for written rows.
 const ROW_BYTES_TYPICAL: usize = 256;
@@ -482,7 +480,7 @@ impl<'a> Rows<'a> {
         let stored =
             self.ids.stored.unwrap_or_else(|| stored_counter(self.access, &*self.keyspace));
         if self.ids.created_max > stored {
-            self.put_raw(PLATFORM_TABLE, COUNTER_INDEX, &[], &self.ids.created_max.to_be_bytes());
+            self.put_raw(PLATFORM_TABLE, ID_COUNTER, &[], &self.ids.created_max.to_be_bytes());
         }
     }
 
@@ -590,7 +588,7 @@ impl Ids {
 }
 
 fn stored_counter(access: &Access, keyspace: &dyn Keyspace) -> u64 {
-    let value = access.get(keyspace, PLATFORM_TABLE, COUNTER_INDEX, &|_| {});
+    let value = access.get(keyspace, PLATFORM_TABLE, ID_COUNTER, &|_| {});
     value.map_or(0, |value| {
         u64::from_be_bytes(value[..].try_into().expect("the id counter is 8 bytes"))
     })

@@ -5,7 +5,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::keyspace::PLATFORM_TABLE;
-use crate::{script, timer};
+use crate::row_numbers::{SCRIPT, TIMER};
 
 /// Tenants in one [`UsageReport`].
 pub const REPORTED_TENANTS_MAX: usize = 100;
@@ -132,7 +132,7 @@ pub fn is_counted(key: &[u8]) -> bool {
     const PLATFORM: u8 = 0x14 + PLATFORM_TABLE as u8;
     let Some((tenant @ 0x15..=0x1c, rest)) = key.split_first() else { return false };
     match rest.get(usize::from(tenant - 0x14)..).unwrap_or_default() {
-        [PLATFORM, 0x15, index, ..] => [timer::TIMER, script::SCRIPT].contains(&u32::from(*index)),
+        [PLATFORM, 0x15, index, ..] => [TIMER, SCRIPT].contains(&u32::from(*index)),
         [PLATFORM, ..] | [] => false,
         [_, ..] => true,
     }

@@ -5,17 +5,15 @@
 //! this row, so that all replicas switch to the new version at the same entry.
 
 use crate::keyspace::{self, PLATFORM_TABLE};
+use crate::row_numbers::ACTIVE_VERSION;
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
 
 /// The active version until a version is stored, and the only version of a schema that declares
 /// none.
 pub const FIRST_VERSION: u32 = 1;
 
-/// Index number, in the platform table of the platform tenant, of the row with the active version.
-const VERSION_INDEX: u32 = 22;
-
 fn key() -> Vec<u8> {
-    keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, VERSION_INDEX, &())
+    keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, ACTIVE_VERSION, &())
 }
 
 /// Returns the active version.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use onebox_replica::replay::Case;
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
+use onebox_service::row_numbers::ID_COUNTER;
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::timer::TimerSet;
 use onebox_service::{Refusal, ScriptInstalled, Service};
 
 use crate::rows::given_row;
-use crate::sandbox::COUNTER_INDEX;
 use crate::{Catalogue, Difference, Modes, Runner, difference, text};
 
 /// Returns the differences between the recorded result and the result of this build.
@@ -67,7 +67,7 @@ fn add_rows(catalogue: &Catalogue, case: &Case, spec: &mut Spec) -> Result<(), S
         let is_in = |table, index| key.starts_with(&keyspace::key(case.tenant, table, index, &()));
         if let Some(table) = catalogue.schema.tables.iter().find(|table| is_in(table.id, 0)) {
             spec.rows.push(given_row(catalogue, table, value.to_vec())?);
-        } else if is_in(PLATFORM_TABLE, COUNTER_INDEX) {
+        } else if is_in(PLATFORM_TABLE, ID_COUNTER) {
             spec.next_id = value.first_chunk().map(|last| u64::from_be_bytes(*last) + 1);
         } else if let Some(script) = ScriptInstalled::of_row(key, value) {
             spec.given.push(Given::Event(script.into()));

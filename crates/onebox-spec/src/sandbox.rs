@@ -13,6 +13,7 @@ use onebox_replica::{ExecutionOutcome, Executor, FiredTimer, Limits, StopReason}
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
+use onebox_service::row_numbers::ID_COUNTER;
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::{
@@ -37,8 +38,6 @@ pub const GIVEN_MAX: usize = 10_000;
 pub const GIVEN_BYTES_MAX: usize = 64 << 20;
 /// The requests that create tenants use the sequence numbers below this one.
 const TENANT_SEQUENCES: u64 = 10;
-/// Index number of the id counter in the platform table of a tenant.
-pub(crate) const COUNTER_INDEX: u32 = 0;
 
 /// The error for a spec that cannot be run, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -416,7 +415,7 @@ impl Sandbox {
         let last = next
             .checked_sub(1)
             .ok_or_else(|| InvalidSpec("next_id is 0; ids start at 1".to_owned()))?;
-        let key = keyspace::key(tenant.id, PLATFORM_TABLE, COUNTER_INDEX, &());
+        let key = keyspace::key(tenant.id, PLATFORM_TABLE, ID_COUNTER, &());
         self.has_direct_writes = true;
         Ok(self.executor.state_mut().put(&key, &last.to_be_bytes())?)
     }
@@ -706,7 +705,7 @@ pub fn same_refusal(got: &Refusal, expected: &Refusal) -> bool {
 pub fn tenant_rows(keyspace: &dyn Keyspace, tenant: TenantId) -> Result<TenantRows, Fault> {
     let mut head = Vec::new();
     keyspace::pack_onto(&tenant.0, &mut head);
-    let platform = keyspace::key(tenant, PLATFORM_TABLE, COUNTER_INDEX, &());
+    let platform = keyspace::key(tenant, PLATFORM_TABLE, ID_COUNTER, &());
     let tables = keyspace::key(tenant, PLATFORM_TABLE + 1, 0, &());
     let mut rows = Vec::new();
     keyspace.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |key, value| {

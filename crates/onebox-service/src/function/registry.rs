@@ -11,6 +11,7 @@ use prost::{Enumeration, Message};
 use super::ModuleId;
 use crate::keyspace::{self, PLATFORM_TABLE};
 use crate::mutant::mutant;
+use crate::row_numbers::{METHOD_MODULE, MODULE_CODE, MODULE_REGISTRY};
 use crate::{Bytes, Code, Fault, Key, Keyspace, KeyspaceMut, Outcome, Refusal, TenantId, Time};
 
 /// The maximum size of a module.
@@ -18,11 +19,6 @@ pub const MODULE_BYTES_MAX: usize = 512 << 10;
 /// The maximum number of stored modules. A further module replaces the oldest inactive module, or
 /// else the oldest module that serves no method.
 pub const MODULES_MAX: usize = 16;
-
-/// Index numbers in the platform table of tenant 0.
-const REGISTRY_INDEX: u32 = 53;
-const CODE_INDEX: u32 = 54;
-const METHOD_INDEX: u32 = 55;
 
 /// The stored modules of a partition.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -115,7 +111,7 @@ impl Registry {
     /// # Errors
     /// The fault of reading a row.
     pub fn read(space: &dyn Keyspace) -> Result<Registry, Fault> {
-        let row = space.get(&key(REGISTRY_INDEX, &()))?.unwrap_or_default();
+        let row = space.get(&key(MODULE_REGISTRY, &()))?.unwrap_or_default();
         Ok(Registry::decode(&row[..]).expect("the registry of functions is valid"))
     }
 
@@ -221,18 +217,18 @@ pub fn apply(
     let Ok(Some(new)) = old.after(command, now) else { return Ok(()) };
     for module in old.modules.iter().filter(|old| new.modules.iter().all(|it| it.hash != old.hash))
     {
-        space.delete(&key(CODE_INDEX, &&module.hash[..]))?;
+        space.delete(&key(MODULE_CODE, &&module.hash[..]))?;
     }
     if command.verb() == Verb::Store {
-        space.put(&key(CODE_INDEX, &&command.module.hash[..]), &command.code)?;
+        space.put(&key(MODULE_CODE, &&command.module.hash[..]), &command.code)?;
     }
     if !mutant("rollback keeps the function") {
-        old.serving().keys().try_for_each(|method| space.delete(&key(METHOD_INDEX, method)))?;
+        old.serving().keys().try_for_each(|method| space.delete(&key(METHOD_MODULE, method)))?;
     }
     for (method, id) in new.serving() {
-        space.put(&key(METHOD_INDEX, &method), &id.0)?;
+        space.put(&key(METHOD_MODULE, &method), &id.0)?;
     }
-    space.put(&key(REGISTRY_INDEX, &()), &new.encode_to_vec())
+    space.put(&key(MODULE_REGISTRY, &()), &new.encode_to_vec())
 }
 
 /// Returns the binary encoding of a module, or no bytes if the module is not stored.
@@ -240,11 +236,11 @@ pub fn apply(
 /// # Errors
 /// The fault of reading a row.
 pub fn code(space: &dyn Keyspace, id: ModuleId) -> Result<Bytes, Fault> {
-    Ok(space.get(&key(CODE_INDEX, &&id.0[..]))?.unwrap_or_default())
+    Ok(space.get(&key(MODULE_CODE, &&id.0[..]))?.unwrap_or_default())
 }
 
 pub(super) fn active_module(space: &dyn Keyspace, method: &str) -> Result<Option<ModuleId>, Fault> {
-    let row = space.get(&key(METHOD_INDEX, &method))?;
+    let row = space.get(&key(METHOD_MODULE, &method))?;
     Ok(row.map(|row| ModuleId(row[..].try_into().expect("the hash of a module has 32 bytes"))))
 }
 

@@ -11,11 +11,12 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::panic::resume_unwind;
 
-use super::progress::{OUTDATED_INDEX, Phase, TenantProgress};
+use super::progress::{Phase, TenantProgress};
 use super::step::{Page, Quantum};
 use super::{Migration, Origin, Source};
 use crate::keyspace::{self, EachRow, KeyParts, PLATFORM_TABLE};
 use crate::mutant::mutant;
+use crate::row_numbers::OUTDATED_ROW;
 use crate::table::{self, IndexEntries};
 use crate::tx::Abort;
 use crate::{Budget, Bytes, Code, Fault, Keyspace, KeyspaceMut, Refusal, Row, TableInfo, TenantId};
@@ -121,7 +122,7 @@ impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
 
     /// Returns the key of the mark of an old row.
     fn mark(&self, old_key: &[u8]) -> Vec<u8> {
-        self.key(PLATFORM_TABLE, OUTDATED_INDEX, old_key)
+        self.key(PLATFORM_TABLE, OUTDATED_ROW, old_key)
     }
 
     fn is_passed(&self, old_key: &[u8]) -> bool {

@@ -7,14 +7,8 @@ use prost::{Enumeration, Message};
 
 use super::Obstacle;
 use crate::keyspace::{self, PLATFORM_TABLE};
+use crate::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
-
-/// Index number, in the platform table of each tenant, of its [`TenantProgress`].
-const TENANT_INDEX: u32 = 50;
-/// Index number, in the platform table of each tenant, of the keys of outdated old rows.
-pub(super) const OUTDATED_INDEX: u32 = 51;
-/// Index number, in the platform table of the platform tenant, of the [`PartitionProgress`].
-const PARTITION_INDEX: u32 = 52;
 
 /// The stages of a migration in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
@@ -130,11 +124,11 @@ impl PartitionProgress {
     /// # Errors
     /// Returns a fault if the row cannot be read.
     pub fn read(space: &dyn Keyspace) -> Result<PartitionProgress, Fault> {
-        Ok(read(space, TenantId::PLATFORM, PARTITION_INDEX)?.unwrap_or_default())
+        Ok(read(space, TenantId::PLATFORM, PARTITION_MIGRATION)?.unwrap_or_default())
     }
 
     pub(super) fn write(&self, space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
-        let key = key(TenantId::PLATFORM, PARTITION_INDEX);
+        let key = key(TenantId::PLATFORM, PARTITION_MIGRATION);
         match self.stage() {
             Stage::Idle => space.delete(&key),
             Stage::Running | Stage::Cancelling | Stage::Finished => {
@@ -156,15 +150,15 @@ impl TenantProgress {
     /// # Errors
     /// Returns a fault if the row cannot be read.
     pub fn read(space: &dyn Keyspace, tenant: TenantId) -> Result<Option<TenantProgress>, Fault> {
-        read(space, tenant, TENANT_INDEX)
+        read(space, tenant, TENANT_MIGRATION)
     }
 
     pub(super) fn write(&self, space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
-        space.put(&key(tenant, TENANT_INDEX), &self.encode_to_vec())
+        space.put(&key(tenant, TENANT_MIGRATION), &self.encode_to_vec())
     }
 
     pub(super) fn delete(space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
-        space.delete(&key(tenant, TENANT_INDEX))
+        space.delete(&key(tenant, TENANT_MIGRATION))
     }
 
     /// Returns true if requests use the new version.

@@ -9,13 +9,12 @@ use std::ops::{ControlFlow, Range};
 use prost::{Message, Oneof};
 
 use super::conversion::Converting;
-use super::progress::{
-    EventPosition, OUTDATED_INDEX, PartitionProgress, Phase, Stage, TenantProgress,
-};
+use super::progress::{EventPosition, PartitionProgress, Phase, Stage, TenantProgress};
 use super::rebuild::{self, Comparison, SCRATCH_TABLES};
 use super::{Kind, Migration, Obstacle};
 use crate::execute::{UNLIMITED, guarded};
 use crate::keyspace::{self, PLATFORM_TABLE};
+use crate::row_numbers::OUTDATED_ROW;
 use crate::{EventId, Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId, Time};
 
 /// A step, as the log stores it.
@@ -326,7 +325,7 @@ impl<'s> TenantStep<'s> {
     /// Returns 0 if none are left.
     fn delete(&mut self, tables: Vec<u32>, quantum: Quantum) -> Result<usize, Fault> {
         let key = |table, index| keyspace::key(self.tenant, table, index, &());
-        let marks = key(PLATFORM_TABLE, OUTDATED_INDEX)..key(PLATFORM_TABLE, OUTDATED_INDEX + 1);
+        let marks = key(PLATFORM_TABLE, OUTDATED_ROW)..key(PLATFORM_TABLE, OUTDATED_ROW + 1);
         let tables = tables.into_iter().map(|table| key(table, 0)..key(table + 1, 0));
         let scratch = key(SCRATCH_TABLES, 0)..key(u32::MAX, u32::MAX);
         let mut ranges: Vec<Range<Vec<u8>>> = tables.chain([marks, scratch]).collect();
