@@ -10,6 +10,7 @@ mod data;
 mod delivery_problems;
 mod functions;
 mod limits;
+mod moves;
 mod overlay;
 mod problems;
 mod recorder;
@@ -27,13 +28,14 @@ use self::actions::Action;
 use self::limits::{READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
 use self::report::{Cluster, Member};
+use crate::admin::{self, Command, TimerAction, TimerCommand};
+use crate::machine::mutex::lock;
 use crate::partition::event_feed::EventFormat;
-use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::Partitions;
-use crate::peers::{Peers, lock};
-use crate::routing::backend::find_tenant;
+use crate::partition::handle::published::view_of;
+use crate::partitions::tenant_search::find_tenant;
+use crate::partitions::{Partitions, node_report};
+use crate::peers::Peers;
 use crate::settings::Settings;
-use crate::tools::admin::{self, Command, TimerAction, TimerCommand};
 
 /// Returns the JSON of an encoded message with this full name, or null.
 pub type MessageFormat = Arc<dyn Fn(&str, &[u8]) -> Value + Send + Sync>;
@@ -97,7 +99,7 @@ impl AdminApi {
         let response = match (request.is_command, &request.name[..]) {
             (false, "cluster") => self.cluster().await,
             (false, "schema") => data::schema(self.schema()),
-            (_, "move") => crate::tasks::mover::handle(&self.partitions, &request).await?,
+            (_, "move") => moves::handle(&self.partitions, &request).await?,
             (_, "functions") => self.functions(&request).await?,
             (_, "batch") => self.batch(&request).await?,
             (false, "rows") => self.read_tenant(request, data::rows).await?,
@@ -161,7 +163,7 @@ impl AdminApi {
             described
         };
         json!({
-            "node": report::name(self.peers.local_node()),
+            "node": node_report::name(self.peers.local_node()),
             "activeVersion": stored.iter().min(),
             "nodes": cluster.members.iter().map(describe).collect::<Value>(),
             "partitions": cluster.partitions,
@@ -253,11 +255,6 @@ fn timer_command(request: &AdminRequest) -> Result<TimerCommand, Refusal> {
     };
     let (tenant, id) = (request.tenant.clone(), data::parse_hex(request, "id")?);
     Ok(TimerCommand { tenant, action: action as i32, id, only_failed: false })
-}
-
-pub(crate) fn view_of(handle: &PartitionHandle) -> Result<View, Refusal> {
-    let message = "this node is starting or stopping; use another node";
-    handle.published_view().ok_or_else(|| Refusal::platform(Code::Unavailable, message))
 }
 
 fn invalid(message: impl Into<String>) -> Refusal {

@@ -6,3 +6,4 @@ pub(crate) mod directory_lock;
 pub mod folder;
 pub(crate) mod identity;
 pub(crate) mod keyring;
+pub(crate) mod partition_count;

@@ -12,9 +12,9 @@ pub use self::conversion::{Conversion, Progress};
 pub use self::in_place::convert_in_place;
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
-use crate::directory::identity;
-use crate::partition::partitions;
-use crate::settings::{Settings, SettingsError, variable};
+use crate::directory::{identity, partition_count};
+use crate::settings::sources::variable;
+use crate::settings::{Settings, SettingsError};
 use crate::startup::cluster;
 
 /// The former and the present name of each renamed setting.
@@ -93,7 +93,7 @@ pub fn create_cluster(settings: &Settings) -> Result<(String, u32), String> {
             "the node in {shown} has joined the cluster {name}; use another --data"
         ));
     }
-    let partitions = partitions::check_count(settings, None)?;
+    let partitions = partition_count::check_count(settings, None)?;
     let cluster = known.map_or_else(|| cluster::create(data, identity::node_id(data)?), Ok)?;
     Ok((cluster.name(), partitions))
 }

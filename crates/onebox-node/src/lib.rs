@@ -4,19 +4,44 @@
 //! threads for background jobs, and readers. This crate makes no decisions about requests: it
 //! passes inputs to the replica and performs the effects in the order of [`onebox_replica::turn`].
 //!
-//! Reading order: `node` (start and stop), `opening` (the data directory), `partition` (threads and
-//! effects), `turn_scheduler` (turns of the replica), `handle` (requests and responses), `backend`
-//! (the gateway's access to the partitions), `partitions` (tenants and leaders), `peers`
-//! (connections to other nodes), `awaiting_cluster` and `cluster` (creating and joining a cluster),
-//! `admin` (the admin client), `gateway_node` (a node without data), `settings`.
+//! The modules form layers. Each imports only from the rows above its own.
+//!
+//! | module | job |
+//! |---|---|
+//! | `machine` | clocks, processor time, the build of this process |
+//! | `exit` | how a process ends, or why it could not start |
+//! | `settings` | the settings, their sources and their checks |
+//! | `directory` | the data directory: its files, its lock, its identity and its keys |
+//! | `archive_store` | the object stores of an archive |
+//! | [`outgoing_http`] | requests to webhooks, collectors and other services |
+//! | `telemetry` | the traces of requests |
+//! | `access` | the authentication of callers, and the ids that they receive |
+//! | `peers` | the connections and the messages between nodes |
+//! | [`admin`] | the admin client: reaches a cluster, finds its leaders, sends commands |
+//! | `partition` | one partition: its threads, and the handle that sends it requests |
+//! | `partitions` | all partitions of a node: the partition of each tenant, the balance of leaders |
+//! | `tasks` | background work: deliveries, moves, compilation |
+//! | `admin_api` | the operations below `/onebox/v1/admin/` |
+//! | `routing` | the gateway's backend: from a client's request to a partition |
+//! | `startup` | starts and stops a node with data; creates or joins its cluster |
+//! | `tools` | backup, restore, migration and the other long tasks of operators |
+//! | [`legacy`] | the data and the settings of older releases |
+//! | `roles` | processes that are no members: gateway node, second site, mirror |
+//!
+//! To follow a write, read `startup::node`, `routing::calls`, `partition::handle`,
+//! `partition::turn_scheduler` and `partition::threads`.
 
 mod access;
+pub mod admin;
 mod admin_api;
+mod archive_store;
 mod directory;
+mod exit;
 pub mod legacy;
 mod machine;
 pub mod outgoing_http;
 mod partition;
+mod partitions;
 mod peers;
 mod roles;
 mod routing;
@@ -33,13 +58,14 @@ pub use onebox_gateway::{
 pub use admin_api::{Formats, MessageFormat};
 pub use directory::folder;
 pub use directory::keyring::Keyring;
+pub use exit::{Exit, StartError};
 pub use onebox_store::state::View;
 pub use partition::event_feed::EventFormat;
-pub use peers::tls::PeerTls;
 pub use roles::gateway_node::serve_gateway;
 pub use roles::{mirror, second_site};
 pub use routing::clients::serve_shared_port;
+pub use settings::peer_tls::PeerTls;
 pub use settings::{LogFormat, SETTINGS, SettingDoc, Settings, SettingsError};
-pub use startup::node::{Exit, StartError, serve};
+pub use startup::node::serve;
 pub use tools::offline::{read_all_offline, read_offline};
-pub use tools::{admin, archive, backup, cluster_format, erasure, migration, request_log};
+pub use tools::{archive, backup, cluster_format, erasure, migration, request_log};

@@ -3,4 +3,5 @@
 pub(crate) mod build_id;
 pub(crate) mod clocks;
 pub(crate) mod held_abort;
+pub(crate) mod mutex;
 pub(crate) mod thread_times;

@@ -1,9 +1,10 @@
 //! The partitions of a running node: their threads, and the handles that send them requests.
 
+pub(crate) mod disk_faults;
 pub(crate) mod event_feed;
 pub(crate) mod handle;
-pub(crate) mod partitions;
 pub(crate) mod queries;
+pub(crate) mod recent_syncs;
 pub(crate) mod residences;
 pub(crate) mod slow_request_file;
 pub(crate) mod threads;

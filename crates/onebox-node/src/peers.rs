@@ -9,6 +9,7 @@ pub(crate) mod admin_socket;
 mod connection;
 pub(crate) mod gateway_wire;
 mod incoming;
+pub(crate) mod network_threads;
 mod observers;
 mod outdated;
 mod registry;
@@ -20,7 +21,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use onebox_service::Format;
@@ -34,7 +35,7 @@ pub(crate) use self::connection::{
 use self::observers::Observers;
 use self::outdated::OutdatedClients;
 pub(crate) use self::outdated::release_of;
-pub(crate) use self::registry::{HOST_CHARS_MAX, PeerRegistry, is_address, is_host};
+pub(crate) use self::registry::PeerRegistry;
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};
 use self::wire::{
@@ -42,6 +43,7 @@ use self::wire::{
     ReplicaMessage,
 };
 use crate::directory::cluster_key::ClusterKey;
+use crate::machine::mutex::lock;
 
 /// The newest protocol version that this build supports.
 pub(crate) const PROTOCOL: u32 = 1;
@@ -424,11 +426,6 @@ pub(crate) fn open_registry(
     host: &str,
 ) -> Result<PeerRegistry, String> {
     PeerRegistry::open(&data.join(registry::FILE), node, address, host)
-}
-
-/// Locks a mutex whose data stays valid if a thread panics while it holds the lock.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

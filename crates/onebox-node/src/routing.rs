@@ -1,6 +1,15 @@
 //! Passes the requests of clients from the gateway to the partitions of their tenants.
 
 pub(crate) mod backend;
+mod calls;
 pub(crate) mod clients;
+pub(crate) mod event_reads;
+mod events;
 pub(crate) mod metrics;
+pub(crate) mod prepared_call;
+mod request_outcome;
+mod running_calls;
+mod tenant_creation;
+pub(crate) mod usage;
 pub(crate) mod waiting_backend;
+pub(crate) mod write_batch;

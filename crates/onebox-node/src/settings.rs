@@ -1,17 +1,21 @@
 //! The settings of a node. Their sources, in order of increasing priority: defaults, a TOML file,
 //! `ONEBOX_*` environment variables, flags.
 
+pub(crate) mod addresses;
+mod checks;
+pub(crate) mod peer_tls;
+pub(crate) mod sources;
+
 use std::fmt;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use onebox_gateway::GatewaySettings;
 use onebox_replica::{AckPolicy, Durability, Limits};
 use serde::{Deserialize, Serialize};
 
-use crate::partition::partitions::PARTITIONS_MAX;
-use crate::peers::tls::PeerTls;
-use crate::peers::{HOST_CHARS_MAX, is_address, is_host};
+use crate::exit::StartError;
+use crate::settings::peer_tls::PeerTls;
 
 /// The format of the node's log messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,9 +74,9 @@ impl From<DurabilitySetting> for Durability {
     }
 }
 
-/// The bounds of `heartbeat_ms`.
-const HEARTBEAT_MS_MIN: u64 = 5;
-const HEARTBEAT_MS_MAX: u64 = 1_000;
+/// The largest number of partitions. On every node, each partition has at least five threads and
+/// its own log.
+pub(crate) const PARTITIONS_MAX: u32 = 64;
 
 /// The settings of a node. [`SETTINGS`] describes them for operators.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -466,180 +470,13 @@ impl fmt::Display for SettingsError {
 
 impl std::error::Error for SettingsError {}
 
-impl From<SettingsError> for crate::StartError {
-    fn from(error: SettingsError) -> crate::StartError {
-        crate::StartError::Other(error.0)
+impl From<SettingsError> for StartError {
+    fn from(error: SettingsError) -> StartError {
+        StartError::Other(error.0)
     }
 }
 
 impl Settings {
-    pub(crate) fn read_file(path: &Path) -> Result<toml::Table, SettingsError> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| SettingsError(format!("cannot read {}: {error}", path.display())))?;
-        text.parse().map_err(|error| SettingsError(format!("{}: {error}", path.display())))
-    }
-
-    /// Applies the variables to the content of a file.
-    pub(crate) fn from_sources(
-        file: Option<(&Path, toml::Table)>,
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Settings, SettingsError> {
-        let of = |table: toml::Table, source: &dyn fmt::Display| {
-            Settings::deserialize(table).map_err(|error| {
-                SettingsError(format!("{source}: {}", error.to_string().trim_end()))
-            })
-        };
-        let mut table = toml::Table::new();
-        if let Some((path, content)) = file {
-            table = content;
-            of(table.clone(), &path.display())?;
-        }
-        for (name, value) in variables {
-            apply_variable(&mut table, &name, &value)?;
-            // Each variable is also parsed alone, so that an error names the variable.
-            let mut alone = toml::Table::new();
-            apply_variable(&mut alone, &name, &value)?;
-            of(alone, &name)?;
-        }
-        of(table, &"settings")
-    }
-
-    /// Checks the ranges of the settings, and the relations between them.
-    ///
-    /// # Errors
-    /// Names the invalid setting and the valid range.
-    pub fn check(&self) -> Result<(), SettingsError> {
-        let refuse = |message: String| Err(SettingsError(message));
-        if self.flush_bytes > self.dirty_bytes_max / 2 {
-            return refuse(format!(
-                "flush_bytes ({}) must be at most half of dirty_bytes_max ({})",
-                self.flush_bytes, self.dirty_bytes_max
-            ));
-        }
-        if self.segment_bytes < 64 << 20
-            || self.segment_bytes > 1 << 30
-            || !self.segment_bytes.is_multiple_of(4096)
-        {
-            return refuse(format!(
-                "segment_bytes is {}; it must be a multiple of 4096 from 67108864 to 1073741824",
-                self.segment_bytes
-            ));
-        }
-        let entry_max = self.limits().entry_bytes_at_most();
-        // A segment must hold a frame, which can contain two entries, and its headers.
-        if 2 * entry_max as u64 + 8192 > self.segment_bytes {
-            return refuse(format!(
-                "gateway.body_bytes_max ({}) is too large for segment_bytes ({}): a segment must hold two \
-                 entries of {entry_max} bytes",
-                self.gateway.body_bytes_max, self.segment_bytes
-            ));
-        }
-        if self.partitions > PARTITIONS_MAX {
-            return refuse(format!(
-                "partitions is {}; it must be at most {PARTITIONS_MAX}",
-                self.partitions
-            ));
-        }
-        if self.disk_free_min < self.segment_bytes {
-            return refuse(format!(
-                "disk_free_min ({}) must be at least a segment ({})",
-                self.disk_free_min, self.segment_bytes
-            ));
-        }
-        if self.chaos && !self.listen.ip().is_loopback() {
-            return refuse("chaos is for development; it needs `listen` on loopback".to_owned());
-        }
-        self.check_peers()?;
-        self.check_clients()
-    }
-
-    /// Checks the settings that a gateway node uses.
-    pub(crate) fn check_gateway_node(&self) -> Result<(), SettingsError> {
-        let refuse = |message: String| Err(SettingsError(message));
-        if self.peers().next().is_none() || !self.peers().all(is_address) {
-            return refuse(format!(
-                "peers is {:?}; set peers to addresses of data nodes, each a host and a port, like \
-                 10.0.0.7:7400",
-                self.peers
-            ));
-        }
-        let is_local = |peer: &str| {
-            peer.starts_with("localhost:")
-                || peer.parse().is_ok_and(|peer: SocketAddr| peer.ip().is_loopback())
-        };
-        if !self.peer_tls.is_set() && !self.peer_clear_text && !self.peers().all(is_local) {
-            return refuse(format!(
-                "connections to {} would use clear text, which anyone on the network can read and \
-                 forge; set peer_tls, or set peer_clear_text = true on a private network",
-                self.peers
-            ));
-        }
-        self.check_clients()
-    }
-
-    fn check_clients(&self) -> Result<(), SettingsError> {
-        let Settings { listen, gateway, .. } = self;
-        if !listen.ip().is_loopback() && gateway.tls_certificate.is_empty() && !gateway.clear_text {
-            return Err(SettingsError(format!(
-                "clients would send requests to {listen} in clear text, which anyone on the network can \
-                 read and forge; set gateway.tls_certificate and gateway.tls_key, or set \
-                 gateway.clear_text = true behind a proxy or on a private network"
-            )));
-        }
-        gateway.check().map_err(SettingsError)
-    }
-
-    fn check_peers(&self) -> Result<(), SettingsError> {
-        let refuse = |message: String| Err(SettingsError(message));
-        if !(HEARTBEAT_MS_MIN..=HEARTBEAT_MS_MAX).contains(&self.heartbeat_ms) {
-            return refuse(format!(
-                "heartbeat_ms is {}; it must be from {HEARTBEAT_MS_MIN} to {HEARTBEAT_MS_MAX}",
-                self.heartbeat_ms
-            ));
-        }
-        let Some(address) = self.peer_listen_address()? else {
-            if !self.peers.is_empty() || self.peer_tls.is_set() {
-                return refuse(
-                    "peers and peer_tls require peer_listen, the address for the other nodes"
-                        .to_owned(),
-                );
-            }
-            return Ok(());
-        };
-        let tls = [&self.peer_tls.authority, &self.peer_tls.certificate, &self.peer_tls.key];
-        if self.peer_tls.is_set() && tls.iter().any(|file| file.is_empty()) {
-            return refuse(
-                "peer_tls requires all three files: authority, certificate and key".to_owned(),
-            );
-        }
-        if !self.peer_tls.is_set() && !self.peer_clear_text && !address.ip().is_loopback() {
-            return refuse(format!(
-                "connections to peer_listen {address} would use clear text, which anyone on the network \
-                 can read and forge; set peer_tls, or set peer_clear_text = true on a private network"
-            ));
-        }
-        if !is_host(&self.host) {
-            return refuse(format!(
-                "host is {:?}; it must have at most {HOST_CHARS_MAX} characters and no spaces",
-                self.host
-            ));
-        }
-        let own = Some(("peer_address", &self.peer_address[..])).filter(|(_, own)| !own.is_empty());
-        for (name, given) in own.into_iter().chain(self.peers().map(|peer| ("peers", peer))) {
-            if !is_address(given) {
-                return refuse(format!(
-                    "{name} is {given:?}; it must be a host and a port, like 10.0.0.7:7400"
-                ));
-            }
-        }
-        if address.ip().is_unspecified() && self.peer_address.is_empty() {
-            return refuse(format!(
-                "other nodes cannot connect to {address}; set peer_address to a reachable host and port"
-            ));
-        }
-        Ok(())
-    }
-
     /// Returns the addresses in `peers`.
     pub fn peers(&self) -> impl Iterator<Item = &str> {
         self.peers.split(',').map(str::trim).filter(|peer| !peer.is_empty())
@@ -678,42 +515,6 @@ impl Settings {
             ..Limits::default()
         }
     }
-}
-
-/// Returns the environment variable of a setting, like `ONEBOX_GATEWAY_CONNECTIONS_MAX`.
-pub(crate) fn variable(setting: &str) -> String {
-    format!("ONEBOX_{}", setting.replace('.', "_").to_uppercase())
-}
-
-/// The variables of command line options that are not settings.
-const OTHER_VARIABLES: [&str; 2] = ["ONEBOX_SETTINGS", "ONEBOX_TOKEN"];
-
-fn apply_variable(table: &mut toml::Table, name: &str, value: &str) -> Result<(), SettingsError> {
-    if !name.starts_with("ONEBOX_") || OTHER_VARIABLES.contains(&name) {
-        return Ok(());
-    }
-    let Some(setting) = SETTINGS.iter().find(|setting| variable(setting.name) == name) else {
-        return Err(SettingsError(format!("{name} is not a setting; --help lists them")));
-    };
-    let number = value.parse::<i64>().ok().map(toml::Value::Integer);
-    let value = number
-        .or_else(|| value.parse::<bool>().ok().map(toml::Value::Boolean))
-        .unwrap_or_else(|| toml::Value::String(value.to_owned()));
-    match setting.name.split_once('.') {
-        None => table.insert(setting.name.to_owned(), value),
-        Some((group, field)) => {
-            let group =
-                table.entry(group).or_insert_with(|| toml::Value::Table(toml::Table::new()));
-            let Some(group) = group.as_table_mut() else {
-                return Err(SettingsError(format!(
-                    "{} is set by a variable, but its group is not a table in the settings file",
-                    setting.name
-                )));
-            };
-            group.insert(field.to_owned(), value)
-        }
-    };
-    Ok(())
 }
 
 #[cfg(test)]

@@ -2,5 +2,7 @@
 
 pub(crate) mod awaiting_cluster;
 pub(crate) mod cluster;
+mod endpoint;
 pub(crate) mod node;
 pub(crate) mod opening;
+mod shutdown;

@@ -1,6 +1,5 @@
 //! The work of the commands that operators run: on a cluster, an archive or a data directory.
 
-pub mod admin;
 pub mod archive;
 pub mod backup;
 pub mod cluster_format;

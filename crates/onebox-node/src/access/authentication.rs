@@ -14,7 +14,7 @@ use onebox_service::{ANONYMOUS, Caller, Code, Refusal};
 use serde::Deserialize;
 
 use crate::access::oidc::{self, Provider};
-use crate::peers::lock;
+use crate::machine::mutex::lock;
 
 /// The beginning of every API key.
 const API_KEY_PREFIX: &str = "ob_";

@@ -18,8 +18,8 @@ use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::access::authentication::parse_keys;
+use crate::machine::mutex::lock;
 use crate::outgoing_http::{HttpClient, new_client, root_cause};
-use crate::peers::lock;
 
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// A key that the provider withdraws is accepted for this long.

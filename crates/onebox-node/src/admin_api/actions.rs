@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX};
-use super::report::{Cluster, Member, Replica};
-use crate::tools::admin::{Command, SameHost};
+use super::report::{Cluster, Member};
+use crate::admin::{Command, SameHost};
+use crate::partitions::node_report::Replica;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

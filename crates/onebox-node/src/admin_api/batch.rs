@@ -14,9 +14,10 @@ use onebox_service::{Code, Outcome, Refusal};
 use serde_json::{Value, json};
 
 use super::limits::{BATCH_FUEL_MAX, BATCH_OUTPUT_BYTES_MAX, BATCH_POLL_INTERVAL_MAX};
-use super::{AdminApi, invalid, rejected, view_of};
-use crate::peers::lock;
-use crate::routing::backend::find_tenant;
+use super::{AdminApi, invalid, rejected};
+use crate::machine::mutex::lock;
+use crate::partition::handle::published::view_of;
+use crate::partitions::tenant_search::find_tenant;
 
 /// The rows between two updates of a run's progress.
 const PROGRESS_ROWS: u64 = 1_024;

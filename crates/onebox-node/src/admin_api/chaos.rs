@@ -1,7 +1,7 @@
 //! Injects faults into a node with the setting `chaos`. Each fault ends by itself.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onebox_gateway::AdminRequest;
@@ -9,30 +9,10 @@ use onebox_service::Refusal;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::invalid;
-use crate::partition::partitions::Partitions;
+use crate::partitions::Partitions;
 use crate::peers::Peers;
 
 const FAULT_SECONDS_MAX: u64 = 600;
-const SLOW_SYNC: Duration = Duration::from_millis(100);
-
-/// The injected faults of a partition's disk.
-#[derive(Default)]
-pub(crate) struct DiskFaults {
-    is_full: AtomicBool,
-    is_slow: AtomicBool,
-}
-
-impl DiskFaults {
-    pub(crate) fn is_full(&self) -> bool {
-        self.is_full.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn delay_sync(&self) {
-        if self.is_slow.load(Ordering::Relaxed) {
-            std::thread::sleep(SLOW_SYNC);
-        }
-    }
-}
 
 #[derive(Debug, Clone, Copy)]
 enum Injected {

@@ -17,8 +17,8 @@ use super::limits::{FUNCTION_COMMAND_TIME_MAX, MODULE_NAME_BYTES_MAX};
 use super::report::Cluster;
 use super::{AdminApi, internal, invalid, rejected};
 use crate::partition::handle::PartitionHandle;
+use crate::partitions::leader_commands::send;
 use crate::peers::wire::RequestBody;
-use crate::routing::backend::usage::send;
 use crate::tasks::compiler::COMPILING;
 
 impl AdminApi {

@@ -4,7 +4,8 @@ use serde::Serialize;
 
 use super::actions::is_healthy;
 use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
-use super::report::{Cluster, Member, Partition, Replica};
+use super::report::{Cluster, Member, Partition};
+use crate::partitions::node_report::Replica;
 
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]

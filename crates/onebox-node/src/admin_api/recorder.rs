@@ -17,10 +17,10 @@ use onebox_store::state::View;
 
 use super::limits::{RECORDED_BYTES_MAX, RECORDING_TIME_MAX, STEP_BYTES_MAX, STEP_INTERVAL};
 use super::overlay::{Overlay, RowChange};
-use super::view_of;
 use crate::access::client_ids::ClientIds;
+use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
-use crate::peers::lock;
+use crate::partition::handle::published::view_of;
 
 /// The recorder of one partition. Contains `None` while it is off.
 #[derive(Default)]

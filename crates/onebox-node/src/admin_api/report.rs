@@ -1,56 +1,16 @@
-//! Collects the condition of all members over the existing peer connections. A report needs neither
-//! the disk nor the replica, so a node with a hanging disk still sends it.
+//! Collects the condition of all members over the existing peer connections.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use onebox_service::attempt::Reply;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::limits::REPORT_TIME_MAX;
-use crate::machine::clocks::{Clocks, micros};
-use crate::partition::handle::{PartitionHandle, PartitionStatus};
-use crate::partition::partitions::Partitions;
+use crate::partitions::Partitions;
+use crate::partitions::node_report::{Replica, Report, name, wall_clock};
+use crate::peers::Peers;
 use crate::peers::wire::RequestBody;
-use crate::peers::{Peers, lock};
-
-/// The condition of a node, as the node itself reports it.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct Report {
-    pub(super) onebox_version: String,
-    /// The first and the last supported version of `apply`.
-    pub(super) versions: (u32, u32),
-    pub(super) uptime_micros: u64,
-    pub(super) clock_micros: u64,
-    /// The nodes to which this node has a connection, and this node.
-    pub(super) connected: Vec<String>,
-    /// One for each partition.
-    pub(super) replicas: Vec<Replica>,
-    /// The state of the compilation of each stored module.
-    pub(super) modules: BTreeMap<String, String>,
-}
-
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct Replica {
-    pub(super) is_ready: bool,
-    pub(super) health: String,
-    pub(super) leader: Option<String>,
-    pub(super) term: u64,
-    pub(super) applied: u64,
-    pub(super) committed: u64,
-    pub(super) queued: usize,
-    /// The received rows of a snapshot, and their total.
-    pub(super) snapshot: Option<(u64, u64)>,
-    pub(super) events_missing: u64,
-    pub(super) sync_micros: u64,
-    pub(super) stall_micros: u64,
-    pub(super) is_disk_full: bool,
-    pub(super) archive_failures: u32,
-    pub(super) is_paused: bool,
-}
 
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -78,11 +38,6 @@ pub(super) struct Partition {
 pub(super) struct Cluster {
     pub(super) members: Vec<Member>,
     pub(super) partitions: Vec<Partition>,
-}
-
-/// Formats the id of a node like the command line.
-pub(super) fn name(node: u64) -> String {
-    format!("{node:x}")
 }
 
 impl Cluster {
@@ -160,75 +115,6 @@ impl Member {
 
     fn replica(&self, partition: usize) -> Option<&Replica> {
         self.replicas().get(partition)
-    }
-}
-
-impl Report {
-    pub(crate) fn of(partitions: &Partitions, peers: &Peers) -> Report {
-        let connected = peers.known().into_iter().filter(|peer| peer.is_connected);
-        Report {
-            onebox_version: env!("CARGO_PKG_VERSION").to_owned(),
-            versions: partitions.service().versions().into_inner(),
-            uptime_micros: partitions.first().uptime(),
-            clock_micros: wall_clock(),
-            connected: connected.map(|peer| name(peer.node)).collect(),
-            replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
-            modules: lock(&partitions.module_states).clone(),
-        }
-    }
-
-    pub(crate) fn reply(&self) -> Reply {
-        let response = serde_json::to_vec(self).expect("strings and numbers are valid JSON");
-        Reply::Done { response, repeated: false }
-    }
-}
-
-impl Replica {
-    fn of(handle: &PartitionHandle) -> Replica {
-        let health = handle.health();
-        let Some(PartitionStatus { replica, is_paused, .. }) = handle.status() else {
-            return Replica { health: health.reason, ..Replica::default() };
-        };
-        let leader = replica.leader.filter(|_| replica.is_leader || replica.has_active_leader);
-        Replica {
-            is_ready: health.ready,
-            health: health.reason,
-            leader: leader.map(|leader| name(leader.0)),
-            term: replica.term.0,
-            applied: replica.applied.max(handle.published()).0,
-            committed: replica.committed.0,
-            queued: replica.queued,
-            snapshot: replica.snapshot_progress,
-            events_missing: replica.events_missing,
-            sync_micros: handle.recent_syncs.micros(),
-            stall_micros: replica.sync_stall.unwrap_or(0),
-            is_disk_full: replica.disk_low,
-            archive_failures: replica.archive.unwrap_or_default().failures,
-            is_paused,
-        }
-    }
-}
-
-fn wall_clock() -> u64 {
-    Clocks::start().read().wall.0
-}
-
-/// The moving average of the log's sync times, and the start of the last sync.
-#[derive(Default)]
-pub(crate) struct RecentSyncs(Mutex<(u64, Option<Instant>)>);
-
-impl RecentSyncs {
-    /// An idle node must not report a slow disk forever.
-    const AGE_MAX: Duration = Duration::from_secs(30);
-
-    pub(crate) fn add(&self, started: Instant) {
-        let mut recent = lock(&self.0);
-        *recent = ((7 * recent.0 + micros(started.elapsed())) / 8, Some(started));
-    }
-
-    fn micros(&self) -> u64 {
-        let (average, last) = *lock(&self.0);
-        if last.is_some_and(|last| last.elapsed() < Self::AGE_MAX) { average } else { 0 }
     }
 }
 

@@ -1,5 +1,8 @@
 //! The identity of a node: a random number in the file `node` of its data directory.
 
+mod log_search;
+mod unreleased;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -7,9 +10,6 @@ use std::path::Path;
 
 use onebox_service::Schema;
 use onebox_store::names::NodeId;
-
-mod log_search;
-mod unreleased;
 
 /// The file that exists once the node has created its logs.
 const INITIALIZED: &str = "initialized";
@@ -123,4 +123,9 @@ fn replace_file(data: &Path, name: &str, content: &[u8], mode: u32) -> io::Resul
     file.sync_all()?;
     fs::rename(&temporary, data.join(name))?;
     File::open(data)?.sync_all()
+}
+
+/// Returns the identity of the node that created the cluster of this name.
+pub(crate) fn parse_cluster_name(name: &str) -> Option<NodeId> {
+    u128::from_str_radix(name, 16).ok().map(NodeId)
 }

@@ -18,7 +18,7 @@ use onebox_store::keys::{self, KeyTree, Keys, Secret};
 
 use crate::directory::folder::Folder;
 use crate::directory::identity::{entropy, write_secret_durably};
-use crate::peers::lock;
+use crate::machine::mutex::lock;
 use crate::settings::Settings;
 
 /// The magic and the format version.

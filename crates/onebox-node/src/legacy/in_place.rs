@@ -80,7 +80,7 @@ pub fn convert_in_place(
     }
     settings.check().map_err(|error| error.to_string())?;
     if !settings.archive.is_empty() {
-        crate::tools::archive::open_store(&settings.archive)?;
+        crate::archive_store::open_store(&settings.archive)?;
     }
     if data.join(ORIGINAL).exists() {
         return Err(format!("{shown}/{ORIGINAL} exists already; move it away"));

@@ -3,7 +3,7 @@
 
 use std::sync::Mutex;
 
-use crate::peers::lock;
+use crate::machine::mutex::lock;
 
 /// The threads that run the turns of a replica.
 #[derive(Debug, Default)]

@@ -28,9 +28,9 @@ use tokio::time::Instant;
 
 use crate::access::client_ids::ClientIds;
 use crate::machine::clocks::micros;
+use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::residences::Residences;
-use crate::peers::lock;
 
 /// The senders of the requests of each [`Lane`]. No node and no admin client has these ids.
 const READER_IDS: [u64; 2] = [u64::MAX, u64::MAX - 1];
@@ -332,7 +332,7 @@ impl EventFeed {
             );
             return Err(Refusal::platform(Code::Unavailable, message));
         };
-        let keys = crate::admin_api::view_of(handle)?.keys().clone();
+        let keys = crate::partition::handle::published::view_of(handle)?.keys().clone();
         let decoded = decode(handle, format, &keys, &chunk.entries);
         let events = decoded.map_err(|what| Refusal::platform(Code::Internal, what))?;
         let bytes = size_of::<Part>() + events.iter().map(FeedEvent::bytes).sum::<usize>();

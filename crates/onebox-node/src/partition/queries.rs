@@ -15,9 +15,9 @@ use onebox_service::attempt::Reply;
 use onebox_service::execute::{self, Context};
 use onebox_service::{Budget, Code, Failure, Fault, Refusal, RowCounts, Service};
 
+use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::threads::{Reports, spawn};
-use crate::peers::lock;
 use crate::telemetry::traces::phases::Execution;
 
 /// Queries that wait for a reader. Further queries are rejected as overload.

@@ -8,9 +8,9 @@ use onebox_service::{Code, Outcome, Refusal, TenantId};
 use onebox_store::state::View;
 use tokio::sync::watch;
 
+use crate::machine::mutex::lock;
 use crate::partition::event_feed::{TENANTS_CACHED_MAX, stopping, unreadable};
 use crate::partition::handle::PartitionHandle;
-use crate::peers::lock;
 
 /// A residence with the name of its tenant.
 type Named = (String, Residence);

@@ -14,7 +14,7 @@ use prost::Message;
 use crate::directory::identity::write_secret_durably;
 use crate::machine::clocks::Clocks;
 use crate::machine::held_abort;
-use crate::peers::lock;
+use crate::machine::mutex::lock;
 
 const FILE: &str = "slow-requests";
 

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use onebox_replica::{Durability, Input, PersistBatch};
 
-use crate::partition::threads::ReplicaHost;
+use crate::partition::threads::replica_host::ReplicaHost;
 
 /// Inputs from clients and peers that may wait for a turn. The full streams of three nodes fit.
 const INBOX_INPUTS_MAX: usize = 65_536;

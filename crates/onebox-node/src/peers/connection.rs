@@ -29,10 +29,10 @@ use super::wire::{
 };
 use super::{
     BATCH_BYTES_MAX, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, check,
-    lock,
 };
 use crate::directory::identity::entropy;
 use crate::machine::clocks::Clocks;
+use crate::machine::mutex::lock;
 use crate::peers::admin_socket;
 use crate::settings::Settings;
 

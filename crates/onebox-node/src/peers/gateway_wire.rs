@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::api_keys::ApiKey;
+use onebox_service::attempt::Reply;
 use onebox_service::delivery::ReadEvents;
+use prost::Message;
 
 use crate::peers::wire::NodeAddress;
 
@@ -60,4 +62,9 @@ pub(crate) enum EventRequestKind {
     FindPosition = 2,
     /// `Backend::changed` since `read.after`. The response is a `bool`.
     Changed = 3,
+}
+
+/// Returns the reply to a successful request of a gateway node.
+pub(crate) fn done(response: impl Message) -> Reply {
+    Reply::Done { response: response.encode_to_vec(), repeated: false }
 }

@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::Stream;
 
-use super::lock;
+use crate::machine::mutex::lock;
 
 /// Connections without an accepted hello. Each takes two file descriptors.
 const HANDSHAKES_MAX: usize = 128;

@@ -10,7 +10,8 @@ use std::sync::Mutex;
 use onebox_replica::peer::PeerBody;
 
 use super::wire::{Packet, ReplicaMessage};
-use super::{Outbox, SendError, lock};
+use super::{Outbox, SendError};
+use crate::machine::mutex::lock;
 
 /// Observers of a node at the same time. Each may keep a snapshot open.
 const OBSERVERS_MAX: usize = 8;

@@ -9,8 +9,9 @@ use std::sync::{Arc, Mutex, Weak};
 
 use onebox_service::Format;
 
+use super::GATEWAY_NODE;
 use super::wire::{Hello, OutdatedClient};
-use super::{GATEWAY_NODE, lock};
+use crate::machine::mutex::lock;
 
 /// The connections that a status lists.
 const LISTED_MAX: usize = 64;

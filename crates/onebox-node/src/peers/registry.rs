@@ -16,6 +16,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::tls::{HostProof, host_of};
 use super::wire::{Hello, NodeAddress};
 use crate::directory::identity::write_durably;
+use crate::settings::addresses::{is_address, is_host};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Location {
@@ -226,21 +227,6 @@ impl PeerRegistry {
             tracing::warn!(file = %path.display(), %error, "cannot write the peer registry");
         }
     }
-}
-
-/// Characters in the name of a host.
-pub(crate) const HOST_CHARS_MAX: usize = 64;
-
-/// Returns true for a valid host name, and for an empty one.
-pub(crate) fn is_host(text: &str) -> bool {
-    text.chars().count() <= HOST_CHARS_MAX && !text.contains(char::is_whitespace)
-}
-
-/// Returns true for a host and a port, like `10.0.0.7:7400`.
-pub(crate) fn is_address(text: &str) -> bool {
-    let parts = text.rsplit_once(':');
-    parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
-        && !text.contains(char::is_whitespace)
 }
 
 fn parse_line(line: &str) -> Option<(u64, Location)> {

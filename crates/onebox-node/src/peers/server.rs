@@ -25,8 +25,9 @@ use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
     CONNECT_TIMEOUT, GATEWAY_NODE, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX,
-    Responder, check, lock, observers,
+    Responder, check, observers,
 };
+use crate::machine::mutex::lock;
 use crate::peers::admin_socket::AdminListener;
 
 /// The largest batch from a sender whose certificate is refused. Enough for a hello.

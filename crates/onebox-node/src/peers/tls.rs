@@ -6,35 +6,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tonic::Status;
 use tonic::transport::{Certificate, ClientTlsConfig, Identity, ServerTlsConfig};
 
-/// The certificate files of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct PeerTls {
-    /// The path of the certificate of the authority that signs the certificates of all nodes. Empty
-    /// for clear text.
-    pub authority: String,
-    /// The path of this node's certificate, for the host in its peer address.
-    pub certificate: String,
-    /// The path of the private key of this node's certificate.
-    pub key: String,
-    /// Names of hosts, separated by commas. Only nodes and admin clients with a certificate for one
-    /// of them may connect. Empty for the hosts in `peers` and the hosts of the known nodes.
-    pub names: String,
-}
-
-impl PeerTls {
-    /// Returns true if any file is set.
-    pub(crate) fn is_set(&self) -> bool {
-        *self != PeerTls::default()
-    }
-}
+use crate::settings::peer_tls::PeerTls;
 
 /// The hosts for which the other side of a connection has a certificate.
 #[derive(Debug, Clone)]

@@ -2,12 +2,10 @@
 //!
 //! A gateway node uses the handles and the backend of a data node, so sessions and retries are the
 //! same. Two parts take the place of the local replicas: `leader_watch` fetches the status of each
-//! partition, and `event_reads` forwards reads of events. `requests` is their counterpart on the
-//! data nodes. A gateway node is not a member, and no node connects to it.
+//! partition, and `routing::event_reads` forwards reads of events. A gateway node is not a member,
+//! and no node connects to it.
 
-pub(crate) mod event_reads;
 mod leader_watch;
-pub(crate) mod requests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,23 +17,23 @@ use onebox_service::Service;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use self::event_reads::EventReads;
 use crate::access::client_ids::ClientIds;
 use crate::directory::cluster_key::ClusterKey;
+use crate::directory::identity;
 use crate::machine::clocks::Clocks;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::{PARTITIONS_MAX, Partitions};
 use crate::partition::turn_scheduler::TurnScheduler;
+use crate::partitions::Partitions;
+use crate::peers::network_threads::network_runtime;
 use crate::peers::tls::{HostProof, Security};
 use crate::peers::wire::Hello;
 use crate::peers::{self, GATEWAY_NODE, Identity, PeerRegistry, Peers};
-use crate::routing::backend::prepared_call::PrepareThreads;
 use crate::routing::backend::{NodeBackend, Replicas};
-use crate::routing::clients::{ClientPort, listen};
+use crate::routing::clients::{ClientPort, client_access, listen};
+use crate::routing::event_reads::EventReads;
+use crate::routing::prepared_call::PrepareThreads;
 use crate::routing::waiting_backend::WaitingBackend;
-use crate::settings::Settings;
-use crate::startup::cluster;
-use crate::startup::node::{client_access, network_runtime};
+use crate::settings::{PARTITIONS_MAX, Settings};
 use crate::telemetry::traces::Tracer;
 use crate::{Exit, StartError};
 
@@ -81,7 +79,8 @@ async fn run(
     drop(close);
 
     let (partitions, peers) = search.connect(&hello)?;
-    Tracer::start(settings, &partitions, &tokio::runtime::Handle::current())?;
+    let runtime = tokio::runtime::Handle::current();
+    partitions.set_tracer(&Tracer::start(settings, service.schema().name, &runtime)?);
     let (running, stopped) = watch::channel(());
     let reads = EventReads::new(Arc::clone(&partitions), Arc::clone(&peers), stopped);
     let backend = Arc::new(NodeBackend {
@@ -149,7 +148,7 @@ impl ClusterSearch<'_> {
 
     /// Creates the handles of all partitions, and connects them to the nodes in a hello.
     fn connect(&self, hello: &Hello) -> Result<(Arc<Partitions>, Arc<Peers>), String> {
-        let (creator, count) = (cluster::parse_name(&hello.cluster), hello.partitions);
+        let (creator, count) = (identity::parse_cluster_name(&hello.cluster), hello.partitions);
         let (Some(creator), Some(key), 1..=PARTITIONS_MAX) =
             (creator, ClusterKey::from_bytes(&hello.cluster_key), count)
         else {

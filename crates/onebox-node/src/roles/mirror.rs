@@ -22,17 +22,15 @@ use onebox_store::NodeId;
 use onebox_store::log::LogEntry;
 
 use crate::access::client_ids::timeline_of;
+use crate::admin::leaders::Leaders;
+use crate::admin::{self, ClusterStatus};
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
 use crate::machine::clocks::Clocks;
-use crate::partition::partitions::PARTITIONS_MAX;
-use crate::roles::second_site::primary::Leaders;
-use crate::startup::cluster;
+use crate::settings::PARTITIONS_MAX;
 use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
-use crate::tools::admin;
-use crate::tools::admin::ClusterStatus;
 use crate::{Settings, StartError};
 
 /// The pause of a mirror that is current. The writes of this time share a transaction.
@@ -133,7 +131,7 @@ fn usable_timeline(
     status: &ClusterStatus,
     ended: &EndedTimelines,
 ) -> Result<(TimelineId, u32), &'static str> {
-    let name = cluster::parse_name(&status.cluster);
+    let name = identity::parse_cluster_name(&status.cluster);
     let name = name.filter(|_| (1..=PARTITIONS_MAX).contains(&status.partitions));
     let timeline = timeline_of(name.ok_or("belongs to no cluster")?);
     // A learner starts no election, so it may still report a lost leader.
@@ -253,7 +251,7 @@ mod tests {
     use onebox_replica::timeline::EndedTimeline;
 
     use super::*;
-    use crate::tools::admin::KnownNode;
+    use crate::admin::KnownNode;
 
     const ENDED: u32 = 9;
 

@@ -5,7 +5,6 @@
 //! complete.
 
 mod backend;
-pub(crate) mod primary;
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -29,21 +28,20 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 
 use self::backend::{Published, SiteBackend};
-use self::primary::Leaders;
+use crate::admin::leaders::Leaders;
 use crate::directory::directory_lock::{DirectoryLock, FOLLOWING};
 use crate::directory::folder::Folder;
-use crate::directory::identity;
 use crate::directory::keyring::Keyring;
+use crate::directory::{identity, partition_count};
 use crate::machine::clocks::Clocks;
-use crate::partition::partitions;
-use crate::routing::clients::{ClientPort, listen};
+use crate::peers::network_threads::network_runtime;
+use crate::routing::clients::{ClientPort, client_access, listen};
 use crate::startup::cluster;
-use crate::startup::node::{client_access, network_runtime};
 use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
-use crate::tools::archive::{self, ClusterArchive, Progress};
+use crate::tools::archive::{ClusterArchive, Progress};
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 use crate::tools::offline_replica::OfflineReplica;
-use crate::{Exit, Settings, StartError};
+use crate::{Exit, Settings, StartError, archive_store};
 
 /// The longest interval between two reads of the archive, in milliseconds.
 const ARCHIVE_POLL_MS_MAX: u64 = 1_000;
@@ -215,7 +213,7 @@ impl Site {
     /// Records the source of a start. The first start selects the timeline.
     fn select(service: &Arc<dyn Service>, data: &Path, source: Source) -> Result<Site, String> {
         let (Source { archive, timeline, primary }, shown) = (source, data.display());
-        archive::open_store(&archive)?;
+        archive_store::open_store(&archive)?;
         let site = match Site::read(data)? {
             Some(site) => site,
             None => {
@@ -255,14 +253,14 @@ impl Site {
         settings: &Settings,
     ) -> Result<Vec<Follower>, StartError> {
         identity::check_schema(&settings.data, service.schema())?;
-        partitions::read_or_set_count(&settings.data, self.partitions, None)?;
-        let (store, name) = (archive::open_store(&self.archive)?, service.schema().service);
+        partition_count::read_or_set_count(&settings.data, self.partitions, None)?;
+        let (store, name) = (archive_store::open_store(&self.archive)?, service.schema().service);
         let keyring = Keyring::open(service.schema(), settings)?;
         let mut logged_at = Instant::now();
         let open = |partition| {
             let descriptor =
                 Descriptor::new(name, TimelineId(self.timeline), partition, self.partitions);
-            let archive = archive::config(settings, &store, descriptor);
+            let archive = archive_store::config(settings, &store, descriptor);
             let (disk, config) = self.partition(settings, &keyring, partition)?;
             let progress = &mut |progress| {
                 if let Progress::Rows(rows, total) = progress
@@ -314,8 +312,10 @@ impl Site {
 
     /// Replaces the folder of a partition by its copy, if [`Site::close`] has made one.
     fn install_cut(&self, data: &Path, partition: u32) -> Result<(), String> {
-        let (cut, folder) =
-            (cut_folder(data, partition), partitions::folder_of(data, partition, self.partitions));
+        let (cut, folder) = (
+            cut_folder(data, partition),
+            partition_count::folder_of(data, partition, self.partitions),
+        );
         if !cut.exists() {
             return Ok(());
         }
@@ -331,7 +331,7 @@ impl Site {
         partition: u32,
     ) -> Result<(Arc<dyn Disk>, ReplicaConfig), StartError> {
         let (node, count) = (identity::node_id(&settings.data)?, self.partitions);
-        let folder = partitions::folder_of(&settings.data, partition, count);
+        let folder = partition_count::folder_of(&settings.data, partition, count);
         let disk = Folder::of_partition(&folder, keyring, partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
         Ok((disk, replica_config(settings, node, Bootstrap::Single, seed, count)?))

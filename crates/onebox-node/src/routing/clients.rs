@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::StartError;
+use crate::access::authentication::Authentication;
 use crate::settings::Settings;
 
 /// The number of open files that are reserved for the data and for other nodes, but at most half of
@@ -129,4 +130,19 @@ pub async fn serve_shared_port(
     let (gateway, metrics) = (settings.gateway.clone(), Metrics::default());
     let serving = serve_port(listener, port.router(), gateway, tls, metrics, closed);
     Ok((address, serving))
+}
+
+/// Returns the effective settings of the gateway, and the check of tokens.
+pub(crate) fn client_access(
+    settings: &Settings,
+) -> Result<(GatewaySettings, Authentication), String> {
+    let mut gateway = settings.gateway.clone();
+    if gateway.cors_origins.is_empty() && settings.listen.ip().is_loopback() {
+        "local".clone_into(&mut gateway.cors_origins);
+    }
+    // If a node on loopback allows other origins, it is probably behind a proxy. Its callers can
+    // then be on other machines, and need a token.
+    let is_local = settings.listen.ip().is_loopback() && gateway.cors_origins == "local";
+    let authentication = Authentication::new(&settings.gateway, is_local)?;
+    Ok((gateway, authentication))
 }

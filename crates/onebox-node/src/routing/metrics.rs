@@ -15,9 +15,10 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Unit;
 
+use crate::directory::partition_count::folder_of;
+use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::{Partitions, folder_of};
-use crate::peers::lock;
+use crate::partitions::Partitions;
 
 /// A value of a partition, with its name and its description.
 type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);

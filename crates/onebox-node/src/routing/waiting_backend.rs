@@ -11,8 +11,8 @@ use onebox_service::delivery::EventsPage;
 use onebox_service::{Caller, Code, Refusal, Service};
 use tokio::sync::oneshot;
 
+use crate::machine::mutex::lock;
 use crate::partition::handle::READ_ID_PREFIX;
-use crate::peers::lock;
 use crate::routing::clients::ClientPort;
 
 /// The interval at which clients should retry.

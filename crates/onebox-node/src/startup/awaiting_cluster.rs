@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 
 use crate::StartError;
-use crate::partition::partitions;
+use crate::directory::partition_count;
 use crate::peers::tls::{HostProof, Security};
 use crate::peers::wire::{Body, CreateClusterMessage, Hello, Packet, PeerResponse, RequestBody};
 use crate::peers::{self, Acceptor, Identity, Outbox, PeerRegistry, Responder, Sender};
@@ -170,9 +170,9 @@ impl AwaitingCluster<'_> {
 
     /// Creates a cluster. With 0 `partitions`, the settings select the number.
     fn create(&self, partitions: u32) -> Result<Cluster, String> {
-        partitions::discard_partition_count(&self.settings.data)?;
+        partition_count::discard_partition_count(&self.settings.data)?;
         let count = Some(partitions).filter(|partitions| *partitions > 0);
-        partitions::check_count(self.settings, count)?;
+        partition_count::check_count(self.settings, count)?;
         cluster::create(&self.settings.data, self.node)
     }
 

@@ -17,9 +17,9 @@ use onebox_service::attempt::Reply;
 use onebox_store::names::NodeId;
 
 use crate::directory::cluster_key::ClusterKey;
-use crate::directory::identity::write_durably;
+use crate::directory::identity::{parse_cluster_name, write_durably};
+use crate::directory::partition_count;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions;
 use crate::peers::PeerRegistry;
 use crate::peers::wire::{AdminCommand, AdminCommandKind, Hello, NodeAddress};
 
@@ -86,11 +86,6 @@ fn parse(text: &str) -> Option<Cluster> {
     Some(Cluster { creator, joined, may_run_alone, replaces, partitions: None })
 }
 
-/// Returns the identity of the node that created the cluster of this name.
-pub(crate) fn parse_name(name: &str) -> Option<NodeId> {
-    u128::from_str_radix(name, 16).ok().map(NodeId)
-}
-
 /// Creates the cluster of a restored data directory, with a new secret key. The request ids of the
 /// original cluster are invalid in the new one.
 ///
@@ -142,14 +137,14 @@ pub(crate) fn join(
     partitions: u32,
     (address, hello): (&str, &Hello),
 ) -> Result<Cluster, String> {
-    if partitions::any_partition_has_log(data) {
+    if partition_count::any_partition_has_log(data) {
         return Err(format!(
             "the data directory {} is not empty; use an empty --data to join the cluster at \
              {address}",
             data.display()
         ));
     }
-    let creator = parse_name(&hello.cluster)
+    let creator = parse_cluster_name(&hello.cluster)
         .ok_or_else(|| format!("the node at {address} sent an invalid name of its cluster"))?;
     let key = ClusterKey::from_bytes(&hello.cluster_key)
         .ok_or_else(|| format!("the node at {address} did not send the key of its cluster"))?;
@@ -169,8 +164,9 @@ pub(crate) fn join(
             host: String::new(),
         });
     }
-    partitions::discard_partition_count(data)?;
-    let count = partitions::read_or_set_count(data, partitions, Some(hello.partitions.max(1)))?;
+    partition_count::discard_partition_count(data)?;
+    let count =
+        partition_count::read_or_set_count(data, partitions, Some(hello.partitions.max(1)))?;
     registry.merge(local_node, &Hello { known, ..hello.clone() });
     let cluster =
         Cluster { creator, joined: true, may_run_alone: false, replaces, partitions: Some(count) };

@@ -21,15 +21,17 @@ use crate::access::client_ids::ClientIds;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
+use crate::directory::partition_count::{check_count, folder_of};
+use crate::exit::{Exit, StartError};
 use crate::machine::clocks::Clocks;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::{check_count, folder_of, span_of};
 use crate::partition::queries::Readers;
 use crate::partition::slow_request_file::SlowRequestFile;
+use crate::partition::threads::span_of;
 use crate::partition::threads::{self, PartitionParts, PartitionReport, Reports};
 use crate::partition::turn_scheduler::TurnScheduler;
 use crate::settings::{DurabilitySetting, Settings};
-use crate::startup::node::{ClusterEndpoint, Exit, StartError};
+use crate::startup::endpoint::ClusterEndpoint;
 
 /// The shortest election timeout, in heartbeat intervals. Each replica draws a random timeout
 /// between this value and twice this value.
@@ -126,7 +128,7 @@ impl PartitionOpener<'_> {
         let archive = self
             .store
             .as_ref()
-            .map(|store| crate::tools::archive::config(self.settings, store, descriptor));
+            .map(|store| crate::archive_store::config(self.settings, store, descriptor));
         let open = || open(&disk, self.service, config.clone(), archive.as_ref());
         let mut opened =
             if self.endpoint.is_some() { open_or_rebuild(&data, &disk, open)? } else { open()? };

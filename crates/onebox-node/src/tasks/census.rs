@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use onebox_replica::census::Census;
 use onebox_service::Fault;
 
+use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
-use crate::peers::lock;
 
 /// The pause after each step. A large partition has many steps, so its census takes longer.
 const STEP_INTERVAL: Duration = Duration::from_millis(250);

@@ -9,9 +9,9 @@ use onebox_service::function::registry::{self, Module, Registry};
 use onebox_service::function::{self, ModuleId, Runtime};
 use onebox_service::{Fault, Schema};
 
+use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::Partitions;
-use crate::peers::lock;
+use crate::partitions::Partitions;
 
 /// The state of a module that waits for its compilation. A module that this node can run is
 /// `compiled`. Any other state is an error message.

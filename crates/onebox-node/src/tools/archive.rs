@@ -1,78 +1,27 @@
-//! Opens the object store behind a URL, and selects a timeline and a moment in its archive.
+//! Selects a timeline and a moment in an archive.
 //!
 //! [`onebox_replica::archive`] contains the logic of the archive.
 
-#[cfg(feature = "cloud")]
-mod cloud_store;
 pub mod compaction;
-mod folder_store;
 pub mod replay;
 mod restore;
 
-use std::path::Path;
 use std::sync::Arc;
 
 pub use onebox_replica::TimelineId;
-use onebox_replica::archive::{self, Archive, ArchiveConfig, Descriptor};
+use onebox_replica::archive::{self, Archive, Descriptor};
 pub use onebox_replica::archive::{Progress, Verified};
-use onebox_service::{Fault, FaultKind, Schema, Time, Timestamp};
+use onebox_service::{Schema, Time, Timestamp};
 use onebox_store::LogIndex;
 use onebox_store::objects::ObjectStore;
 
 pub use self::restore::{ArchiveRestore, RestoreOptions, restore, verify};
 use crate::access::client_ids::{ClientIds, Position};
-use crate::settings::Settings;
-
-/// The uncompressed size of an object. A read of one old event downloads one object.
-pub(crate) const CHUNK_BYTES: usize = 4 << 20;
+use crate::archive_store::open_store;
 
 /// Returns true if an argument names an archive, and not a file.
 pub fn is_url(text: &str) -> bool {
     text.contains("://")
-}
-
-/// Opens a store without sending a request.
-pub(crate) fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
-    match url.split_once("://") {
-        Some(("file", path)) if path.starts_with('/') => {
-            Ok(Arc::new(folder_store::FolderStore::new(Path::new(path))))
-        }
-        #[cfg(feature = "cloud")]
-        Some(("s3" | "gs" | "az", _)) => match cloud_store::CloudStore::open(url) {
-            Ok(store) => Ok(Arc::new(store)),
-            Err(error) => Err(format!("cannot open the archive {url}: {error}")),
-        },
-        #[cfg(not(feature = "cloud"))]
-        Some(("s3" | "gs" | "az", _)) => Err(format!(
-            "cannot open the archive {url}: this binary supports only file:// URLs; add the feature \
-             to Cargo.toml: onebox = {{ ..., features = [\"cloud\"] }}"
-        )),
-        _ => Err(format!(
-            "the archive {url:?} is invalid; use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
-             az://CONTAINER/PREFIX or file:///ABSOLUTE/PATH"
-        )),
-    }
-}
-
-fn store_fault(operation: &'static str, name: &str, error: impl ToString) -> Fault {
-    Fault::new(FaultKind::Archive, operation, name, error.to_string())
-}
-
-/// Returns the configuration of a partition's archiver.
-pub(crate) fn config(
-    settings: &Settings,
-    store: &Arc<dyn ObjectStore>,
-    descriptor: Descriptor,
-) -> ArchiveConfig {
-    ArchiveConfig {
-        store: Arc::clone(store),
-        descriptor,
-        interval_ticks: (settings.archive_interval_ms / settings.heartbeat_ms).max(1),
-        chunk_bytes: CHUNK_BYTES,
-        checkpoint_bytes: settings.archive_checkpoint_bytes,
-        history_bytes: settings.history_bytes,
-        samples: settings.archive_samples,
-    }
 }
 
 /// A moment in the life of a cluster, as an operator names it.

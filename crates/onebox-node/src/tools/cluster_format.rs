@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_service::{Format, Schema};
 
+use crate::admin::{self, ClusterStatus, Command};
 use crate::settings::Settings;
-use crate::tools::admin::{self, ClusterStatus, Command};
 
 /// The formats and builds of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,10 +13,11 @@ use onebox_store::keys::KeyTree;
 use prost::Message;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 
+use crate::admin::ClusterStatus;
+use crate::admin::client::{AdminClient, block_on};
 use crate::machine::clocks::Clocks;
 use crate::peers::tls::Security;
 use crate::peers::wire::{ReplyMessage, RequestBody};
-use crate::tools::admin::{AdminClient, ClusterStatus, block_on};
 use crate::{Keyring, Settings};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,7 +28,7 @@ const SIGNATURE: &str = "signature: ";
 pub struct Erasure<'e> {
     /// The name of the tenant.
     pub tenant: &'e str,
-    /// The address of any node, see [`address`](crate::tools::admin::address).
+    /// The address of any node, see [`address`](crate::admin::address).
     pub at: &'e str,
     /// Allows a cluster without encryption, whose old files keep the data.
     pub rows_only: bool,

@@ -19,11 +19,10 @@ use onebox_store::objects::ObjectStore;
 use prost::Message;
 
 use crate::access::client_ids::timeline_of;
+use crate::admin::leaders::Leaders;
+use crate::directory::identity;
 use crate::peers::wire::{ReplyMessage, RequestBody};
-use crate::roles::second_site::primary::Leaders;
-use crate::startup::cluster;
-use crate::tools::{admin, archive};
-use crate::{Keyring, Settings};
+use crate::{Keyring, Settings, admin, archive_store};
 
 /// The longest wait for a leader that executes a request.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -65,7 +64,7 @@ impl MigrationClient {
         at: &str,
     ) -> Result<MigrationClient, String> {
         let status = admin::status(schema, settings, at, 0)?;
-        let timeline = cluster::parse_name(&status.cluster).map(timeline_of);
+        let timeline = identity::parse_cluster_name(&status.cluster).map(timeline_of);
         let timeline = timeline.ok_or_else(|| format!("the node at {at} has no cluster"))?;
         let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.to_owned()])?;
         let (settings, partitions) = (settings.clone(), status.partitions);
@@ -152,7 +151,7 @@ impl MigrationClient {
     /// # Errors
     /// The URL is invalid, or the archive has no stream of this cluster.
     pub fn use_compacted(&mut self, archive: &str) -> Result<(), String> {
-        self.compacted = Some(archive::open_store(archive)?);
+        self.compacted = Some(archive_store::open_store(archive)?);
         self.sources().map(drop)
     }
 

@@ -15,9 +15,8 @@ use onebox_store::state::View;
 use crate::StartError;
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
-use crate::directory::identity;
 use crate::directory::keyring::Keyring;
-use crate::partition::partitions;
+use crate::directory::{identity, partition_count};
 use crate::settings::Settings;
 use crate::startup::opening::replica_config;
 
@@ -125,19 +124,19 @@ fn open_directory(
 ) -> Result<(DirectoryLock, u32, impl Fn(u32) -> OpenResult), StartError> {
     Folder::open(data)?;
     let lock = DirectoryLock::acquire(data, "reading the state")?;
-    let count = partitions::read_or_set_count(data, 0, None)?;
+    let count = partition_count::read_or_set_count(data, 0, None)?;
     // With `Join`, an empty directory does not become the first member of a new cluster. The seed
     // is 0, because reads do not use it.
     let config = replica_config(settings, identity::node_id(data)?, Bootstrap::Join, 0, count)?;
     let keyring = Keyring::open(service.schema(), settings)?;
     let open = move |partition| {
-        let folder = partitions::folder_of(data, partition, count);
+        let folder = partition_count::folder_of(data, partition, count);
         let disk = Folder::of_partition(&folder, &keyring, partition)?;
         let opened = Replica::open(&disk, Arc::clone(service), config.clone())?;
         if opened.replica.view().position().index == LogIndex(0) {
             return Err(StartError::Other(format!(
                 "the checkpoint in {} is empty or missing",
-                partitions::folder_of(data, partition, count).display()
+                partition_count::folder_of(data, partition, count).display()
             )));
         }
         Ok(opened)

@@ -8,11 +8,11 @@ use onebox_replica::peer::RaftEntry;
 use onebox_service::{EventId, Schema, TenantId, Time};
 use onebox_store::keys::Keys;
 
+use crate::admin::client::{AdminClient, block_on};
 use crate::directory::keyring::Keyring;
 use crate::peers::ObserverConnection;
 use crate::peers::tls::Security;
 use crate::settings::Settings;
-use crate::tools::admin::{AdminClient, block_on};
 
 /// The interval between two checks for new entries.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -48,7 +48,7 @@ pub enum Part {
 }
 
 /// Passes each request of a partition to `take`, in order. `at` is the address of any node, see
-/// [`address`](crate::tools::admin::address).
+/// [`address`](crate::admin::address).
 ///
 /// # Errors
 /// The node cannot be reached, or `take` failed.

@@ -16,7 +16,7 @@ use onebox_store::{Disk, LogIndex};
 use super::node_id;
 use super::unreleased::Listed;
 use crate::directory::folder::Folder;
-use crate::partition::partitions::folder_of;
+use crate::directory::partition_count::folder_of;
 
 /// The entries that the search holds in memory.
 const READ_BYTES_MAX: u64 = 4 << 20;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 use super::Completed;
-use crate::partition::partitions::PARTITIONS_MAX;
+use crate::settings::PARTITIONS_MAX;
 
 /// The batches in progress, by the number of their first call.
 #[derive(Default)]

@@ -11,11 +11,12 @@ use onebox_service::attempt::Reply;
 use onebox_store::LogIndex;
 use tokio::sync::oneshot;
 
-use super::{PartitionHandle, ReplyTo};
+use super::PartitionHandle;
+use super::requests::ReplyTo;
+use crate::machine::mutex::lock;
+use crate::peers::gateway_wire::done;
 use crate::peers::gateway_wire::{LeaderStatus, LeaderStatusRequest};
-use crate::peers::lock;
 use crate::peers::wire::RequestBody;
-use crate::roles::gateway_node::requests::done;
 
 /// The last status of a leader. Empty on a data node.
 #[derive(Default)]

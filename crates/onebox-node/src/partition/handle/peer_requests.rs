@@ -9,12 +9,14 @@ use onebox_service::attempt::Reply;
 use onebox_service::{Code, Format, Time};
 use onebox_store::LogIndex;
 
-use super::{PartitionHandle, PartitionStatus, ReplyTo, Sent};
+use super::requests::{ReplyTo, Sent};
+use super::{PartitionHandle, PartitionStatus};
+use crate::machine::mutex::lock;
 use crate::peers::wire::{
     self, AdminCommand, AdminCommandKind, ApiKeysMessage, PeerRequest, PeerResponse, ReadMessage,
     ReplyMessage, RequestBody, StatusMessage,
 };
-use crate::peers::{GATEWAY_NODE, Responder, lock};
+use crate::peers::{GATEWAY_NODE, Responder};
 
 impl PartitionHandle {
     /// Passes a message to the local replica. If the inbox is full, drops the message, and its

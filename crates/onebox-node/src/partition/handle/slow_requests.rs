@@ -6,7 +6,7 @@ use onebox_gateway::Health;
 use onebox_replica::SlowRequest;
 
 use super::PartitionHandle;
-use crate::peers::lock;
+use crate::machine::mutex::lock;
 use crate::peers::wire::RequestBody;
 
 impl PartitionHandle {

@@ -8,7 +8,8 @@ use onebox_replica::Token;
 use onebox_service::attempt::RequestId;
 use onebox_store::LogIndex;
 
-use super::{PartitionHandle, ReplyTo, Requests, Sent};
+use super::PartitionHandle;
+use super::requests::{ReplyTo, Requests, Sent};
 use crate::telemetry::traces::Tracer;
 use crate::telemetry::traces::phases::{Execution, Timing};
 

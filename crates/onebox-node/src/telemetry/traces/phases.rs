@@ -11,7 +11,7 @@ use onebox_service::RowCounts;
 use onebox_store::LogIndex;
 
 use crate::machine::clocks::Clocks;
-use crate::peers::lock;
+use crate::machine::mutex::lock;
 
 /// The number of recent syncs, and of recent commits, whose times are kept.
 const ENTRY_TIMES_MAX: usize = 1_024;
@@ -59,7 +59,7 @@ pub(crate) struct Execution {
 /// A phase of a trace.
 #[derive(Debug, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Span {
+pub(crate) struct Span {
     pub(super) name: &'static str,
     /// The time since the beginning of the trace.
     pub(super) start_micros: u64,

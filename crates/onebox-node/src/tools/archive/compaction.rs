@@ -14,9 +14,10 @@ pub use onebox_replica::archive::{
 use onebox_service::{Fault, Service};
 use onebox_store::{LogIndex, NodeId};
 
+use super::ClusterArchive;
 use super::restore::rebuild_options;
-use super::{CHUNK_BYTES, ClusterArchive, config, open_store};
 use crate::access::client_ids::ClientIds;
+use crate::archive_store::{CHUNK_BYTES, config, open_store};
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;

@@ -16,7 +16,7 @@ use onebox_store::log::LogEntry;
 use super::file::{BackupReader, Header, LaterEntries, RecordBody};
 use super::restore::{BackupSummary, PartitionSummary};
 use crate::directory::keyring::Keyring;
-use crate::partition::partitions::PARTITIONS_MAX;
+use crate::settings::PARTITIONS_MAX;
 
 /// One partition of a verified backup file.
 pub(super) struct BackupCopy {

@@ -17,11 +17,12 @@ use super::file::{BackupWriter, Header, LaterEntries, RecordBody};
 use super::restore::{BackupSummary, PartitionSummary};
 use super::session::Session;
 use crate::access::client_ids::timeline_of;
+use crate::admin::{self, ClusterStatus};
+use crate::archive_store;
+use crate::directory::identity;
 use crate::directory::keyring::Keyring;
 use crate::machine::clocks::micros;
 use crate::settings::Settings;
-use crate::startup::cluster;
-use crate::tools::admin::{self, ClusterStatus};
 use crate::tools::archive;
 
 /// The time after which a backup no longer waits for missing old events, if the node fetches none.
@@ -103,7 +104,7 @@ impl<'a> Backup<'a> {
         missing_events: MissingEvents,
         progress: &mut dyn FnMut(BackupProgress),
     ) -> Result<Backup<'a>, String> {
-        let store = archive::is_url(to).then(|| archive::open_store(to)).transpose()?;
+        let store = archive::is_url(to).then(|| archive_store::open_store(to)).transpose()?;
         let keyring = Keyring::open(schema, settings)?;
         let before = await_events(schema, settings, at, missing_events, progress)?;
         let ClusterStatus { cluster, partitions, .. } = before[0].clone();
@@ -111,7 +112,7 @@ impl<'a> Backup<'a> {
         let mut session = Session::open(schema, settings, at, "backup")?;
         let confirmed = session.confirm()?;
         let (target, firsts) = if let Some(store) = store {
-            let timeline = cluster::parse_name(&cluster).map(timeline_of);
+            let timeline = identity::parse_cluster_name(&cluster).map(timeline_of);
             let timeline = timeline.ok_or("the node sent an invalid name of its cluster")?;
             let begin = |partition| {
                 let missing = session.entries(partition, LogIndex(1), LogIndex(1))?.missing;

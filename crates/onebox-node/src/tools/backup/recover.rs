@@ -17,16 +17,15 @@ use onebox_store::{LogIndex, Term};
 
 use super::restore::NewData;
 use crate::access::client_ids::timeline_of;
+use crate::admin::{self, ClusterStatus};
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
-use crate::partition::partitions;
-use crate::partition::partitions::folder_of;
+use crate::directory::partition_count::{self, folder_of};
 use crate::peers::PeerRegistry;
 use crate::settings::Settings;
 use crate::startup::cluster;
-use crate::tools::admin::{self, ClusterStatus};
 use crate::tools::archive::ClusterArchive;
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 
@@ -227,7 +226,7 @@ impl StoppedNode {
         let lock = DirectoryLock::acquire(data, "recovering the cluster")?;
         let node = identity::node_id(data)?;
         let cluster = cluster::read(data)?.map_or(node, |cluster| cluster.creator);
-        let count = partitions::read_or_set_count(data, 0, None)?;
+        let count = partition_count::read_or_set_count(data, 0, None)?;
         let options = LogOptions { segment_bytes: settings.segment_bytes, node };
         let open = |partition| {
             Folder::of_partition(&folder_of(data, partition, count), keyring, partition)

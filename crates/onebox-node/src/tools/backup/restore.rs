@@ -21,8 +21,7 @@ use crate::directory::directory_lock::{DirectoryLock, Restoring};
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
-use crate::partition::partitions;
-use crate::partition::partitions::folder_of;
+use crate::directory::partition_count::{self, folder_of};
 use crate::settings::Settings;
 use crate::startup::cluster;
 use crate::startup::opening::replica_config;
@@ -119,7 +118,7 @@ pub fn restore(
     for (RestoredService { service, settings, from, data }, summary) in
         services.iter().zip(&summaries)
     {
-        let ended = cluster::parse_name(&summary.cluster).ok_or_else(|| {
+        let ended = identity::parse_cluster_name(&summary.cluster).ok_or_else(|| {
             format!("the backup {} is corrupt: the name of the cluster is invalid", from.display())
         })?;
         let count = summary.partitions.len() as u32;
@@ -173,7 +172,7 @@ impl NewData<'_> {
         Folder::open(data).map_err(|fault| fault.to_string())?;
         let restoring = DirectoryLock::begin_restore(data, purpose)?;
         let node = identity::node_id(data)?;
-        partitions::read_or_set_count(data, partitions, None)?;
+        partition_count::read_or_set_count(data, partitions, None)?;
         Ok(NewData { data: data.to_owned(), settings, keyring, restoring, node, partitions })
     }
 

@@ -8,11 +8,11 @@ use onebox_service::{Format, Schema};
 use onebox_store::LogIndex;
 use tokio::runtime::Runtime;
 
+use crate::admin::{self, ClusterStatus};
 use crate::peers::ObserverConnection;
+use crate::peers::network_threads::network_runtime;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
-use crate::startup::node::network_runtime;
-use crate::tools::admin::{self, ClusterStatus};
 
 /// The time within which all leaders must confirm their last entries. It covers an election.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);

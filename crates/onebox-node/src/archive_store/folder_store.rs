@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use onebox_service::Fault;
 use onebox_store::objects::ObjectStore;
 
-use super::store_fault;
+use crate::archive_store::store_fault;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 

@@ -8,12 +8,11 @@ use onebox_gateway::{Backend, EventsQuery};
 use onebox_service::Time;
 use onebox_service::attempt::Reply;
 use onebox_store::LogIndex;
-use prost::Message;
 use tokio::sync::Semaphore;
 
 use crate::partition::event_feed::stopping;
 use crate::peers::Responder;
-use crate::peers::gateway_wire::{EventRequest, EventRequestKind};
+use crate::peers::gateway_wire::{EventRequest, EventRequestKind, done};
 use crate::peers::wire::{PeerResponse, unsupported};
 
 /// Reads in progress, of all gateway nodes. Most of them wait for an event.
@@ -72,9 +71,4 @@ async fn execute(backend: &dyn Backend, request: EventRequest) -> Reply {
         EventRequestKind::Unspecified => Ok(unsupported()),
     };
     response.unwrap_or_else(Reply::Refused)
-}
-
-/// Returns the reply to a successful request of a gateway node.
-pub(crate) fn done(response: impl Message) -> Reply {
-    Reply::Done { response: response.encode_to_vec(), repeated: false }
 }

@@ -15,7 +15,7 @@ use onebox_service::Fault;
 use onebox_store::objects::ObjectStore;
 use tokio::runtime::{Builder, Runtime};
 
-use super::store_fault;
+use crate::archive_store::store_fault;
 
 /// The time after which a failed request is no longer repeated. The archiver then raises its alarm.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(10);

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use onebox_gateway::{BatchAnswer, Call, Pending};
 use onebox_service::attempt::Command;
 
-use super::redirects::Redirects;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::Partitions;
-use crate::telemetry::traces::RunningCalls;
+use crate::partitions::Partitions;
+use crate::partitions::redirects::Redirects;
+use crate::routing::running_calls::RunningCalls;
 
 /// See [`onebox_gateway::Backend::write_batch`].
 pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {

@@ -12,7 +12,7 @@ use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::partition::partitions::Partitions;
+use crate::partitions::Partitions;
 use crate::peers::Peers;
 use crate::peers::gateway_wire::{EventRequest, EventRequestKind};
 use crate::peers::wire::RequestBody;
@@ -35,7 +35,7 @@ pub(crate) struct EventReads {
 }
 
 impl EventReads {
-    pub(super) fn new(
+    pub(crate) fn new(
         partitions: Arc<Partitions>,
         peers: Arc<Peers>,
         stopped: watch::Receiver<()>,

@@ -12,12 +12,14 @@ use onebox_service::{Code, Entropy, Outcome, Preparation, Refusal};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use super::{NodeBackend, redirects, refused_locally, send_to_tenant};
+use super::backend::NodeBackend;
+use super::calls::{refused_locally, send_to_tenant};
 use crate::directory::identity::entropy;
 use crate::machine::clocks::micros;
+use crate::machine::mutex::lock;
 use crate::partition::handle::{PartitionHandle, ReadRequest};
-use crate::partition::partitions::Partitions;
-use crate::peers::lock;
+use crate::partitions::Partitions;
+use crate::partitions::redirects;
 
 /// Calls of one tenant that wait for a thread or use one. Further calls are rejected as overload.
 const PREPARING_PER_TENANT_MAX: usize = 256;

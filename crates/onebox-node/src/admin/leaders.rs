@@ -15,10 +15,10 @@ use tokio::runtime::Runtime;
 
 use crate::Settings;
 use crate::access::client_ids::timeline_of;
+use crate::directory::identity;
 use crate::peers::ObserverConnection;
+use crate::peers::network_threads::network_runtime;
 use crate::peers::wire::{AdminCommand, AdminCommandKind, ReplyMessage, RequestBody};
-use crate::startup::cluster;
-use crate::startup::node::network_runtime;
 
 /// The time limit of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -164,7 +164,8 @@ impl Leaders {
             address,
             self.purpose,
         ))?;
-        if cluster::parse_name(&connection.cluster).map(timeline_of) != Some(self.timeline) {
+        if identity::parse_cluster_name(&connection.cluster).map(timeline_of) != Some(self.timeline)
+        {
             return Err(format!("the node does not belong to timeline {}", self.timeline));
         }
         Ok(connection)

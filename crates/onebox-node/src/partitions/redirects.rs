@@ -11,28 +11,28 @@ use onebox_service::{Code, Outcome, Refusal};
 use tokio::time::Instant;
 
 use crate::partition::handle::PartitionHandle;
-use crate::partition::partitions::Partitions;
+use crate::partitions::Partitions;
 
 /// The longest wait between two redirects.
 const WAIT_MAX: Duration = Duration::from_millis(50);
 
 /// The redirects of one request, or of one batch.
-pub(super) struct Redirects {
+pub(crate) struct Redirects {
     until: Instant,
     first_at: Option<Instant>,
 }
 
 impl Redirects {
-    pub(super) fn within(timeout: Duration) -> Redirects {
+    pub(crate) fn within(timeout: Duration) -> Redirects {
         Redirects { until: Instant::now() + timeout, first_at: None }
     }
 
-    pub(super) fn time_left(&self) -> Duration {
+    pub(crate) fn time_left(&self) -> Duration {
         self.until.saturating_duration_since(Instant::now())
     }
 
     /// Returns the partition that an outcome names. After the deadline, replaces the outcome.
-    pub(super) fn next<T>(
+    pub(crate) fn next<T>(
         &self,
         partitions: &Partitions,
         tenant: &str,
@@ -49,7 +49,7 @@ impl Redirects {
     }
 
     /// Waits before each redirect but the first, for an eighth of the time so far.
-    pub(super) async fn wait(&mut self) {
+    pub(crate) async fn wait(&mut self) {
         match self.first_at {
             Some(at) => tokio::time::sleep((at.elapsed() / 8).min(WAIT_MAX)).await,
             None => self.first_at = Some(Instant::now()),
@@ -74,6 +74,6 @@ pub(crate) async fn follow<T, F: Future<Output = Outcome<T>>>(
 }
 
 /// Returns true if a replica has neither the tenant nor its placement.
-pub(super) fn is_unknown_tenant<T>(outcome: &Outcome<T>) -> bool {
+pub(crate) fn is_unknown_tenant<T>(outcome: &Outcome<T>) -> bool {
     outcome.as_ref().is_err_and(|refusal| refusal.code == Code::NotFound && refusal.kind.is_empty())
 }

@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use onebox_replica::{Input, Token};
-use onebox_service::attempt::Reply;
+use onebox_replica::Input;
+use onebox_service::Refusal;
 use onebox_service::usage::{Quota, QuotaChange, REPORTED_TENANTS_MAX, UsageQuery, UsageReport};
-use onebox_service::{Code, Refusal};
-use prost::Message;
 use tokio::time::Instant;
 
-use super::{STATUS_RETRY_INTERVAL, redirects};
-use crate::partition::handle::{PartitionHandle, refusal_of};
-use crate::partition::partitions::Partitions;
+use crate::partition::handle::PartitionHandle;
+use crate::partitions::leader_commands::send;
+use crate::partitions::{Partitions, redirects};
 use crate::peers::wire::RequestBody;
 
 /// See [`onebox_gateway::Backend::usage`].
@@ -56,29 +54,4 @@ pub(super) async fn change_quota(
     let send =
         |handle: Arc<PartitionHandle>, _| async move { send(&handle, input, body(), until).await };
     redirects::follow(&partitions, tenant, until - Instant::now(), send).await
-}
-
-/// Repeats a command until a leader executes or refuses it.
-pub(crate) async fn send<R: Message + Default>(
-    handle: &PartitionHandle,
-    input: impl Fn(Token) -> Input,
-    body: RequestBody,
-    until: Instant,
-) -> Result<R, Refusal> {
-    while Instant::now() < until {
-        match tokio::time::timeout_at(until, handle.command_leader(&input, body.clone())).await {
-            Ok(Ok(Reply::Done { response, .. })) => {
-                let response = R::decode(&response[..]);
-                return response
-                    .map_err(|error| Refusal::platform(Code::Internal, error.to_string()));
-            }
-            Ok(Ok(reply @ (Reply::Refused(_) | Reply::Overloaded))) => {
-                return Err(refusal_of(reply));
-            }
-            Ok(_) | Err(_) => tokio::time::sleep(STATUS_RETRY_INTERVAL).await,
-        }
-    }
-    let message =
-        format!("no leader of partition {} responded in time; a retry is safe", handle.partition);
-    Err(Refusal::platform(Code::DeadlineExceeded, message))
 }

@@ -1,0 +1,94 @@
+//! Sends requests to a node, and to the leader that this node names.
+
+use std::time::Duration;
+
+use onebox_service::Schema;
+
+use crate::admin::status::{ClusterStatus, cluster_status};
+use crate::peers::tls::Security;
+use crate::peers::wire::{Hello, PeerRequest, ReplyMessage, RequestBody};
+use crate::peers::{self, AdminResponse};
+
+/// Timeout for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Attempts to find a leader that accepts a command, and the interval between them.
+pub(super) const LEADER_ATTEMPTS_MAX: usize = 20;
+pub(super) const LEADER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval between two status queries.
+pub(super) const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+/// The number of status queries after which an incomplete membership change counts as failed.
+pub(super) const CHANGE_QUERIES_MAX: usize = 200;
+
+/// An admin client for one partition.
+#[derive(Clone, Copy)]
+pub(crate) struct AdminClient<'a> {
+    pub(crate) security: &'a Security,
+    pub(crate) schema: &'a Schema,
+    pub(crate) partition: u32,
+}
+
+impl AdminClient<'_> {
+    /// Sends a request to the leader until the leader executes or refuses it. The request must have
+    /// the same effect if it is repeated.
+    pub(crate) async fn ask_leader(
+        self,
+        address: &str,
+        body: &RequestBody,
+    ) -> Result<ReplyMessage, String> {
+        for _ in 0..LEADER_ATTEMPTS_MAX {
+            let status = self.status(address).await?;
+            let leader = status.known.iter().find(|known| Some(known.node) == status.leader);
+            if let Some(leader) = leader {
+                let response = self.request(leader.address_seen_from(address), body.clone()).await;
+                if let Ok(Some(reply @ (ReplyMessage::Done(_) | ReplyMessage::Refused(_)))) =
+                    response.map(|response| response.response.reply)
+                {
+                    return Ok(reply);
+                }
+            }
+            tokio::time::sleep(LEADER_RETRY_INTERVAL).await;
+        }
+        Err("no stable leader; check the status and retry".to_owned())
+    }
+
+    pub(crate) async fn status(self, address: &str) -> Result<ClusterStatus, String> {
+        let AdminResponse { hello, response } =
+            self.request(address, RequestBody::Status(())).await?;
+        match response.reply {
+            Some(ReplyMessage::Status(status)) => Ok(cluster_status(hello, status)),
+            Some(ReplyMessage::Refused(refusal)) => Err(format!("{address}: {}", refusal.message)),
+            Some(_) | None => Err(format!("the node at {address} did not return a status")),
+        }
+    }
+
+    pub(crate) async fn request(
+        self,
+        address: &str,
+        body: RequestBody,
+    ) -> Result<AdminResponse, String> {
+        let hello = Hello::without_cluster(self.schema.service);
+        let request = PeerRequest { number: 1, partition: self.partition, body: Some(body) };
+        let response = tokio::time::timeout(
+            RESPONSE_TIMEOUT,
+            peers::send_admin_request(self.security, address, hello, request),
+        )
+        .await;
+        let seconds = RESPONSE_TIMEOUT.as_secs();
+        response.map_err(|_| format!("no response from {address} after {seconds} s"))?.map_err(
+            |error| {
+                let hint = if error.contains("refused") {
+                    "; is a node running there? `--at` selects another address"
+                } else {
+                    ""
+                };
+                format!("{address}: {error}{hint}")
+            },
+        )
+    }
+}
+
+/// Runs a future on this thread.
+pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?.block_on(work)
+}

@@ -1,0 +1,319 @@
+//! Executes the commands that change the members, the leaders or the mode of a cluster.
+
+use std::time::Duration;
+
+use onebox_replica::entry::RecordKind;
+use onebox_service::attempt::Reply;
+use onebox_service::{Format, Schema};
+
+use crate::admin::client::{
+    AdminClient, CHANGE_QUERIES_MAX, LEADER_ATTEMPTS_MAX, LEADER_RETRY_INTERVAL, STATUS_INTERVAL,
+    block_on,
+};
+use crate::admin::status::ClusterStatus;
+use crate::peers::AdminResponse;
+use crate::peers::tls::Security;
+use crate::peers::wire::{AdminCommand, AdminCommandKind, RequestBody};
+use crate::settings::Settings;
+
+/// Attempts to transfer leadership. A transfer fails while the other node lacks log entries.
+const TRANSFER_ATTEMPTS_MAX: usize = 10;
+/// Timeout for one leadership transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for the leadership transfer before a leader is removed.
+const TRANSFER_BEFORE_REMOVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The number of consecutive status queries without a response after which a draining node counts
+/// as stopped.
+const STOPPED_AFTER_FAILURES: u32 = 3;
+/// Timeout for draining a node.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// A part of the error of a partition that has already activated the newest version.
+const ALREADY_ACTIVE: &str = "is already active";
+
+/// An admin command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Command {
+    /// Adds a node as a learner. The node may be new, or may have been removed before.
+    Add(u64),
+    /// Removes a node from the members.
+    Remove(u64),
+    /// Makes a learner a voter.
+    Promote(u64, SameHost),
+    /// Transfers leadership to a voter.
+    Transfer(u64),
+    /// Activates the newest version of `apply` that all members support.
+    Activate,
+    /// Stops a node after it has transferred leadership, finished its requests and flushed.
+    Drain(u64),
+    /// Resumes outgoing work.
+    Resume,
+    /// Pauses outgoing work.
+    Pause,
+    /// Activates a format. [`crate::tools::cluster_format::activate`] checks all nodes first.
+    ActivateFormat(Format),
+}
+
+/// Decides whether a node may become a voter although another voter is on the same host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SameHost {
+    /// The node may become a voter.
+    Allowed,
+    /// The leader rejects the promotion, and the node stays a learner.
+    Refused,
+}
+
+impl Command {
+    /// Returns true if the status shows the result of the command. An earlier attempt may have
+    /// executed the command, although its response was lost.
+    fn is_complete(self, status: &ClusterStatus) -> bool {
+        match self {
+            Command::Add(node) => status.is_member(node),
+            Command::Remove(node) => !status.is_changing && !status.is_member(node),
+            Command::Promote(node, _) => status.voters.contains(&node),
+            Command::Transfer(node) => status.leader == Some(node),
+            Command::Resume => !status.is_paused,
+            Command::Pause => status.is_paused,
+            Command::ActivateFormat(format) => status.format >= format,
+            Command::Activate | Command::Drain(_) => false,
+        }
+    }
+
+    fn message(self) -> AdminCommand {
+        let (kind, node) = match self {
+            Command::Add(node) => (AdminCommandKind::AddLearner, node),
+            Command::Remove(node) => (AdminCommandKind::Remove, node),
+            Command::Promote(node, _) => (AdminCommandKind::Promote, node),
+            Command::Transfer(node) => (AdminCommandKind::Transfer, node),
+            Command::Activate => (AdminCommandKind::Activate, 0),
+            Command::Drain(node) => (AdminCommandKind::Drain, node),
+            Command::Resume => (AdminCommandKind::Resume, 0),
+            Command::Pause => (AdminCommandKind::Pause, 0),
+            Command::ActivateFormat(_) => (AdminCommandKind::ActivateFormat, 0),
+        };
+        let allow_same_host = matches!(self, Command::Promote(_, SameHost::Allowed));
+        let format = if let Command::ActivateFormat(format) = self { format.0 } else { 0 };
+        AdminCommand { kind: kind as i32, node, allow_same_host, timeline: 0, format }
+    }
+
+    /// Checks that a partition has the format of the command. The leader checks this, too, but a
+    /// leader with an older build could not name the reason.
+    fn check_format(self, active: Format) -> Result<(), String> {
+        match self {
+            Command::Pause => active.require(RecordKind::PauseOutgoing.format(), "`pause`"),
+            Command::Add(_)
+            | Command::Remove(_)
+            | Command::Promote(..)
+            | Command::Transfer(_)
+            | Command::Activate
+            | Command::Drain(_)
+            | Command::Resume
+            | Command::ActivateFormat(_) => Ok(()),
+        }
+    }
+}
+
+/// Executes an admin command in all partitions, and waits until it is complete. Finds the leaders
+/// through the node at a peer address.
+///
+/// # Errors
+/// The command was refused, or it is not complete.
+pub fn command(
+    schema: &Schema,
+    settings: &Settings,
+    address: &str,
+    command: Command,
+) -> Result<(), String> {
+    let security = Security::read(&settings.peer_tls)?;
+    block_on(async {
+        let first = AdminClient { security: &security, schema, partition: 0 };
+        if let Command::Drain(node) = command {
+            return first.drain(address, node).await;
+        }
+        let partitions = first.status(address).await?.partitions;
+        let mut already_active = Vec::new();
+        for partition in 0..partitions {
+            let client = AdminClient { partition, ..first };
+            // If an earlier attempt failed in one partition, the others have already executed the
+            // command.
+            if partitions > 1 && command.is_complete(&client.status(address).await?) {
+                continue;
+            }
+            match client.execute(address, command).await {
+                Ok(()) => {}
+                Err(error) if partitions == 1 => return Err(error),
+                // A partition whose first write came after the upgrade has activated the newest
+                // version by itself.
+                Err(error) if command == Command::Activate && error.contains(ALREADY_ACTIVE) => {
+                    already_active.push(error)
+                }
+                Err(error) => {
+                    return Err(format!("partition {partition} of {partitions}: {error}"));
+                }
+            }
+        }
+        if already_active.len() < partitions as usize {
+            Ok(())
+        } else {
+            Err(already_active.swap_remove(0))
+        }
+    })
+}
+
+impl AdminClient<'_> {
+    async fn execute(self, address: &str, command: Command) -> Result<(), String> {
+        match command {
+            Command::Transfer(to) => self.transfer(address, to).await,
+            Command::Drain(_) | Command::Activate => self.send_to_leader(address, command).await,
+            Command::Resume | Command::Pause | Command::ActivateFormat(_) => {
+                self.send_and_wait(address, command).await
+            }
+            Command::Remove(node) => {
+                self.transfer_from(address, node).await?;
+                self.send_and_wait(address, command).await
+            }
+            Command::Add(node) => {
+                let status = self.status(address).await?;
+                let is_connected =
+                    status.known.iter().any(|known| known.node == node && known.is_connected);
+                if !status.is_member(node) && !is_connected {
+                    return Err(format!(
+                        "node {node:x} is not connected to the cluster; restart it, or start a \
+                         new node with an empty --data and --peers {address}"
+                    ));
+                }
+                self.send_and_wait(address, command).await
+            }
+            Command::Promote(..) => self.send_and_wait(address, command).await,
+        }
+    }
+
+    /// Transfers leadership away from a node that is about to be removed, so that the partition
+    /// need not wait for an election. The node can be removed even if the transfer fails.
+    async fn transfer_from(self, address: &str, node: u64) -> Result<(), String> {
+        let ClusterStatus { leader, voters, known, .. } = self.status(address).await?;
+        let other = known
+            .iter()
+            .find(|other| other.is_connected && other.node != node && voters.contains(&other.node));
+        let is_connected = known.iter().any(|known| known.node == node && known.is_connected);
+        if let (true, true, Some(other)) = (leader == Some(node), is_connected, other) {
+            let transfer = self.transfer(address, other.node);
+            let _ = tokio::time::timeout(TRANSFER_BEFORE_REMOVE_TIMEOUT, transfer).await;
+        }
+        Ok(())
+    }
+
+    /// Sends a command to the leader and waits until the status shows its result.
+    async fn send_and_wait(self, address: &str, command: Command) -> Result<(), String> {
+        self.send_to_leader(address, command).await?;
+        let mut last_error = String::new();
+        for _ in 0..CHANGE_QUERIES_MAX {
+            match self.status(address).await {
+                Ok(status) if command.is_complete(&status) && !status.is_changing => return Ok(()),
+                Ok(_) => last_error.clear(),
+                // The node may be restarting.
+                Err(error) => last_error = format!("; {error}"),
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+        Err(format!("the command was accepted, but is not complete; check the status{last_error}"))
+    }
+
+    /// Transfers leadership to a node and waits until it leads.
+    async fn transfer(self, address: &str, to: u64) -> Result<(), String> {
+        for _ in 0..TRANSFER_ATTEMPTS_MAX {
+            self.send_to_leader(address, Command::Transfer(to)).await?;
+            let until = tokio::time::Instant::now() + TRANSFER_TIMEOUT;
+            while tokio::time::Instant::now() < until {
+                if self.status(address).await?.leader == Some(to) {
+                    return Ok(());
+                }
+                tokio::time::sleep(STATUS_INTERVAL).await;
+            }
+        }
+        Err(format!(
+            "leadership was not transferred: node {to:x} may lack log entries; check the status"
+        ))
+    }
+
+    /// Sends the drain command to a node and waits until the node no longer responds.
+    async fn drain(self, address: &str, node: u64) -> Result<(), String> {
+        let status = self.status(address).await?;
+        let known = status.known.iter().find(|known| known.node == node);
+        let address = &known
+            .ok_or_else(|| format!("node {node:x} is not in the peer registry; check the status"))?
+            .address;
+        let body = RequestBody::AdminCommand(Command::Drain(node).message());
+        let AdminResponse { hello, response } = self
+            .request(address, body)
+            .await
+            .map_err(|error| format!("{error}; the node may have stopped already"))?;
+        if hello.node != node {
+            return Err(format!(
+                "node {node:x} no longer runs at {address}; node {:x} runs there",
+                hello.node
+            ));
+        }
+        match response.reply.map(|reply| reply.decode(self.schema)) {
+            Some(Ok(Reply::Done { .. })) => {}
+            Some(Ok(Reply::Refused(refusal))) => return Err(refusal.message),
+            other => return Err(format!("node {node:x} sent an unexpected reply: {other:?}")),
+        }
+        let until = tokio::time::Instant::now() + DRAIN_TIMEOUT;
+        let mut failures = 0;
+        while tokio::time::Instant::now() < until && failures < STOPPED_AFTER_FAILURES {
+            failures = match self.status(address).await {
+                Ok(status) if status.node == node => 0,
+                // Another node answered at the address, so the drained node has stopped.
+                Ok(_) => return Ok(()),
+                Err(_) => failures + 1,
+            };
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+        if failures == STOPPED_AFTER_FAILURES {
+            return Ok(());
+        }
+        let seconds = DRAIN_TIMEOUT.as_secs();
+        Err(format!("node {node:x} has not stopped after {seconds} s; check its log"))
+    }
+
+    /// Sends a command to the leader. The status of the node at a peer address contains the leader.
+    async fn send_to_leader(self, address: &str, command: Command) -> Result<(), String> {
+        for attempt in 0..LEADER_ATTEMPTS_MAX {
+            let status = self.status(address).await?;
+            if (attempt > 0
+                || !matches!(command, Command::Remove(_) | Command::Pause | Command::Resume))
+                && command.is_complete(&status)
+            {
+                return Ok(());
+            }
+            let leader = status.known.iter().find(|known| Some(known.node) == status.leader);
+            // The membership change of an earlier attempt may be in progress. In this case the next
+            // attempt waits.
+            let is_in_progress = attempt > 0 && status.is_changing;
+            if let Some(leader) = leader.filter(|_| !is_in_progress) {
+                let body = RequestBody::AdminCommand(command.message());
+                let response = self.request(leader.address_seen_from(address), body).await;
+                let reply = response
+                    .map(|response| response.response.reply.map(|reply| reply.decode(self.schema)));
+                match reply {
+                    Ok(Some(Ok(Reply::Done { .. }))) => return Ok(()),
+                    Ok(Some(Ok(Reply::Refused(refusal)))) => return Err(refusal.message),
+                    // This node is not the leader anymore. The next status shows whether the
+                    // command took effect.
+                    Ok(Some(Ok(Reply::NotLeader(_) | Reply::Unknown(_)))) | Err(_) => {}
+                    Ok(Some(Ok(Reply::Retry(_)))) => command.check_format(status.format)?,
+                    Ok(Some(Ok(other))) => {
+                        return Err(format!(
+                            "the node at {address} replied {other:?}; check the status and retry"
+                        ));
+                    }
+                    Ok(Some(Err(_)) | None) => {
+                        return Err(format!("the node at {address} sent an invalid reply"));
+                    }
+                }
+            }
+            tokio::time::sleep(LEADER_RETRY_INTERVAL).await;
+        }
+        Err("no stable leader; check the status and retry".to_owned())
+    }
+}

@@ -1,0 +1,161 @@
+//! Queries the status of a cluster, as one node reports it.
+
+use onebox_service::{Format, Schema};
+
+use crate::admin::client::{AdminClient, block_on};
+use crate::peers::tls::Security;
+use crate::peers::wire::{Hello, StatusMessage};
+use crate::peers::{self, admin_socket};
+use crate::settings::Settings;
+
+/// The status of one partition of a cluster, as one node reports it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ClusterStatus {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The node that reported this status.
+    pub node: u64,
+    /// The leader, or `None` if the node does not know it.
+    pub leader: Option<u64>,
+    /// The current Raft term of the partition.
+    pub term: u64,
+    /// The index of the last entry that the node has applied.
+    pub applied: u64,
+    /// The index of the last entry that the node knows to be committed.
+    pub committed: u64,
+    /// The index of the last entry in the node's log.
+    pub last: u64,
+    /// The voters.
+    pub voters: Vec<u64>,
+    /// The learners.
+    pub learners: Vec<u64>,
+    /// Whether a membership change is in progress.
+    pub is_changing: bool,
+    /// All nodes in the node's peer registry.
+    pub known: Vec<KnownNode>,
+    /// The reason why the node is ready or not.
+    pub health: String,
+    /// The low half of the state digest. Equal states have equal digests.
+    pub digest: u64,
+    /// The number of partitions of the cluster.
+    pub partitions: u32,
+    /// The first entry from which on the node has all events. It is 1 unless the node installed a
+    /// snapshot and is still fetching older events.
+    pub events_from: u64,
+    /// The number of older entries that the node lacks.
+    pub events_missing: u64,
+    /// Whether outgoing work is paused.
+    pub is_paused: bool,
+    /// The term of the last entry in the node's log.
+    pub last_term: u64,
+    /// Whether the node cannot vote yet after an unclean stop.
+    pub is_rejoining: bool,
+    /// The last entry that is known to be archived, if the node has an archive.
+    pub archived: Option<u64>,
+    /// Failed attempts to use the archive since the last success.
+    pub archive_failures: u32,
+    /// The active format of the partition.
+    pub format: Format,
+    /// The newest format of the node's build.
+    pub format_max: Format,
+    /// The version of onebox that the node runs.
+    pub release: String,
+    /// The connected gateway nodes and observers with an older build, and their newest formats.
+    pub outdated: Vec<(String, Format)>,
+}
+
+impl ClusterStatus {
+    /// Returns true if a node is a voter or a learner.
+    #[must_use]
+    pub fn is_member(&self, node: u64) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+}
+
+/// A node in the peer registry of another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KnownNode {
+    /// The identity of the node.
+    pub node: u64,
+    /// Host and port.
+    pub address: String,
+    /// Whether there is a connection to the node.
+    pub is_connected: bool,
+}
+
+impl KnownNode {
+    /// Returns the address of this node for a client that has found it through `at`. A node that
+    /// runs alone names its socket as seen from its own folder.
+    pub(crate) fn address_seen_from<'a>(&'a self, at: &'a str) -> &'a str {
+        if self.address.starts_with(admin_socket::SCHEME) { at } else { &self.address }
+    }
+}
+
+/// Queries the status of a partition from the node at a peer address.
+///
+/// # Errors
+/// The node did not answer.
+pub fn status(
+    schema: &Schema,
+    settings: &Settings,
+    address: &str,
+    partition: u32,
+) -> Result<ClusterStatus, String> {
+    let security = Security::read(&settings.peer_tls)?;
+    block_on(AdminClient { security: &security, schema, partition }.status(address))
+}
+
+/// Queries the status of all partitions, in order.
+///
+/// # Errors
+/// The node did not answer.
+pub fn statuses(
+    schema: &Schema,
+    settings: &Settings,
+    address: &str,
+) -> Result<Vec<ClusterStatus>, String> {
+    let first = status(schema, settings, address, 0)?;
+    let rest = (1..first.partitions).map(|partition| status(schema, settings, address, partition));
+    std::iter::once(Ok(first)).chain(rest).collect()
+}
+
+pub(super) fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
+    let known = status.known.into_iter();
+    let outdated = status.outdated.into_iter();
+    // Only the nodes of format 1 send the name of their cluster without its key.
+    let has_format_1 = !hello.cluster.is_empty() && hello.cluster_key.is_empty();
+    let format = |field| if has_format_1 { Format(1) } else { Format::from_field(field) };
+    ClusterStatus {
+        release: peers::release_of(&hello),
+        format_max: format(hello.format_max),
+        format: format(status.format),
+        outdated: outdated.map(|client| (client.description, Format(client.format_max))).collect(),
+        cluster: hello.cluster,
+        node: hello.node,
+        leader: (status.leader != 0).then_some(status.leader),
+        term: status.term,
+        applied: status.applied,
+        committed: status.committed,
+        last: status.last,
+        voters: status.voters,
+        learners: status.learners,
+        is_changing: status.is_changing,
+        known: known
+            .map(|peer| KnownNode {
+                node: peer.node,
+                address: peer.address,
+                is_connected: peer.is_connected,
+            })
+            .collect(),
+        health: status.health,
+        digest: status.digest,
+        partitions: status.partitions.max(1),
+        events_from: status.events_from,
+        events_missing: status.events_missing,
+        is_paused: status.is_paused,
+        last_term: status.last_term,
+        is_rejoining: status.is_rejoining,
+        archived: status.archived,
+        archive_failures: status.archive_failures,
+    }
+}

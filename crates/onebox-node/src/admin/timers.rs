@@ -1,0 +1,45 @@
+//! Lists, retries and cancels the timers of a tenant.
+
+use onebox_client::home_partition;
+use onebox_replica::timer_commands::TimerCommand;
+use onebox_service::{Schema, WRONG_PARTITION};
+
+use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
+use crate::peers::tls::Security;
+use crate::peers::wire::{ReplyMessage, RequestBody};
+use crate::settings::Settings;
+
+/// Sends a command about timers to the leader of the tenant's partition. Returns the response.
+///
+/// # Errors
+/// The tenant or the timer does not exist, or no leader answered.
+pub fn command_timers(
+    schema: &Schema,
+    settings: &Settings,
+    address: &str,
+    command: &TimerCommand,
+) -> Result<Vec<u8>, String> {
+    let security = Security::read(&settings.peer_tls)?;
+    block_on(async {
+        let client = AdminClient { security: &security, schema, partition: 0 };
+        let partitions = client.status(address).await?.partitions;
+        let mut partition = home_partition(&command.tenant, partitions);
+        for _ in 0..CHANGE_QUERIES_MAX {
+            let client = AdminClient { partition, ..client };
+            match client.ask_leader(address, &RequestBody::Timers(command.clone())).await? {
+                ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
+                ReplyMessage::Refused(refusal) => {
+                    // The tenant has moved.
+                    let other = refusal.detail[..].try_into().map(u32::from_be_bytes);
+                    match other.ok().filter(|other| *other != partition) {
+                        Some(other) if refusal.kind == WRONG_PARTITION => partition = other,
+                        _ => return Err(refusal.message),
+                    }
+                }
+                other => return Err(format!("the leader sent an unexpected reply: {other:?}")),
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+        Err("the tenant is moving to another partition; retry".to_owned())
+    })
+}

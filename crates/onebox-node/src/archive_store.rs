@@ -1,0 +1,61 @@
+//! Opens the object store behind the URL of an archive, and configures its archiver.
+
+#[cfg(feature = "cloud")]
+mod cloud_store;
+mod folder_store;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use onebox_replica::archive::{ArchiveConfig, Descriptor};
+use onebox_service::{Fault, FaultKind};
+use onebox_store::objects::ObjectStore;
+
+use crate::settings::Settings;
+
+/// The uncompressed size of an object. A read of one old event downloads one object.
+pub(crate) const CHUNK_BYTES: usize = 4 << 20;
+
+/// Opens a store without sending a request.
+pub(crate) fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
+    match url.split_once("://") {
+        Some(("file", path)) if path.starts_with('/') => {
+            Ok(Arc::new(folder_store::FolderStore::new(Path::new(path))))
+        }
+        #[cfg(feature = "cloud")]
+        Some(("s3" | "gs" | "az", _)) => match cloud_store::CloudStore::open(url) {
+            Ok(store) => Ok(Arc::new(store)),
+            Err(error) => Err(format!("cannot open the archive {url}: {error}")),
+        },
+        #[cfg(not(feature = "cloud"))]
+        Some(("s3" | "gs" | "az", _)) => Err(format!(
+            "cannot open the archive {url}: this binary supports only file:// URLs; add the feature \
+             to Cargo.toml: onebox = {{ ..., features = [\"cloud\"] }}"
+        )),
+        _ => Err(format!(
+            "the archive {url:?} is invalid; use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
+             az://CONTAINER/PREFIX or file:///ABSOLUTE/PATH"
+        )),
+    }
+}
+
+fn store_fault(operation: &'static str, name: &str, error: impl ToString) -> Fault {
+    Fault::new(FaultKind::Archive, operation, name, error.to_string())
+}
+
+/// Returns the configuration of a partition's archiver.
+pub(crate) fn config(
+    settings: &Settings,
+    store: &Arc<dyn ObjectStore>,
+    descriptor: Descriptor,
+) -> ArchiveConfig {
+    ArchiveConfig {
+        store: Arc::clone(store),
+        descriptor,
+        interval_ticks: (settings.archive_interval_ms / settings.heartbeat_ms).max(1),
+        chunk_bytes: CHUNK_BYTES,
+        checkpoint_bytes: settings.archive_checkpoint_bytes,
+        history_bytes: settings.history_bytes,
+        samples: settings.archive_samples,
+    }
+}

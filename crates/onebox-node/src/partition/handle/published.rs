@@ -1,0 +1,70 @@
+//! The state that readers see, and its position.
+
+use std::sync::atomic::Ordering;
+
+use onebox_service::{Code, Refusal};
+use onebox_store::LogIndex;
+use onebox_store::state::View;
+
+use super::PartitionHandle;
+use crate::machine::mutex::lock;
+
+impl PartitionHandle {
+    /// Records the state that readers see.
+    pub(crate) fn publish(&self, view: View) {
+        self.measurements.committed.add(view.position().index, self.uptime());
+        self.set_published(view.position().index);
+        let mut current = lock(&self.view);
+        // A view keeps the checkpoint open.
+        *current = (!self.is_stopping()).then_some(view);
+    }
+
+    /// Returns the state that readers see, if the local replica leads.
+    pub(crate) fn view_of_leader(&self) -> Option<View> {
+        lock(&self.status).as_ref().filter(|status| status.replica.is_leader)?;
+        lock(&self.view).clone()
+    }
+
+    /// Like [`Self::view_of_leader`], unless outgoing work is paused.
+    pub(crate) fn view_for_deliveries(&self) -> Option<View> {
+        lock(&self.status).as_ref().filter(|status| !status.is_paused)?;
+        self.view_of_leader()
+    }
+
+    /// Returns the state that readers see.
+    pub(crate) fn published_view(&self) -> Option<View> {
+        lock(&self.view).clone()
+    }
+
+    /// Records the log index of the state that readers see.
+    pub(crate) fn set_published(&self, index: LogIndex) {
+        if self.published.swap(index.0, Ordering::AcqRel) != index.0 {
+            self.events.wake();
+        }
+    }
+
+    pub(crate) fn published(&self) -> LogIndex {
+        LogIndex(self.published.load(Ordering::Acquire))
+    }
+
+    /// Fails if the state that readers see has erased a tenant.
+    pub(crate) fn check_not_erased(&self, tenant: &str) -> Result<(), Refusal> {
+        let Some(view) = self.published_view() else { return Ok(()) };
+        let erased = onebox_replica::erasure::refusal(&view, tenant);
+        erased.map_err(crate::partition::event_feed::unreadable)?.map_or(Ok(()), Err)
+    }
+
+    pub(super) fn position_or_published(&self, at: LogIndex) -> LogIndex {
+        if at == LogIndex(0) { self.published() } else { at }
+    }
+
+    /// The position token of the state that readers see.
+    pub(crate) fn position(&self) -> String {
+        self.client_ids.write(self.partition, self.published())
+    }
+}
+
+pub(crate) fn view_of(handle: &PartitionHandle) -> Result<View, Refusal> {
+    let message = "this node is starting or stopping; use another node";
+    handle.published_view().ok_or_else(|| Refusal::platform(Code::Unavailable, message))
+}

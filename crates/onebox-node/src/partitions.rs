@@ -1,0 +1,225 @@
+//! The partitions of a node: the partition of each tenant, and of each message from a peer.
+//!
+//! Each partition has its own log, state, leader and threads. The number of partitions is fixed
+//! when a cluster is created. A hash of a tenant's name selects its home partition. The tenant
+//! belongs to its home partition, unless that partition has recorded a placement of the tenant in
+//! another partition. After moves, placements form a chain that ends at the tenant.
+
+pub(crate) mod event_requests;
+mod leader_balance;
+pub(crate) mod leader_commands;
+pub(crate) mod move_commands;
+pub(crate) mod node_report;
+pub(crate) mod redirects;
+pub(crate) mod tenant_search;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use onebox_client::home_partition;
+use onebox_gateway::{Answer, Health};
+use onebox_replica::request_ids::RequestOwner;
+use onebox_service::attempt::{Reply, RequestId};
+use onebox_service::{Code, Format, Refusal, Service, Time};
+use onebox_store::LogIndex;
+
+use crate::access::client_ids::partition_of_request_id;
+use crate::machine::mutex::lock;
+use crate::partition::handle::PartitionHandle;
+use crate::partitions::event_requests::EventRequests;
+use crate::partitions::node_report::Report;
+use crate::peers::wire::{PeerRequest, PeerResponse, ReplicaMessage, RequestBody};
+use crate::peers::{PeerHandler, Peers, Responder};
+use crate::settings::PARTITIONS_MAX;
+use crate::telemetry::traces::Tracer;
+
+/// The number of placements of tenants that a node caches.
+const CACHED_PLACEMENTS_MAX: usize = 100_000;
+
+/// The handles of all partitions, in order.
+pub(crate) struct Partitions {
+    handles: Vec<Arc<PartitionHandle>>,
+    /// The cached placements of tenants outside their home partition.
+    placements: Mutex<HashMap<String, u32>>,
+    peers: OnceLock<Arc<Peers>>,
+    pub(crate) event_requests: EventRequests,
+    /// The state of the compilation of each stored module.
+    pub(crate) module_states: Mutex<BTreeMap<String, String>>,
+}
+
+impl Partitions {
+    pub(crate) fn new(handles: Vec<Arc<PartitionHandle>>) -> Arc<Partitions> {
+        Arc::new(Partitions {
+            handles,
+            placements: Mutex::default(),
+            peers: OnceLock::new(),
+            event_requests: EventRequests::new(),
+            module_states: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<PartitionHandle>> {
+        self.handles.iter()
+    }
+
+    /// The partition for requests that any partition can answer.
+    pub(crate) fn first(&self) -> &Arc<PartitionHandle> {
+        &self.handles[0]
+    }
+
+    pub(crate) fn service(&self) -> &Arc<dyn Service> {
+        self.first().service()
+    }
+
+    pub(crate) fn get(&self, partition: u32) -> Option<&Arc<PartitionHandle>> {
+        self.handles.get(partition as usize)
+    }
+
+    /// Returns the partition of a tenant: its cached placement, or its home partition.
+    pub(crate) fn of_tenant(&self, tenant: &str) -> Arc<PartitionHandle> {
+        let placement = if self.handles.len() == 1 {
+            None
+        } else {
+            lock(&self.placements).get(tenant).copied()
+        };
+        let placed = placement.and_then(|partition| self.get(partition));
+        Arc::clone(placed.unwrap_or_else(|| self.home_of(tenant)))
+    }
+
+    /// Returns the home partition of a tenant. If the tenant was placed in another partition, the
+    /// home partition stores that placement.
+    pub(crate) fn home_of(&self, tenant: &str) -> &Arc<PartitionHandle> {
+        &self.handles[home_partition(tenant, self.handles.len() as u32) as usize]
+    }
+
+    /// Caches the placement of a tenant if the answer names one. Returns that partition.
+    pub(crate) fn record_placement(
+        &self,
+        tenant: &str,
+        answer: &Answer,
+    ) -> Option<Arc<PartitionHandle>> {
+        self.record_tenant_placement(tenant, answer.outcome.as_ref().err()?)
+    }
+
+    /// Caches the placement of a tenant if the refusal names one. Returns that partition.
+    pub(crate) fn record_tenant_placement(
+        &self,
+        tenant: &str,
+        refusal: &Refusal,
+    ) -> Option<Arc<PartitionHandle>> {
+        let partition = refusal.tenant_partition()?;
+        let handle = self.get(partition)?;
+        let mut placements = lock(&self.placements);
+        if placements.len() >= CACHED_PLACEMENTS_MAX {
+            placements.clear();
+        }
+        placements.insert(tenant.to_owned(), partition);
+        Some(Arc::clone(handle))
+    }
+
+    /// Verifies the id of a request. Returns the partition and the request.
+    pub(crate) fn of_request(
+        &self,
+        owner: RequestOwner<'_>,
+        id: &str,
+    ) -> Option<(&Arc<PartitionHandle>, RequestId)> {
+        let (partition, id) = self.first().client_ids.requests().read(owner, id)?;
+        Some((self.get(partition)?, id))
+    }
+
+    /// Returns the partition that a request id names. Does not verify the id.
+    pub(crate) fn of_request_id(&self, id: &str) -> Option<&Arc<PartitionHandle>> {
+        self.get(partition_of_request_id(id)?)
+    }
+
+    pub(crate) fn set_tracer(&self, tracer: &Arc<Tracer>) {
+        self.all().for_each(|handle| handle.set_tracer(Arc::clone(tracer)));
+    }
+
+    pub(crate) fn set_peers(&self, peers: &Arc<Peers>) {
+        assert!(self.peers.set(Arc::clone(peers)).is_ok(), "peers are set once");
+        self.all().for_each(|handle| handle.set_peers(Arc::clone(peers)));
+    }
+
+    /// Returns "ready" if all partitions are ready, and otherwise the reason of the first partition
+    /// that is not.
+    pub(crate) fn health(&self) -> Health {
+        let not_ready = self
+            .all()
+            .map(|handle| (handle.partition, handle.health()))
+            .find(|(_, health)| !health.ready);
+        match not_ready {
+            None => self.first().health(),
+            Some((_, health)) if self.handles.len() == 1 => health,
+            Some((partition, Health { reason, ready })) => {
+                Health { ready, reason: format!("partition {partition}: {reason}") }
+            }
+        }
+    }
+
+    /// The partitions that fetch a snapshot.
+    pub(crate) fn fetching_snapshots(&self) -> Vec<u32> {
+        let is_fetching = |handle: &&Arc<PartitionHandle>| {
+            handle.status().is_some_and(|status| status.replica.snapshot_progress.is_some())
+        };
+        self.all().filter(is_fetching).map(|handle| handle.partition).collect()
+    }
+
+    /// Reports the node as not ready from now on.
+    pub(crate) fn set_stopping(&self, reason: &str) {
+        self.all().for_each(|handle| handle.set_stopping(reason.to_owned()));
+    }
+
+    /// Returns true if a partition has a voter on another node.
+    pub(crate) fn have_other_voters(&self) -> bool {
+        self.all().any(|handle| handle.has_other_voters())
+    }
+}
+
+impl PeerHandler for Partitions {
+    fn handle_replica_message(&self, message: ReplicaMessage) {
+        if let Some(handle) = self.get(message.partition)
+            && let Some(message) = message.message
+        {
+            handle.handle_replica_message(message);
+        }
+    }
+
+    fn handle_request(&self, responder: Responder, request: PeerRequest) {
+        if let Some(RequestBody::Events(request)) = request.body {
+            return self.event_requests.handle(responder, request);
+        }
+        if let (Some(RequestBody::Report(())), Some(peers)) = (&request.body, self.peers.get()) {
+            let (number, reply) = (responder.number, Report::of(self, peers).reply());
+            return responder.respond(PeerResponse::reply(number, reply, LogIndex(0), Time(0)));
+        }
+        match self.get(request.partition) {
+            Some(handle) => handle.handle_request(responder, request),
+            None => {
+                let message = format!(
+                    "there is no partition {}; the partitions are 0 to {}",
+                    request.partition,
+                    self.handles.len() - 1
+                );
+                let reply = Reply::refused(Code::NotFound, message);
+                let number = responder.number;
+                responder.respond(PeerResponse::reply(number, reply, LogIndex(0), Time(0)));
+            }
+        }
+    }
+
+    fn handle_response(&self, node: u64, response: PeerResponse) {
+        let partition = (response.number % u64::from(PARTITIONS_MAX)) as u32;
+        if let Some(handle) = self.get(partition) {
+            handle.handle_response(node, response);
+        }
+    }
+
+    fn handle_disconnect(&self, node: u64) {
+        self.all().for_each(|handle| handle.handle_disconnect(node));
+    }
+
+    fn format(&self) -> Format {
+        self.all().map(|handle| handle.format()).max().unwrap_or_default()
+    }
+}

@@ -1,0 +1,105 @@
+//! The report of a node about its own condition. It needs neither the disk nor the replicas, so a
+//! node with a hanging disk still sends it.
+
+use std::collections::BTreeMap;
+
+use onebox_service::attempt::Reply;
+use serde::{Deserialize, Serialize};
+
+use crate::machine::clocks::Clocks;
+use crate::machine::mutex::lock;
+use crate::partition::handle::{PartitionHandle, PartitionStatus};
+use crate::partitions::Partitions;
+use crate::peers::Peers;
+
+/// The condition of a node, as the node itself reports it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Report {
+    pub(crate) onebox_version: String,
+    /// The first and the last supported version of `apply`.
+    pub(crate) versions: (u32, u32),
+    pub(crate) uptime_micros: u64,
+    pub(crate) clock_micros: u64,
+    /// The nodes to which this node has a connection, and this node.
+    pub(crate) connected: Vec<String>,
+    /// One for each partition.
+    pub(crate) replicas: Vec<Replica>,
+    /// The state of the compilation of each stored module.
+    pub(crate) modules: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Replica {
+    pub(crate) is_ready: bool,
+    pub(crate) health: String,
+    pub(crate) leader: Option<String>,
+    pub(crate) term: u64,
+    pub(crate) applied: u64,
+    pub(crate) committed: u64,
+    pub(crate) queued: usize,
+    /// The received rows of a snapshot, and their total.
+    pub(crate) snapshot: Option<(u64, u64)>,
+    pub(crate) events_missing: u64,
+    pub(crate) sync_micros: u64,
+    pub(crate) stall_micros: u64,
+    pub(crate) is_disk_full: bool,
+    pub(crate) archive_failures: u32,
+    pub(crate) is_paused: bool,
+}
+
+impl Report {
+    pub(crate) fn of(partitions: &Partitions, peers: &Peers) -> Report {
+        let connected = peers.known().into_iter().filter(|peer| peer.is_connected);
+        Report {
+            onebox_version: env!("CARGO_PKG_VERSION").to_owned(),
+            versions: partitions.service().versions().into_inner(),
+            uptime_micros: partitions.first().uptime(),
+            clock_micros: wall_clock(),
+            connected: connected.map(|peer| name(peer.node)).collect(),
+            replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
+            modules: lock(&partitions.module_states).clone(),
+        }
+    }
+
+    pub(crate) fn reply(&self) -> Reply {
+        let response = serde_json::to_vec(self).expect("strings and numbers are valid JSON");
+        Reply::Done { response, repeated: false }
+    }
+}
+
+impl Replica {
+    fn of(handle: &PartitionHandle) -> Replica {
+        let health = handle.health();
+        let Some(PartitionStatus { replica, is_paused, .. }) = handle.status() else {
+            return Replica { health: health.reason, ..Replica::default() };
+        };
+        let leader = replica.leader.filter(|_| replica.is_leader || replica.has_active_leader);
+        Replica {
+            is_ready: health.ready,
+            health: health.reason,
+            leader: leader.map(|leader| name(leader.0)),
+            term: replica.term.0,
+            applied: replica.applied.max(handle.published()).0,
+            committed: replica.committed.0,
+            queued: replica.queued,
+            snapshot: replica.snapshot_progress,
+            events_missing: replica.events_missing,
+            sync_micros: handle.recent_syncs.micros(),
+            stall_micros: replica.sync_stall.unwrap_or(0),
+            is_disk_full: replica.disk_low,
+            archive_failures: replica.archive.unwrap_or_default().failures,
+            is_paused,
+        }
+    }
+}
+
+/// Formats the id of a node like the command line.
+pub(crate) fn name(node: u64) -> String {
+    format!("{node:x}")
+}
+
+pub(crate) fn wall_clock() -> u64 {
+    Clocks::start().read().wall.0
+}

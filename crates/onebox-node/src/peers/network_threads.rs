@@ -1,0 +1,21 @@
+//! The threads that serve the network.
+
+use crate::settings::Settings;
+
+/// Starts the network threads.
+pub(crate) fn network_runtime(settings: &Settings) -> Result<tokio::runtime::Runtime, String> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(network_threads(settings.network_threads))
+        .enable_all()
+        .build();
+    runtime.map_err(|error| format!("cannot start the network threads: {error}"))
+}
+
+/// Returns the number of network threads. More threads than needed cost processor time, because
+/// each request then wakes several of them.
+fn network_threads(setting: usize) -> usize {
+    if setting > 0 {
+        return setting;
+    }
+    std::thread::available_parallelism().map_or(1, |processors| (processors.get() / 2).max(1))
+}
