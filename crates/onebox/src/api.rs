@@ -4,5 +4,7 @@ pub(crate) mod functions;
 pub(crate) mod json;
 pub(crate) mod load;
 pub(crate) mod rules;
+pub(crate) mod run_specs;
 pub(crate) mod scenario;
+pub(crate) mod spec_report;
 pub(crate) mod testing;

@@ -11,7 +11,7 @@ pub use api::testing::{check_specs, uncovered_by_specs};
 pub use cli::binary::{Binary, main};
 pub use cli::services::Services;
 #[doc(hidden)]
-pub use legacy::api::*;
+pub use legacy::*;
 #[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};

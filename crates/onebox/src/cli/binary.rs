@@ -11,14 +11,15 @@ use onebox_node::{Exit, SETTINGS, Settings, SpecRunner, StartError};
 use onebox_service::format::RELEASE;
 use onebox_service::{Format, Service};
 use onebox_simulator::Workload;
-use tokio::signal::unix::{SignalKind, signal};
 
+use crate::Load;
 use crate::api::functions::{self, Compilation};
+use crate::cli;
 use crate::cli::develop::simulate::NewWorkload;
+use crate::cli::process::signals::{stop_requested, stop_signal};
+use crate::cli::process::{logging, this_program};
 use crate::cli::serve::spec_service::SpecService;
-use crate::cli::{self, logging, this_program};
 use crate::web::WebFile;
-use crate::{Load, legacy};
 
 /// The width of the list of settings, for a terminal of 80 columns.
 const SETTINGS_COLUMNS: usize = 76;
@@ -103,7 +104,7 @@ pub(crate) fn run(
         Some(("cluster", arguments)) => exit_code(
             name,
             with_settings(&|settings| {
-                legacy::verbs::run_cluster(&service, settings, arguments)
+                cli::legacy::run_cluster(&service, settings, arguments)
                     .unwrap_or_else(|| cli::operate::cluster::run(&service, settings, arguments))
             }),
         ),
@@ -338,7 +339,7 @@ pub(crate) fn command(name: &'static str) -> Command {
     let writing_databases = [cli::develop::explore::command(), cli::data::export::command()];
     #[cfg(not(feature = "sqlite"))]
     let writing_databases = cli::data::without_sqlite::commands();
-    legacy::verbs::extend(command.subcommands(writing_databases))
+    cli::legacy::extend(command.subcommands(writing_databases))
 }
 
 /// Returns the text that `--version` prints after the name of the binary.
@@ -406,7 +407,7 @@ fn serve(
         functions::configure(&settings, Compilation::FirstQuery);
         return end(onebox_node::second_site::follow(&service, &settings, source, pages, stop));
     }
-    if let Err(error) = legacy::verbs::convert_at_start(&service, &settings) {
+    if let Err(error) = cli::legacy::convert_at_start(&service, &settings) {
         return failed(format!("cannot start: {error}"));
     }
     functions::configure(&settings, Compilation::Background);
@@ -479,7 +480,7 @@ pub(crate) fn read_settings(arguments: Option<&ArgMatches>) -> Result<Settings, 
         .or(from_variable.as_ref());
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let mut settings = legacy::verbs::read_settings(file.map(PathBuf::as_path), variables)
+    let mut settings = cli::legacy::read_settings(file.map(PathBuf::as_path), variables)
         .map_err(|error| error.to_string())?;
     let Some(arguments) = arguments else { return Ok(settings) };
     // `gateway` and `promote` have only some of the flags.
@@ -499,38 +500,4 @@ pub(crate) fn read_settings(arguments: Option<&ArgMatches>) -> Result<Settings, 
         }
     }
     Ok(settings)
-}
-
-/// Completes when the process must stop: after a signal, or when its standard input is closed.
-pub(crate) async fn stop_requested(at_end_of_input: bool) {
-    if !at_end_of_input {
-        return stop_signal().await;
-    }
-    let (sender, ended) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || {
-        // The input is closed when the parent process ends. Its content is ignored.
-        let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-        let _ = sender.send(());
-    });
-    tokio::select! {
-        () = stop_signal() => {}
-        _ = ended => {}
-    }
-}
-
-/// Completes at SIGTERM or Ctrl-C.
-pub(crate) async fn stop_signal() {
-    let (Ok(mut terminate), Ok(mut interrupt)) =
-        (signal(SignalKind::terminate()), signal(SignalKind::interrupt()))
-    else {
-        tracing::warn!(
-            "cannot receive signals; stop the process with kill -9, which loses nothing \
-             acknowledged"
-        );
-        return std::future::pending().await;
-    };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
 }

@@ -2,11 +2,9 @@
 
 pub(crate) mod archive;
 pub(crate) mod backup;
-pub(crate) mod compaction;
 pub(crate) mod events;
 #[cfg(feature = "sqlite")]
 pub(crate) mod export;
-pub(crate) mod joint_backup;
 pub(crate) mod log;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub(crate) mod mirror;

@@ -1,20 +1,13 @@
 //! The verbs for writing and testing a service.
 
 pub(crate) mod call;
-pub(crate) mod call_stream;
 pub(crate) mod client;
 pub(crate) mod demo;
 #[cfg(feature = "sqlite")]
 pub(crate) mod explore;
 pub(crate) mod function;
-pub(crate) mod remote_specs;
 pub(crate) mod replay;
-pub(crate) mod run_specs;
 pub(crate) mod schema;
 pub(crate) mod simulate;
 pub(crate) mod spec;
-pub(crate) mod spec_bench;
-#[cfg(feature = "sqlite")]
-pub(crate) mod spec_bench_sqlite;
-pub(crate) mod spec_report;
 pub(crate) mod stress;

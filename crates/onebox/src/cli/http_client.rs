@@ -38,7 +38,7 @@ pub(crate) struct HttpRequest {
 
 impl HttpRequest {
     fn media_type(&self) -> &'static str {
-        let is_stream = self.path == super::develop::call_stream::PATH;
+        let is_stream = self.path == super::develop::call::stream::PATH;
         if is_stream { "application/x-ndjson" } else { "application/json" }
     }
 

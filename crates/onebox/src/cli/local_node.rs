@@ -72,7 +72,7 @@ impl LocalNode {
     /// Returns a description if the program cannot be started.
     pub(crate) fn spawn(&self, adapt: impl FnOnce(&mut Command)) -> Result<Child, String> {
         let name = self.name();
-        let mut command = crate::cli::this_program::command();
+        let mut command = crate::cli::process::this_program::command();
         // In a group of its own, the node does not receive Ctrl-C. The parent process stops it.
         command
             .process_group(0)

@@ -1,5 +1,7 @@
 //! Several services in one process, behind one port.
 
+pub(crate) mod joint_backup;
+
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -11,9 +13,8 @@ use tokio::sync::{mpsc, watch};
 use crate::api::functions::{self, Compilation};
 use crate::cli::binary::{self, Binary, exit_code};
 use crate::cli::completions;
-use crate::cli::data::joint_backup;
 use crate::cli::develop::{call, demo};
-use crate::cli::logging;
+use crate::cli::process::logging;
 use crate::{Scenario, web};
 
 /// Several services in one process. Each one has a log and a cluster of its own.
@@ -52,7 +53,7 @@ impl Services {
     /// Parses the command line. `serve`, `backup`, `restore`, `pause` and `resume` apply to all
     /// services, and `NAME COMMAND` runs a command of one service.
     pub fn run(mut self) -> ExitCode {
-        crate::cli::this_program::restore_name();
+        crate::cli::process::this_program::restore_name();
         let names = self.services.iter().map(|binary| binary.service.schema().name);
         // A service with the name of one of these verbs keeps that name.
         let mut joint = Vec::from(joint_backup::commands());
@@ -132,7 +133,7 @@ impl Services {
         let end = runtime.block_on(async {
             let at_end_of_input = arguments.get_flag("stop-at-end-of-input");
             let first = tokio::select! {
-                () = binary::stop_requested(at_end_of_input) => None,
+                () = crate::cli::process::signals::stop_requested(at_end_of_input) => None,
                 end = ends.recv() => end,
             };
             // The services stop together.

@@ -1,41 +1,6 @@
-//! Prints text to standard output, with colours only on a terminal.
+//! Prints text to standard output.
 
-use std::io::{IsTerminal, Write};
-
-/// Colours text, or leaves it plain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Colours(bool);
-
-impl Colours {
-    /// Enables colours if standard output is a terminal and `NO_COLOR` is not set.
-    pub(crate) fn of_stdout() -> Colours {
-        Colours(
-            std::io::stdout().is_terminal()
-                && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
-        )
-    }
-
-    /// No colours.
-    pub(crate) fn none() -> Colours {
-        Colours(false)
-    }
-
-    pub(crate) fn red(self, text: &str) -> String {
-        self.paint("31;1", text)
-    }
-
-    pub(crate) fn green(self, text: &str) -> String {
-        self.paint("32", text)
-    }
-
-    pub(crate) fn dim(self, text: &str) -> String {
-        self.paint("2", text)
-    }
-
-    fn paint(self, code: &str, text: &str) -> String {
-        if self.0 { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
-    }
-}
+use std::io::Write;
 
 /// Writes a text to standard output.
 ///

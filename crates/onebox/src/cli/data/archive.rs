@@ -1,5 +1,7 @@
 //! `archive list` and `archive verify`, and the parts of `restore` and `export` that read archives.
 
+pub(crate) mod compaction;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -14,7 +16,6 @@ use onebox_service::{Fault, Schema, Service, Timestamp};
 use tempfile::TempDir;
 
 use super::backup::Report;
-use super::compaction;
 use crate::cli::terminal::{grouped, print};
 
 pub(crate) fn command() -> Command {

@@ -2,16 +2,6 @@
 //!
 //! No message contains the value of `--to`, because it may have a password.
 
-#[cfg(feature = "postgres")]
-mod postgres;
-mod sql;
-#[cfg(feature = "sqlite")]
-mod sqlite;
-#[cfg(all(test, feature = "parquet", feature = "postgres"))]
-mod test_server;
-#[cfg(all(test, feature = "parquet", feature = "postgres"))]
-mod tests;
-
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -21,10 +11,10 @@ use onebox_node::{Settings, admin, mirror};
 use onebox_service::Service;
 use onebox_spec::Catalogue;
 
-use self::sql::{Connection, SqlDatabase};
 use super::backup::{address, at};
-use crate::cli::binary::stop_signal;
-use crate::cli::logging;
+use crate::cli::process::logging;
+use crate::cli::process::signals::stop_signal;
+use crate::sql::mirror::statements::SqlDatabase;
 
 pub(crate) fn command() -> Command {
     Command::new("mirror")
@@ -63,7 +53,7 @@ pub(crate) fn run(
     };
     let to = arguments.get_one::<String>("to").expect("clap requires it");
     let schema = arguments.get_one::<String>("schema").map_or(service.schema().name, |name| name);
-    let connection = connection(to, schema)?;
+    let connection = crate::sql::mirror::connection(to, schema)?;
     let data = arguments.get_one::<PathBuf>("data").expect("it has a default").clone();
     let (service, settings) = (Arc::clone(service), Settings { data, ..settings.clone() });
     logging::start(&settings)?;
@@ -85,20 +75,4 @@ pub(crate) fn run(
 fn runtime() -> Result<tokio::runtime::Runtime, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| format!("cannot start the runtime: {error}"))
-}
-
-/// Checks `--to`. The connection opens at its first use.
-#[cfg_attr(not(feature = "postgres"), expect(unused_variables, reason = "SQLite has no schemas"))]
-fn connection(to: &str, schema: &str) -> Result<Box<dyn Connection>, String> {
-    match to.split_once("://") {
-        #[cfg(feature = "postgres")]
-        Some(("postgres" | "postgresql", _)) => Ok(Box::new(postgres::Postgres::new(to, schema)?)),
-        // A mistyped URL or a connection string of libpq must not become the name of a file.
-        #[cfg(feature = "sqlite")]
-        None if !to.contains([':', '=']) => Ok(Box::new(sqlite::Sqlite::new(to.into()))),
-        _ => Err("--to must be a URL like postgres://USER@HOST/DATABASE, which needs the feature \
-                  \"postgres\" of onebox in Cargo.toml, or a path without : and =, which needs \
-                  \"sqlite\""
-            .to_owned()),
-    }
 }

@@ -1,5 +1,7 @@
 //! `call`: sends requests to a running service.
 
+pub(crate) mod stream;
+
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -150,7 +152,7 @@ pub(crate) fn run(
     let client = client_of(settings, arguments)?;
     let (codec, catalogue) = (Codec::new(schema), Catalogue::new(schema));
     if arguments.get_flag("stream") {
-        return super::call_stream::run(|mut request| {
+        return super::call::stream::run(|mut request| {
             request.tenant = given("tenant").map(str::to_owned);
             request.token = given("token").map(str::to_owned);
             Ok(runtime.block_on(client.send(&request, None, &mut 0))?.body)

@@ -127,9 +127,9 @@ fn run_until_second_signal<T>(
 
 /// Sends a notification at the first Ctrl-C or SIGTERM, and returns at the second.
 async fn second_signal(first: &Notify) {
-    crate::cli::binary::stop_signal().await;
+    crate::cli::process::signals::stop_signal().await;
     first.notify_one();
-    crate::cli::binary::stop_signal().await;
+    crate::cli::process::signals::stop_signal().await;
 }
 
 async fn demo(

@@ -11,7 +11,8 @@ use onebox_service::{Service, Spec};
 use onebox_spec::sandbox::{EVENTS_UNCHANGED, TenantRows};
 use onebox_spec::{Catalogue, Runner};
 
-use crate::cli::develop::spec::{matches, require_distinct};
+use crate::api::run_specs::require_distinct;
+use crate::cli::develop::spec::matches;
 use crate::cli::terminal::print;
 use crate::sql::sqlite;
 

@@ -1,7 +1,11 @@
 //! `spec`: runs, prints or measures the specs of the service, or runs them on another
 //! implementation.
 
-use std::collections::BTreeMap;
+mod bench;
+#[cfg(feature = "sqlite")]
+mod bench_sqlite;
+pub(crate) mod remote;
+
 use std::fs;
 use std::io::Read;
 use std::path::Path;
@@ -14,10 +18,10 @@ use onebox_service::{Service, Spec};
 use onebox_spec::{Catalogue, Modes, Runner, SpecResult, coverage, page, text};
 
 use crate::api::functions;
+use crate::api::run_specs::{cores, require_distinct, run_specs};
+use crate::api::spec_report::{self, Colours};
 use crate::cli::develop::function::read_module;
-use crate::cli::develop::run_specs::{cores, run_specs};
-use crate::cli::develop::{remote_specs, spec_bench, spec_report};
-use crate::cli::terminal::{Colours, print};
+use crate::cli::terminal::print;
 
 pub(crate) fn command() -> Command {
     let flag = |name: &'static str, help: &'static str| {
@@ -102,11 +106,11 @@ pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<
     let jobs = arguments.get_one::<u16>("jobs").map_or_else(cores, |jobs| usize::from(*jobs));
     if arguments.get_flag("bench") {
         let seconds = arguments.get_one::<u64>("seconds").copied().unwrap_or(5);
-        spec_bench::run(service, &catalogue, &specs, jobs, Duration::from_secs(seconds))?;
+        bench::run(service, &catalogue, &specs, jobs, Duration::from_secs(seconds))?;
         return Ok(ExitCode::SUCCESS);
     }
     let verdicts = match arguments.get_one::<String>("against") {
-        Some(url) => remote_specs::run(&catalogue, &specs, url)?,
+        Some(url) => remote::run(&catalogue, &specs, url)?,
         None if arguments.get_flag("trace") => run_traced(service, &specs)?,
         None => {
             let modes = if arguments.get_flag("plain") { Modes::PlainOnly } else { Modes::All };
@@ -200,22 +204,6 @@ pub(crate) fn matches(catalogue: &Catalogue, spec: &Spec, word: &str) -> bool {
     let word = word.to_lowercase();
     spec.name.to_lowercase().contains(&word)
         || method.to_lowercase().contains(&word.replace(['_', '-'], ""))
-}
-
-/// Fails if two specs have the same name, because subcommands find specs by name.
-pub(crate) fn require_distinct(specs: &[Spec]) -> Result<(), String> {
-    let mut seen: BTreeMap<&str, (&str, u32)> = BTreeMap::new();
-    for spec in specs {
-        if let Some((file, line)) = seen.insert(&spec.name, spec.defined_at) {
-            let (other_file, other_line) = spec.defined_at;
-            return Err(format!(
-                "two specs are named {:?} ({file}:{line} and {other_file}:{other_line}); rename \
-                 one",
-                spec.name
-            ));
-        }
-    }
-    Ok(())
 }
 
 fn read(file: &str) -> Result<String, String> {

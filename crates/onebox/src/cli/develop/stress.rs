@@ -26,7 +26,7 @@ use self::statistics::{HEADER, Statistics};
 use self::tenant::Tenant;
 use super::call::connection_arguments;
 use super::simulate::NewWorkload;
-use crate::cli::binary::stop_signal;
+use crate::cli::process::signals::stop_signal;
 use crate::cli::terminal::print;
 
 /// The time between two rows of the table.

@@ -509,7 +509,7 @@ fn set_at_signal(is_stopped: &Arc<AtomicBool>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start a thread: {error}"))?;
     thread::spawn(move || {
-        runtime.block_on(crate::cli::binary::stop_signal());
+        runtime.block_on(crate::cli::process::signals::stop_signal());
         is_stopped.store(true, Ordering::Release);
     });
     Ok(())

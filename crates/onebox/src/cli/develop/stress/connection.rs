@@ -152,6 +152,6 @@ impl Connection {
         };
         let response = tokio::time::timeout(REQUEST_TIME_MAX, exchange).await;
         let response = response.map_err(|_| "no response before the timeout")?;
-        response.map_err(|error| crate::cli::develop::remote_specs::root_cause(&*error))
+        response.map_err(|error| crate::cli::develop::spec::remote::root_cause(&*error))
     }
 }

@@ -1,5 +1,6 @@
 //! Runs specs on several threads. The verdicts do not depend on the number of threads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -43,4 +44,20 @@ pub(crate) fn run_specs(
 /// Returns the number of processors.
 pub(crate) fn cores() -> usize {
     thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}
+
+/// Fails if two specs have the same name, because subcommands find specs by name.
+pub(crate) fn require_distinct(specs: &[Spec]) -> Result<(), String> {
+    let mut seen: BTreeMap<&str, (&str, u32)> = BTreeMap::new();
+    for spec in specs {
+        if let Some((file, line)) = seen.insert(&spec.name, spec.defined_at) {
+            let (other_file, other_line) = spec.defined_at;
+            return Err(format!(
+                "two specs are named {:?} ({file}:{line} and {other_file}:{other_line}); rename \
+                 one",
+                spec.name
+            ));
+        }
+    }
+    Ok(())
 }

@@ -13,7 +13,7 @@ use onebox_service::spec::{Given, Spec};
 use onebox_service::{Budget, Bytes, Fault, Keyspace, KeyspaceMut, Service, TenantId};
 use rusqlite::{Connection, params};
 
-use super::spec_bench::on_threads;
+use super::bench::on_threads;
 use crate::cli::terminal::grouped;
 
 /// Measures SQLite on `jobs` threads, and adds the result to `out`. `own` is the rate of onebox.

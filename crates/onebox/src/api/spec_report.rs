@@ -1,13 +1,12 @@
 //! Formats the results of specs as text or JSON.
 
 use std::fmt::Write;
+use std::io::IsTerminal;
 
 use onebox_service::Spec;
 use onebox_service::spec::Then;
 use onebox_spec::{Catalogue, Difference, Mode, SpecFailure, SpecResult, text};
 use serde_json::{Value, json};
-
-use crate::cli::terminal::Colours;
 
 /// Returns all failures as text. The last line is a summary.
 pub(crate) fn to_text(
@@ -91,4 +90,39 @@ fn spec_json(catalogue: &Catalogue, spec: &Spec, verdict: &SpecResult) -> Value 
         value["differences"] = problem.differences.iter().map(difference).collect();
     }
     value
+}
+
+/// Colours text, or leaves it plain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Colours(bool);
+
+impl Colours {
+    /// Enables colours if standard output is a terminal and `NO_COLOR` is not set.
+    pub(crate) fn of_stdout() -> Colours {
+        Colours(
+            std::io::stdout().is_terminal()
+                && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
+        )
+    }
+
+    /// No colours.
+    pub(crate) fn none() -> Colours {
+        Colours(false)
+    }
+
+    pub(crate) fn red(self, text: &str) -> String {
+        self.paint("31;1", text)
+    }
+
+    pub(crate) fn green(self, text: &str) -> String {
+        self.paint("32", text)
+    }
+
+    pub(crate) fn dim(self, text: &str) -> String {
+        self.paint("2", text)
+    }
+
+    fn paint(self, code: &str, text: &str) -> String {
+        if self.0 { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    }
 }

@@ -17,8 +17,8 @@ use onebox_service::execute::RecordedEvents;
 use onebox_service::{EventId, Service, Timestamp};
 use onebox_spec::Catalogue;
 
-use super::archive::{from, open, scratch, scratch_folder, timeline, url};
-use super::backup::Report;
+use super::{from, open, scratch, scratch_folder, timeline, url};
+use crate::cli::data::backup::Report;
 use crate::cli::terminal::{grouped, print};
 
 /// The events in each entry of `archive generate`.

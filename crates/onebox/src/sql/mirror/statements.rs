@@ -18,7 +18,7 @@ use crate::sql::columns::ColumnType::{Int32, Int64, Text};
 use crate::sql::columns::{Cell, ColumnType, Layout, TENANT, free_name, quoted};
 
 /// A connection to a database, and its dialect. After an error, the next `begin` connects again.
-pub(super) trait Connection: Send {
+pub(crate) trait Connection: Send {
     /// Abandons an open transaction, and begins one that excludes all other mirrors.
     fn begin(&mut self) -> Result<(), String>;
     fn commit(&mut self) -> Result<(), String>;
@@ -39,7 +39,7 @@ pub(super) trait Connection: Send {
 }
 
 /// The database of a mirror.
-pub(super) struct SqlDatabase {
+pub(crate) struct SqlDatabase {
     service: &'static str,
     connection: Box<dyn Connection>,
     /// By the id of the table.
@@ -80,7 +80,7 @@ struct Table {
 type Descriptions = BTreeMap<String, String>;
 
 impl SqlDatabase {
-    pub(super) fn new(catalogue: &Catalogue, connection: Box<dyn Connection>) -> SqlDatabase {
+    pub(crate) fn new(catalogue: &Catalogue, connection: Box<dyn Connection>) -> SqlDatabase {
         let own = OwnTables::new();
         let mut taken: Vec<String> = own.live().map(|table| table.name.clone()).into();
         let tables = catalogue.schema.tables.iter().map(|info| {

@@ -8,7 +8,7 @@ use onebox_node::mirror::Target;
 use rusqlite::params_from_iter;
 use rusqlite::types::ValueRef;
 
-use super::sql::Connection;
+use super::statements::Connection;
 use crate::sql::columns::{Cell, ColumnType};
 use crate::sql::sqlite::{type_name, value};
 

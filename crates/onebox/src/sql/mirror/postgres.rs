@@ -16,7 +16,7 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::sql::Connection;
+use super::statements::Connection;
 use crate::sql::columns::{Cell, ColumnType, quoted};
 
 /// The time after which a server that does not respond counts as lost, unless the URL has another.
@@ -70,7 +70,8 @@ impl Postgres {
     }
 
     fn connect(&self) -> Result<Session, String> {
-        let runtime = super::runtime()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
         // The timeout of the library does not cover the handshake.
         let hosts = self.config.get_hosts().len() as u32;
         let timeout = (hosts + 1) * *self.config.get_connect_timeout().unwrap_or(&NETWORK_TIMEOUT);

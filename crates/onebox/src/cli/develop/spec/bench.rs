@@ -47,7 +47,7 @@ pub(crate) fn run(
     let _ = writeln!(out, "{:>12} specs/s", grouped(own as u64));
     let _ = writeln!(out, "{:>12} events applied/s", grouped((own * events_per_spec) as u64));
     #[cfg(feature = "sqlite")]
-    super::spec_bench_sqlite::compare(&mut out, (service, budgets, specs), (jobs, time), own)?;
+    super::bench_sqlite::compare(&mut out, (service, budgets, specs), (jobs, time), own)?;
     #[cfg(not(feature = "sqlite"))]
     let _ = budgets;
     out.push('\n');

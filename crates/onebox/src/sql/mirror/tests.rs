@@ -13,7 +13,7 @@ use onebox_spec::Catalogue;
 use prost::Message;
 use prost_reflect::DynamicMessage;
 
-use super::sql::SqlDatabase;
+use super::statements::SqlDatabase;
 use super::test_server::TestServer;
 
 const LONG: &str = "a_name_that_is_longer_than_the_sixty_three_bytes_that_postgresql_keeps";

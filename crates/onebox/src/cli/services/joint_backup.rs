@@ -11,7 +11,7 @@ use onebox_node::backup::RestoredService;
 use onebox_node::{Settings, admin};
 use onebox_service::Service;
 
-use super::{archive, backup};
+use crate::cli::data::{archive, backup};
 use crate::cli::services::{of_service, shift_port};
 use crate::cli::terminal::print;
 

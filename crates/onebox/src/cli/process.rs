@@ -1,0 +1,5 @@
+//! The process of a verb: its log, its signals and its program file.
+
+pub(crate) mod logging;
+pub(crate) mod signals;
+pub(crate) mod this_program;
