@@ -3,10 +3,12 @@
 
 use std::sync::Arc;
 
+use onebox_harness::LocalCluster;
+use onebox_harness::http::Request;
 use serde_json::{Value, json};
 
 use crate::load::{http1, http2};
-use crate::server::Server;
+use crate::server;
 
 /// The number of zones. Zones are the top-level locations.
 const ZONES: usize = 10;
@@ -71,7 +73,7 @@ impl Dataset {
     ///
     /// # Errors
     /// A request fails.
-    pub(crate) fn build(server: &Server) -> Result<Dataset, String> {
+    pub(crate) fn build(server: &LocalCluster) -> Result<Dataset, String> {
         let mut shelves = Vec::new();
         for zone in 0..ZONES {
             let children: Vec<Value> = (0..SHELVES_PER_ZONE)
@@ -79,14 +81,15 @@ impl Dataset {
                 .collect();
             let body =
                 json!({ "locations": [{ "name": format!("zone {zone}"), "children": children }] });
-            let added = send(server, "POST", "/v1/locations", Some(&body))?;
+            let added = server::connect(server)?.call(&Request::post("/v1/locations", &body))?;
             let added = added["locations"][0]["children"].as_array().cloned().unwrap_or_default();
             shelves.extend(added.iter().filter_map(|shelf| number(&shelf["id"])));
         }
         let mut products = Vec::new();
         let skus: Vec<String> = (0..PRODUCTS).map(|product| format!("SKU-{product}")).collect();
         for skus in skus.chunks(SHELVES_PER_ZONE) {
-            let added = send(server, "POST", "/v1/products", Some(&json!({ "skus": skus })))?;
+            let request = Request::post("/v1/products", &json!({ "skus": skus }));
+            let added = server::connect(server)?.call(&request)?;
             products.extend(added["products"].as_array().into_iter().flatten().filter_map(number));
         }
         let expected = (ZONES * SHELVES_PER_ZONE, PRODUCTS);
@@ -134,10 +137,11 @@ impl Dataset {
     ///
     /// # Errors
     /// A request fails.
-    pub(crate) fn on_hand(&self, server: &Server) -> Result<u64, String> {
+    pub(crate) fn on_hand(&self, server: &LocalCluster) -> Result<u64, String> {
         let mut total = 0;
+        let mut connection = server::connect(server)?;
         for shelf in &self.shelves {
-            let stock = send(server, "GET", &format!("/v1/locations/{shelf}/stock"), None)?;
+            let stock = connection.call(&Request::get(format!("/v1/locations/{shelf}/stock")))?;
             let items = stock["items"].as_array().into_iter().flatten();
             total += items.filter_map(|item| number(&item["onHand"])).sum::<u64>();
         }
@@ -175,17 +179,6 @@ fn field(tag: u8, mut value: u64) -> Vec<u8> {
     }
     bytes.push(value as u8);
     bytes
-}
-
-fn send(server: &Server, verb: &str, path: &str, body: Option<&Value>) -> Result<Value, String> {
-    let body = body.map(Value::to_string);
-    let (status, response) = server.send(&http1::request(verb, path, body.as_deref()))?;
-    let text = String::from_utf8_lossy(&response);
-    if status != 200 {
-        return Err(format!("{verb} {path} returned status {status}: {text}"));
-    }
-    serde_json::from_slice(&response)
-        .map_err(|error| format!("the response to {verb} {path} is not JSON: {error}: {text}"))
 }
 
 /// Parses a 64-bit integer, which is a string in JSON.

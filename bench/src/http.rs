@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use onebox_harness::LocalCluster;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -22,7 +23,7 @@ use crate::load::http2::Http2;
 use crate::load::{self, Load, Plan, Tally};
 use crate::meter::{Cost, Meter};
 use crate::quantiles::Quantiles;
-use crate::server::{Server, TemporaryFolder};
+use crate::server::{self, TemporaryFolder};
 
 /// The time at the start of each run that is not measured.
 pub(crate) const WARM_UP: Duration = Duration::from_millis(500);
@@ -113,13 +114,13 @@ fn bench(options: &Options) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| format!("cannot start the runtime of the clients: {error}"))?;
-    let server = Server::start(&folder.0.join("data"), options.nodes, options.server.as_deref())?;
+    let server = server::start(&folder.0.join("data"), options.nodes, options.server.as_deref())?;
     let dataset = Dataset::build(&server)?;
     let mut acknowledged = seed(&runtime, &server, &dataset)?;
     println!("{}", dataset.description());
     println!();
     print_head();
-    let meter = Meter::new(server.id(), &folder.0);
+    let meter = Meter::new(server.processes[0].id(), &folder.0);
     let (mut rows, mut first_error) = (Vec::new(), None);
     for (method, protocol, clients) in runs(options) {
         let (row, tally) = measure(
@@ -166,7 +167,7 @@ fn bench(options: &Options) -> Result<(), String> {
 }
 
 /// Adds one piece to every stock row. Returns the number of rows.
-fn seed(runtime: &Runtime, server: &Server, dataset: &Dataset) -> Result<u64, String> {
+fn seed(runtime: &Runtime, server: &LocalCluster, dataset: &Dataset) -> Result<u64, String> {
     let requests = dataset.requests(Method::UpdateStock, Protocol::Http);
     let load =
         Load { address: server.address, requests, clients: SEEDING_CLIENTS, plan: Plan::EachOnce };
@@ -194,7 +195,7 @@ fn runs(options: &Options) -> Vec<(Method, Protocol, usize)> {
 
 fn measure(
     runtime: &Runtime,
-    server: &Server,
+    server: &LocalCluster,
     dataset: &Dataset,
     meter: &Meter,
     (method, protocol, clients): (Method, Protocol, usize),

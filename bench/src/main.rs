@@ -53,7 +53,7 @@ fn main() -> ExitCode {
         "subscribers" => subscribers::run(),
         "replay" => replay::run(&arguments),
         "etcd" => etcd::run(&arguments),
-        "serve" => server::serve(),
+        "serve" => onebox::main(inventory::Inventory),
         "help" | "--help" | "-h" => {
             println!("{BENCHMARKS}\n\nNAME --help lists the options of a benchmark.");
             ExitCode::SUCCESS

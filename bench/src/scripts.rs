@@ -5,13 +5,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
+use onebox_harness::http::Request;
+use onebox_harness::{LocalCluster, memory_bytes};
 use serde_json::json;
 use tokio::runtime::Runtime;
 
 use crate::load::http1::{self, Http1};
 use crate::load::{self, Load, Plan};
 use crate::meter::Meter;
-use crate::server::{Server, TemporaryFolder};
+use crate::server::{self, TemporaryFolder};
 
 const TENANTS: usize = 1_000;
 const RESERVATIONS_PER_TENANT: usize = 20;
@@ -32,18 +34,16 @@ fn bench() -> Result<(), String> {
     let folder = TemporaryFolder::create_in(&std::env::temp_dir())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
-    let server = Server::start(&folder.0.join("data"), 1, None)?;
+    let server = server::start(&folder.0.join("data"), 1, None)?;
     let tenant = |number: usize| format!("tenant-{number}");
-    let named = |number: usize| json!({ "name": tenant(number) }).to_string();
     let post = |path: &str, body: &str| http1::request("POST", path, Some(body));
     let each = |request: &dyn Fn(usize) -> Vec<u8>| (0..TENANTS).map(request).collect();
     let send = |requests: Vec<Vec<u8>>| send_all(&runtime, &server, requests);
+    let mut connection = server::connect(&server)?;
     for number in 0..TENANTS {
         // The clients of the load accept only the status 200.
-        let (status, body) = server.send(&post("/onebox/v1/tenants", &named(number)))?;
-        if status != 201 {
-            return Err(format!("status {status}: {}", String::from_utf8_lossy(&body)));
-        }
+        connection
+            .call(&Request::post("/onebox/v1/tenants", &json!({ "name": tenant(number) })))?;
     }
     for (path, body) in [
         ("/v1/locations", r#"{"locations": [{"name": "Hall"}]}"#),
@@ -53,7 +53,7 @@ fn bench() -> Result<(), String> {
         send(each(&|number| for_tenant(post(path, body), &tenant(number))))?;
     }
 
-    let meter = Meter::new(server.id(), &folder.0);
+    let meter = Meter::new(server.processes[0].id(), &folder.0);
     println!("{TENANTS} tenants, {CLIENTS} clients, {RESERVATIONS_PER_TENANT} reservations each");
     println!("{:<18} {:>11} {:>14} {:>11}", "", "requests/s", "server cpu us", "memory MiB");
     let measure = |name: &str| {
@@ -68,7 +68,7 @@ fn bench() -> Result<(), String> {
         send(requests)?;
         let per_second = count as f64 / began.elapsed().as_secs_f64();
         let cost = meter.read().since(&before, count).server_micros.unwrap_or_default();
-        let memory = resident_bytes(server.id()) / (1 << 20);
+        let memory = memory_bytes(server.processes[0].id(), "VmRSS").unwrap_or_default() >> 20;
         println!("{name:<18} {per_second:>11.0} {cost:>14.1} {memory:>11}");
         Ok::<_, String>(())
     };
@@ -94,15 +94,12 @@ pub(crate) fn for_tenant(request: Vec<u8>, tenant: &str) -> Vec<u8> {
     request.replacen("\r\n", &format!("\r\nonebox-tenant: {tenant}\r\n"), 1).into_bytes()
 }
 
-fn send_all(runtime: &Runtime, server: &Server, requests: Vec<Vec<u8>>) -> Result<(), String> {
+fn send_all(
+    runtime: &Runtime,
+    server: &LocalCluster,
+    requests: Vec<Vec<u8>>,
+) -> Result<(), String> {
     let requests = Arc::new(requests);
     let load = Load { address: server.address, requests, clients: CLIENTS, plan: Plan::EachOnce };
     runtime.block_on(load::run(&load, || Http1)).first_error.map_or(Ok(()), Err)
-}
-
-fn resident_bytes(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kibibytes = line.and_then(|line| line.trim().split(' ').next()?.parse::<u64>().ok());
-    kibibytes.unwrap_or_default() * 1024
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
+use onebox_harness::http::Request;
 use onebox_service::Timestamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::load::http1;
 use crate::quantiles::Quantiles;
-use crate::server::{Server, TemporaryFolder};
+use crate::server::{self, TemporaryFolder};
 
 const SUBSCRIBERS: u32 = 1_000;
 const WRITES_PER_SECOND: u32 = 2_000;
@@ -35,12 +36,14 @@ pub(crate) fn run() -> ExitCode {
 
 fn bench() -> Result<(), Error> {
     let folder = TemporaryFolder::create_in(&std::env::temp_dir())?;
-    let server = Server::start(&folder.0.join("data"), 1, None)?;
-    for tenant in 0..WRITERS {
-        let name = format!(r#"{{"name": "t{tenant}"}}"#);
-        server.send(&http1::request("POST", "/onebox/v1/tenants", Some(&name)))?;
-        server.send(&post(tenant, "/v1/locations", r#"{"locations": [{"name": "Hall"}]}"#))?;
-        server.send(&post(tenant, "/v1/products", r#"{"skus": ["GPU"]}"#))?;
+    let server = server::start(&folder.0.join("data"), 1, None)?;
+    let mut connection = server::connect(&server)?;
+    for tenant in (0..WRITERS).map(|number| format!("t{number}")) {
+        let post = |path, body| Request::post_text(path, body).with("Onebox-Tenant", &tenant);
+        let name = format!(r#"{{"name": "{tenant}"}}"#);
+        connection.call(&Request::post_text("/onebox/v1/tenants", name))?;
+        connection.call(&post("/v1/locations", r#"{"locations": [{"name": "Hall"}]}"#))?;
+        connection.call(&post("/v1/products", r#"{"skus": ["GPU"]}"#))?;
     }
     // Writers and subscribers have their own threads, so that neither delays the other.
     let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build();

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use onebox_harness::percentile_of_counts;
+
 use super::Result;
-use super::process::Usage;
 use super::report::number;
+use super::usage::Usage;
 
 /// The columns of [`Figures::row`].
 pub(super) const COLUMNS: &str = "transfers/s | range | p50 ms | p99 ms | longest pause ms \
@@ -112,20 +114,16 @@ impl Recorder {
         let mut run = std::mem::replace(self, next);
         run.latencies.sort_unstable();
         let requests: u64 = run.latencies.iter().map(|(_, count)| count).sum();
-        let percentile = |percent: u64| {
-            let mut faster = 0;
-            let found = run.latencies.iter().find(|(_, count)| {
-                faster += *count;
-                faster * 100 >= requests * percent
-            });
-            found.map_or(f64::NAN, |(latency, _)| latency.as_secs_f64() * 1e3)
+        let percentile = |percent| {
+            let found = percentile_of_counts(run.latencies.iter().copied(), percent);
+            found.map_or(f64::NAN, |latency| latency.as_secs_f64() * 1e3)
         };
         let transfers = (requests * self.batch) as f64;
         Figures {
             rate: transfers / (now - run.start).as_secs_f64(),
             range: None,
-            p50_ms: percentile(50),
-            p99_ms: percentile(99),
+            p50_ms: percentile(50.0),
+            p99_ms: percentile(99.0),
             pause_ms: run.pause.max(now - run.last_response).as_secs_f64() * 1e3,
             server_micros: (self.usage.server_micros - run.usage.server_micros) / transfers,
             client_micros: (self.usage.client_micros - run.usage.client_micros) / transfers,

@@ -7,9 +7,9 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum, value_parser};
+use onebox_harness::output;
 
 use self::figures::Runs;
-use self::process::output;
 use self::report::Report;
 use self::systems::System;
 use self::workload::{Cell, Workload};
@@ -21,13 +21,13 @@ mod figures;
 mod generator;
 mod nodes;
 mod peers;
-mod process;
 mod protocol;
 mod relay;
 mod report;
 mod scenarios;
 mod systems;
 mod transport;
+mod usage;
 mod workload;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -150,8 +150,8 @@ impl Bench {
             output(Command::new("date").arg("+%F"))?,
             output(Command::new(&self.binary).arg("--version"))?,
             std::thread::available_parallelism()?,
-            process::property("cpuinfo", "model name").unwrap_or_default(),
-            process::mib("meminfo", "MemTotal") / 1024.0,
+            usage::property("cpuinfo", "model name").unwrap_or_default(),
+            usage::mib("meminfo", "MemTotal") / 1024.0,
             output(Command::new("uname").arg("-sm"))?,
             disk.lines().last().unwrap_or_default(),
         ));

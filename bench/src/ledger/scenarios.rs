@@ -6,10 +6,11 @@ use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use onebox_harness::output;
+
 use super::chart::Panel;
 use super::figures::Figures;
 use super::nodes::Nodes;
-use super::process::output;
 use super::relay::Relay;
 use super::report::{Goal, Report, number};
 use super::workload::{Cell, Workload};

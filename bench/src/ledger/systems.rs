@@ -7,16 +7,15 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Signal, geteuid};
+use onebox_harness::{Process, Signal, WAIT_MAX, free_addresses, output, retry};
+use rustix::process::geteuid;
 
 use super::figures::{Figures, Recorder, Runs};
 use super::generator::Generator;
 use super::nodes::Nodes;
-use super::process::{Process, output, retry};
 use super::protocol::Protocol;
 use super::workload::{Cell, HOT_ACCOUNTS, Workload};
 use super::{Bench, Result};
-use crate::server::free_port;
 
 // The caches have 512 MiB, the sum of onebox's defaults for `cache_bytes` and `dirty_bytes_max`.
 const POSTGRES: &str = "fsync=on synchronous_commit=on shared_buffers=512MB wal_buffers=64MB \
@@ -113,12 +112,12 @@ fn prepare_postgres(data: &Path) -> Result<String> {
     }
     output(postgres_program("initdb", data).args(["-Upostgres", "-Atrust", "--no-locale"]))?;
     fs::write(data.join("ledger.sql"), include_str!("../../peers/postgres.sql"))?;
-    output(postgres_program("postgres", data).arg("--version"))
+    Ok(output(postgres_program("postgres", data).arg("--version"))?)
 }
 
 fn postgres(data: &Path, mut workload: Workload, runs: Runs) -> Result<Figures> {
     workload.cell.depth = workload.cell.depth.min(POSTGRES_DEPTH_MAX);
-    let address = free_port()?;
+    let address = free_addresses(1)?[0];
     let endpoint = ["-h", "127.0.0.1", "-p", &address.port().to_string()];
     let mut command = postgres_program("postgres", data);
     command.args(endpoint).args(["-k", "", "--log_min_messages=panic"]);
@@ -128,10 +127,9 @@ fn postgres(data: &Path, mut workload: Workload, runs: Runs) -> Result<Figures> 
         let options = ["-XAtq", "-Upostgres", "-vON_ERROR_STOP=1"];
         output(postgres_program("psql", data).args(endpoint).args(options).args(arguments))
     };
-    retry(|| psql(["-c", "SELECT"]))?;
+    retry(WAIT_MAX, || psql(["-c", "SELECT"]))?;
     psql([&format!("-vaccounts={}", workload.accounts), "-fledger.sql"])?;
-    let mut load =
-        Generator::connect(address, Protocol::Postgres, workload, vec![server.child.id()])?;
+    let mut load = Generator::connect(address, Protocol::Postgres, workload, vec![server.id()])?;
     let figures = runs.measure(|span| load.saturate(span))?;
     let balances = psql(["-c", "SELECT balance FROM accounts ORDER BY id"])?;
     workload.verify_text(load.transfers(), &balances)?;
@@ -140,7 +138,7 @@ fn postgres(data: &Path, mut workload: Workload, runs: Runs) -> Result<Figures> 
 }
 
 fn redis(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
-    let address = free_port()?;
+    let address = free_addresses(1)?[0];
     let (port, accounts) = (address.port().to_string(), workload.accounts.to_string());
     let mut command = Command::new("redis-server");
     command.args(["--bind", "127.0.0.1", "--port", &port]).current_dir(data).stdout(Stdio::null());
@@ -150,10 +148,10 @@ fn redis(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
     let server = Process::start(&mut command, Signal::KILL)?;
     let call =
         |words: &[&str]| output(Command::new("redis-cli").args(["-e", "-p", &port]).args(words));
-    retry(|| call(&["PING"]))?;
+    retry(WAIT_MAX, || call(&["PING"]))?;
     call(&["FUNCTION", "LOAD", include_str!("../../peers/redis.lua")])?;
     call(&["FCALL", "open", "0", &accounts])?;
-    let mut load = Generator::connect(address, Protocol::Redis, workload, vec![server.child.id()])?;
+    let mut load = Generator::connect(address, Protocol::Redis, workload, vec![server.id()])?;
     let figures = runs.measure(|span| load.saturate(span))?;
     workload.verify_text(load.transfers(), &call(&["FCALL", "balances", "0", &accounts])?)?;
     Ok(figures)
@@ -166,16 +164,15 @@ fn sqlite(program: &Path, data: &Path, workload: Workload, runs: Runs) -> Result
     command.args([accounts, batch, HOT_ACCOUNTS, hot_percent].map(|number| number.to_string()));
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut process = Process::start(&mut command, Signal::KILL)?;
-    let mut input = process.child.stdin.take().expect("the input is a pipe");
-    let mut lines = BufReader::new(process.child.stdout.take().expect("it is a pipe")).lines();
+    let mut input = process.stdin.take().expect("the input is a pipe");
+    let mut lines = BufReader::new(process.stdout.take().expect("it is a pipe")).lines();
     let mut run = |span: Duration| -> Result<String> {
         writeln!(input, "{}", span.as_micros())?;
         Ok(lines.next().ok_or("the SQLite program has ended")??)
     };
     let mut transfers = 0;
     let figures = runs.measure(|span| {
-        let (mut recorder, mut now) =
-            (Recorder::new(vec![process.child.id()], batch), Instant::now());
+        let (mut recorder, mut now) = (Recorder::new(vec![process.id()], batch), Instant::now());
         for micros in run(span)?.split_whitespace() {
             let latency = Duration::from_micros(micros.parse()?);
             now += latency;

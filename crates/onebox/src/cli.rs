@@ -9,7 +9,6 @@ pub(crate) mod data;
 pub(crate) mod develop;
 mod http_client;
 pub(crate) mod legacy;
-mod local_node;
 pub(crate) mod operate;
 pub(crate) mod process;
 pub(crate) mod serve;

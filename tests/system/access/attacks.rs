@@ -74,9 +74,7 @@ fn many_clients_cannot_use_up_the_open_files() {
     let _turn = turn();
     let folder = TestFolder::new("attack-files");
     let limited = ["sh", "-c", "ulimit -n 612; exec \"$0\" \"$@\""].map(str::to_owned);
-    let mut serve = command_after(&limited, &[]);
-    serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-    let server = Server::run_until_it_listens(serve);
+    let server = Server::serve(command_after(&limited, &[]), folder.join("data"));
     await_condition("the node is ready", || server.is_ready());
     let mut first = server.connect();
     add_product(&mut first, "before");

@@ -190,9 +190,7 @@ fn commands_reach_a_node_with_tls() {
     let [(_, authority), (_, certificate), (_, key)] =
         crate::cluster::membership::certificates(&folder, 1).remove(0);
     let tls = [("ONEBOX_GATEWAY_TLS_CERTIFICATE", &*certificate), ("ONEBOX_GATEWAY_TLS_KEY", &key)];
-    let mut serve = command(&tls);
-    serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-    let server = Server::run_until_it_listens(serve);
+    let server = Server::serve(command(&tls), folder.join("data"));
     let run = |settings: &[(&str, &str)], scheme: &str, words: &[&str]| {
         let at = format!("--at={scheme}{}", server.address());
         output_of(command(settings).env("SSL_CERT_FILE", &authority).args(words).arg(at))

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use onebox_harness::percentiles;
 use serde_json::{Value, json};
 
 use crate::api::call_streams::Stream;
@@ -216,8 +217,7 @@ fn measure_quiet(server: &Server, duration: Duration, name: &str, hot: Option<(u
         let mut times = Vec::from_iter(
             quiet.into_iter().flat_map(|it| it.join().expect("quiet writes succeed")),
         );
-        times.sort_unstable();
-        let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100]);
+        let [p50, p99] = percentiles(&mut times, [50.0, 99.0]);
         eprintln!("quiet tenants {name}: p50 {p50:.1?}, p99 {p99:.1?}; hot: {done} of {sent} done");
     });
 }

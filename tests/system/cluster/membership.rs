@@ -110,9 +110,7 @@ impl Cluster {
             server.create_cluster(&[]);
             server
         } else if let Some(binary) = &self.binary {
-            let mut serve = command_of(&[], &binary.to_string_lossy(), &settings);
-            serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(&data);
-            Server::run_until_it_listens(serve)
+            Server::serve(command_of(&[], &binary.to_string_lossy(), &settings), &data)
         } else {
             Server::start_node(&data, &settings)
         });
@@ -601,9 +599,7 @@ fn clients_connect_with_tls_and_see_a_renewed_certificate() {
     let (file, key) = certificate("first.pem");
     let settings =
         [("ONEBOX_GATEWAY_TLS_CERTIFICATE", &file[..]), ("ONEBOX_GATEWAY_TLS_KEY", &key)];
-    let mut serve = command(&settings);
-    serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-    let server = Server::run_until_it_listens(serve);
+    let server = Server::serve(command(&settings), folder.join("data"));
     let url = format!("https://{}/health/live", server.address());
     let get = |authority: &str| {
         let output = Command::new("curl")

@@ -6,9 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use onebox_harness::WAIT_MAX;
 use serde_json::{Value, json};
 
-use crate::setup::client::{Connection, Request, number, text};
+use crate::cluster::membership::SetOnDrop;
+use crate::setup::client::{Connection, Request, RetryingClient, number, text};
 use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
 use crate::setup::test_folder::TestFolder;
 use crate::{exclusive_turn, number_from};
@@ -88,7 +90,7 @@ impl Shop {
         serve.arg(self.folder.join(data));
         let server = Server::run(serve);
         await_ready(&[own]);
-        let mut client = Client { addresses: [own; NODES], node: 0, connection: None };
+        let mut client = Client::new(&[own]);
         let restored = client.count_orders("");
         assert!(restored >= acknowledged, "{restored} of {acknowledged} orders are restored");
         self.run(&format!("resume --at {data}"));
@@ -147,41 +149,18 @@ pub(crate) fn binary() -> String {
 }
 
 /// A client that retries on the next node.
-struct Client {
-    addresses: [IpAddr; NODES],
-    node: usize,
-    connection: Option<Connection>,
-}
+struct Client(RetryingClient);
 
 impl Client {
-    fn new(shop: &Shop) -> Client {
-        Client { addresses: shop.addresses, node: 0, connection: None }
+    fn new(nodes: &[IpAddr]) -> Client {
+        let nodes: Vec<_> = nodes.iter().map(|node| SocketAddr::new(*node, 8080)).collect();
+        Client(RetryingClient::new(&nodes, 0, ATTEMPT))
     }
 
     /// Sends a request until a node answers it. Returns the error code and the response.
     fn send(&mut self, request: &Request) -> (String, Value) {
-        let mut answer = None;
-        await_condition("a node answers", || {
-            answer = self.attempt(request);
-            answer.is_some()
-        });
-        answer.expect("a node has answered")
-    }
-
-    /// Sends a request to one node. After a failure, the next attempt goes to another node.
-    fn attempt(&mut self, request: &Request) -> Option<(String, Value)> {
-        let address = SocketAddr::new(self.addresses[self.node], 8080);
-        let connection =
-            self.connection.take().map_or_else(|| Connection::open_within(address, ATTEMPT), Ok);
-        if let Ok(mut connection) = connection
-            && let Ok(reply) = connection.send(request)
-            && reply.status < 500
-        {
-            self.connection = Some(connection);
-            return Some((reply.code(), reply.json()));
-        }
-        self.node = (self.node + 1) % NODES;
-        None
+        let reply = self.0.send(request, WAIT_MAX).reply.expect("a node answers");
+        (reply.code(), reply.json())
     }
 
     fn succeed(&mut self, request: &Request) -> Value {
@@ -202,15 +181,6 @@ impl Client {
 
     fn stock(&mut self) -> Value {
         self.succeed(&Request::get("/v1/locations/0/stock"))["items"][0].take()
-    }
-}
-
-/// Stops the clients when it is dropped.
-struct StopOnDrop<'s>(&'s AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
     }
 }
 
@@ -271,7 +241,7 @@ fn sell(mut client: Client, placed: &AtomicI64, stop: &AtomicBool) {
 #[test]
 fn backups_and_restores_of_all_services_have_balanced_books() {
     let (_turn, shop) = (exclusive_turn(), Shop::start("shop-restores", true));
-    let mut client = Client::new(&shop);
+    let mut client = Client::new(&shop.addresses);
     let account = |id: &str| json!({"id": id, "currency": "EUR", "mayBeNegative": id == "ann"});
     let slot = json!({"area": "Berlin", "slot": SLOT, "resource": "van"});
     for (path, body) in [
@@ -298,8 +268,8 @@ fn backups_and_restores_of_all_services_have_balanced_books() {
         let (at, mut before) = (shop.addresses[round as usize % NODES], [0; 2]);
         let stop = AtomicBool::new(false);
         thread::scope(|scope| {
-            let _stopping = StopOnDrop(&stop);
-            scope.spawn(|| sell(Client::new(&shop), &placed, &stop));
+            let _stopping = SetOnDrop(&stop);
+            scope.spawn(|| sell(Client::new(&shop.addresses), &placed, &stop));
             await_orders();
             before[0] = placed.load(Ordering::Relaxed);
             shop.run(&format!("backup --to backup-{round} --at {at}:7400"));
@@ -324,7 +294,7 @@ fn backups_and_restores_of_all_services_have_balanced_books() {
 fn four_services_in_one_process_survive_the_loss_of_nodes() {
     let _turn = exclusive_turn();
     let mut shop = Shop::start("shop", false);
-    let mut client = Client::new(&shop);
+    let mut client = Client::new(&shop.addresses);
     let account = |id: &str| json!({"id": id, "currency": "EUR", "mayBeNegative": id == "bank"});
     let accounts = json!({"accounts": [account("bank"), account("shop")]});
     client.succeed(&Request::post("/v1/accounts", &accounts));
@@ -339,14 +309,14 @@ fn four_services_in_one_process_survive_the_loss_of_nodes() {
         let goal = transfers.load(Ordering::Relaxed) + more;
         await_condition("clients continue", || transfers.load(Ordering::Relaxed) >= goal);
     };
-    let stopping = StopOnDrop(&stop);
+    let stopping = SetOnDrop(&stop);
     let started = Instant::now();
     let (confirmed, kills) = thread::scope(|scope| {
         // The scope waits for its threads, also if this one panics.
         let stopping = stopping;
-        let transferring = Client::new(&shop);
+        let transferring = Client::new(&shop.addresses);
         let transferring = scope.spawn(|| transfer(transferring, &transfers, &stop));
-        let reserving = Client::new(&shop);
+        let reserving = Client::new(&shop.addresses);
         let reserving = scope.spawn(|| reserve(reserving, &slot, &stop));
         let mut kills = 0;
         while started.elapsed() < duration {

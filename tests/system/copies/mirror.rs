@@ -5,12 +5,12 @@
 mod test_server;
 
 use std::collections::BTreeSet;
-use std::net::TcpListener;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant, SystemTime};
 use std::{fs, thread};
 
+use onebox_harness::{free_addresses, percentiles};
 use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
 
@@ -159,9 +159,9 @@ fn await_current(postgres: &TestServer) -> Duration {
 }
 
 fn print_durations(what: &str, mut durations: Vec<Duration>) {
-    durations.sort_unstable();
-    let at = |percent: usize| durations[(durations.len() - 1) * percent / 100].as_millis();
-    let (count, median, p99, longest) = (durations.len(), at(50), at(99), at(100));
+    let count = durations.len();
+    let [median, p99, longest] =
+        percentiles(&mut durations, [50.0, 99.0, 100.0]).map(|it| it.as_millis());
     eprintln!("{what}: median {median} ms, p99 {p99} ms, longest {longest} ms ({count} samples)");
 }
 
@@ -248,9 +248,7 @@ fn a_mirror_verifies_the_certificate_and_logs_no_password() {
     let (own, other) = (certify(), certify());
     fs::write(folder.join("own.pem"), own.cert.pem()).unwrap();
     fs::write(folder.join("other.pem"), other.cert.pem()).unwrap();
-    // The system assigns only higher ports, so no other test takes this one before the server.
-    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    let port = (fastrand::u16(20_000..30_000)..).find(is_free).unwrap();
+    let port = free_addresses(1).unwrap()[0].port();
     let tls = (port, &own.cert.pem()[..], &own.signing_key.serialize_pem()[..]);
     let Some(postgres) = TestServer::start("tls", Some(tls)) else { return };
     let role = "CREATE ROLE mirror LOGIN PASSWORD 'sesame'; CREATE SCHEMA bi AUTHORIZATION mirror";

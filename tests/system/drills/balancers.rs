@@ -3,7 +3,9 @@
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+
+use onebox_harness::{Process, Signal};
 
 use crate::drills::network;
 use crate::setup::server::await_condition;
@@ -15,7 +17,7 @@ const LISTEN: &str = "127.0.0.1:8080";
 /// The load balancers that the drill tests.
 pub(crate) const BALANCERS: [&str; 2] = ["haproxy", "nginx"];
 
-pub(crate) struct Balancer(Child);
+pub(crate) struct Balancer(Process);
 
 impl Balancer {
     /// Starts a load balancer for the nodes at port 8080 of the first three machines.
@@ -49,11 +51,10 @@ impl Balancer {
                 "daemon off; user root; pid pid;",
             ]);
         }
-        let child =
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit()).spawn();
-        let child = child.map_err(|error| {
-            format!("{name} cannot be started (deploy/install-balancers installs it): {error}")
-        })?;
+        command.stdin(Stdio::null()).stdout(Stdio::null());
+        // SIGTERM also ends its worker processes. SIGKILL would not.
+        let child = Process::start(&mut command, Signal::TERM)
+            .map_err(|error| format!("{error}; deploy/install-balancers installs it"))?;
         let mut balancer = Balancer(child);
         await_condition("the load balancer accepts connections", || {
             let ended = balancer.0.try_wait().expect("the status of the process can be read");
@@ -65,13 +66,5 @@ impl Balancer {
 
     pub(crate) fn address() -> SocketAddr {
         LISTEN.parse().expect("the address is valid")
-    }
-}
-
-impl Drop for Balancer {
-    fn drop(&mut self) {
-        // SIGTERM also ends its worker processes. SIGKILL would not.
-        let _ = Command::new("sh").arg("-c").arg(format!("kill -TERM {}", self.0.id())).status();
-        let _ = self.0.wait();
     }
 }

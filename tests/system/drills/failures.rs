@@ -13,6 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
+use onebox_harness::Signal;
 use serde_json::json;
 
 use crate::drills::balancers::{BALANCERS, Balancer};
@@ -277,9 +278,9 @@ fn stop_leader(machines: &mut Machines) {
 
 fn pause_leader(machines: &mut Machines) {
     let leader = machines.leader();
-    machines.node(leader).signal("STOP");
+    machines.node(leader).signal(Signal::STOP);
     thread::sleep(FAILURE_LASTS);
-    machines.node(leader).signal("CONT");
+    machines.node(leader).signal(Signal::CONT);
 }
 
 fn cut_links(machines: &mut Machines, to_others: bool, from_others: bool) {

@@ -8,10 +8,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
+use onebox_harness::percentiles;
 use onebox_simulator::linearizability::{self, Model, Operation, Verdict};
 use serde_json::json;
 
-use crate::setup::client::{Connection, Reply, Request, number, text};
+use crate::setup::client::{Connection, FinalReply, Reply, Request, RetryingClient, number, text};
 
 /// The number of locations. Each has its own history.
 const LOCATIONS: usize = 48;
@@ -138,8 +139,7 @@ impl Load {
 
     fn client(&self, client: u64, nodes: &[SocketAddr], ended: &AtomicBool) {
         let mut rng = Rng::with_seed(client + 1);
-        let mut node = client as usize % nodes.len();
-        let mut connection = None;
+        let mut sender = RetryingClient::new(nodes, client as usize, ATTEMPT_TIME_MAX);
         let pause = Duration::from_secs(CLIENTS) / self.per_second as u32;
         let mut due = Instant::now() + pause.mul_f64(client as f64 / CLIENTS as f64);
         let mut asked = 0;
@@ -159,8 +159,11 @@ impl Load {
                 self.request(location, op).keyed(key)
             };
             let began = Instant::now();
-            let FinalResponse { reply, attempts, why } =
-                send_until_final(&request, &mut connection, nodes, &mut node, began + DEADLINE);
+            let FinalReply { reply, attempts, why } = sender.send(&request, DEADLINE);
+            let reply = reply.and_then(|reply| match reply.status {
+                200 => Ok(reply),
+                _ => Err(format!("refused: {reply}")),
+            });
             let invoked = (began - self.began).as_nanos() as u64;
             let completed = match reply {
                 Ok(reply) => {
@@ -243,74 +246,12 @@ impl Load {
         }
         history.retain(|asked| asked.attempts > 0);
         let mut waits: Vec<Duration> = history.iter().map(|asked| asked.took).collect();
-        waits.sort_unstable();
-        let at = |percent: usize| {
-            waits
-                .get((waits.len() * percent / 100).min(waits.len().saturating_sub(1)))
-                .copied()
-                .unwrap_or_default()
-        };
         Summary {
             requests: history.len(),
             retried: history.iter().filter(|asked| asked.attempts > 1).count(),
             why: history.iter().find_map(|asked| asked.why.clone()),
             errors,
-            waits: [at(50), at(99), at(100)],
+            waits: percentiles(&mut waits, [50.0, 99.0, 100.0]),
         }
-    }
-}
-
-/// The response to a request, with its retries.
-struct FinalResponse {
-    reply: Result<Reply, String>,
-    attempts: u32,
-    /// The reason of the first retry.
-    why: Option<String>,
-}
-
-/// Sends a request to one node after another, with the same key, until one returns a final
-/// response.
-fn send_until_final(
-    request: &Request,
-    connection: &mut Option<Connection>,
-    nodes: &[SocketAddr],
-    node: &mut usize,
-    until: Instant,
-) -> FinalResponse {
-    let (mut attempts, mut first) = (0, None);
-    loop {
-        attempts += 1;
-        let mut open = connection
-            .take()
-            .map_or_else(|| Connection::open_within(nodes[*node], ATTEMPT_TIME_MAX), Ok);
-        let why = match open
-            .as_mut()
-            .map_err(|error| error.to_string())
-            .and_then(|open| open.send(request).map_err(|error| error.to_string()))
-        {
-            Ok(reply) if reply.status == 200 => {
-                *connection = open.ok();
-                return FinalResponse { reply: Ok(reply), attempts, why: first };
-            }
-            Ok(reply) if reply.status < 500 => {
-                return FinalResponse {
-                    reply: Err(format!("refused: {reply}")),
-                    attempts,
-                    why: first,
-                };
-            }
-            Ok(reply) => reply.to_string(),
-            Err(error) => error,
-        };
-        if Instant::now() > until {
-            let words = format!(
-                "no response in {} s and {attempts} attempts; the last error: {why}",
-                DEADLINE.as_secs()
-            );
-            return FinalResponse { reply: Err(words), attempts, why: first };
-        }
-        first.get_or_insert(why);
-        *node = (*node + 1) % nodes.len();
-        thread::sleep(Duration::from_millis(5));
     }
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use onebox_harness::percentiles;
 use serde_json::json;
 
 use crate::cluster::membership::Cluster;
@@ -40,18 +41,10 @@ fn write_until(
 }
 
 fn table(what: &str, mut waits: Vec<Duration>, quiet: Duration) {
-    waits.sort_unstable();
-    let at =
-        |percent: usize| waits[((waits.len() - 1) * percent).div_ceil(100)].as_secs_f64() * 1e3;
-    eprintln!(
-        "| {what} | {} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} |",
-        waits.len(),
-        at(0),
-        at(50),
-        at(99),
-        at(100),
-        quiet.as_secs_f64() * 1e3
-    );
+    let ms = |wait: Duration| wait.as_secs_f64() * 1e3;
+    let [min, median, p99, max] = percentiles(&mut waits, [0.0, 50.0, 99.0, 100.0]).map(ms);
+    let (trials, quiet) = (waits.len(), ms(quiet));
+    eprintln!("| {what} | {trials} | {min:.1} | {median:.1} | {p99:.1} | {max:.1} | {quiet:.1} |");
 }
 
 #[test]

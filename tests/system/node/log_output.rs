@@ -5,21 +5,14 @@ use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 
+use onebox_harness::{Process, Signal};
 use serde_json::json;
 
 use crate::setup::client::{Connection, Request};
 use crate::setup::server::{await_condition, command};
 use crate::setup::test_folder::TestFolder;
-
-struct KillOnDrop(Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
 
 fn check(number: u8, output: impl Into<Stdio>) {
     let folder = TestFolder::new(&format!("log-output-{number}"));
@@ -28,18 +21,17 @@ fn check(number: u8, output: impl Into<Stdio>) {
     let address = SocketAddr::from((Ipv4Addr::new(127, 170 + high, low, number), 8080));
     let mut serve = command(&[("ONEBOX_LOG_LEVEL", "debug")]);
     serve.args(["serve", "--listen", &address.to_string(), "--data"]).arg(folder.join("data"));
-    let mut node = KillOnDrop(serve.stderr(output).spawn().expect("the binary can be started"));
+    let mut node = Process::start(serve.stderr(output), Signal::KILL).expect("the binary exists");
     let write = Request::post("/v1/products", &json!({ "skus": ["GPU"] })).keyed("once");
     await_condition("the node serves", || {
-        assert_eq!(node.0.try_wait().ok(), Some(None), "the node has ended");
+        assert_eq!(node.try_wait().ok(), Some(None), "the node has ended");
         Connection::open(address)
             .and_then(|mut it| it.send(&write))
             .is_ok_and(|it| it.status == 200)
     });
-    let signal = Command::new("sh").args(["-c", &format!("kill -TERM {}", node.0.id())]).status();
-    assert!(signal.is_ok_and(|status| status.success()));
-    await_condition("the node stops", || node.0.try_wait().is_ok_and(|status| status.is_some()));
-    assert_eq!(node.0.wait().ok().and_then(|status| status.code()), Some(0));
+    node.signal(Signal::TERM).expect("the node is a child");
+    await_condition("the node stops", || node.try_wait().is_ok_and(|status| status.is_some()));
+    assert_eq!(node.wait().ok().and_then(|status| status.code()), Some(0));
 }
 
 #[test]

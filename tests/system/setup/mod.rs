@@ -1,9 +1,10 @@
-//! The parts that tests share: servers, folders, a client, and loads on the inventory.
+//! The parts that tests share: servers, folders, and loads on the inventory.
 
 pub(crate) mod area;
-pub(crate) mod client;
 pub(crate) mod fill;
 pub(crate) mod load;
 pub(crate) mod server;
 pub(crate) mod test_folder;
 pub(crate) mod worker;
+
+pub(crate) use onebox_harness::http as client;

@@ -2,46 +2,29 @@
 //! end of the test, also if the test fails.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Condvar, Mutex};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use onebox_harness::{Log, Process, Signal, WAIT_MAX, memory_bytes, remove_settings, retry};
 use serde_json::Value;
 
-use crate::setup::client::{Connection, Request, text};
+use crate::setup::client::{self, Connection};
 
 /// The binary of the inventory. The binaries of the other services are in the same directory.
 pub(crate) const INVENTORY: &str = env!("CARGO_BIN_EXE_inventory-under-test");
-/// The time limit for every wait. It is long enough for a busy machine.
-const WAIT_MAX: Duration = Duration::from_secs(120);
-/// The polling interval.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A server process.
 pub(crate) struct Server {
-    child: Child,
+    child: Process,
     log: Arc<Log>,
     /// The address for clients, once it is known.
     address: Option<SocketAddr>,
     /// The time between the start of the process and its readiness.
     pub(crate) ready_after: Duration,
-}
-
-/// The standard error output of a process.
-#[derive(Default)]
-struct Log {
-    written: Mutex<Written>,
-    changed: Condvar,
-}
-
-#[derive(Default)]
-struct Written {
-    lines: Vec<String>,
-    ended: bool,
 }
 
 impl Server {
@@ -61,6 +44,12 @@ impl Server {
         Server::run(command)
     }
 
+    /// Starts a binary as a server on a free port, and waits until it listens.
+    pub(crate) fn serve(mut binary: Command, data: impl AsRef<Path>) -> Server {
+        binary.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data.as_ref());
+        Server::run_until_it_listens(binary)
+    }
+
     /// Starts a server with this command line and waits until it listens.
     pub(crate) fn run_until_it_listens(command: Command) -> Server {
         let server = Server::run(command);
@@ -74,42 +63,27 @@ impl Server {
 
     /// Starts a server with this command line, without waiting.
     pub(crate) fn run(mut command: Command) -> Server {
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the binary can be started");
-        let log = Arc::new(Log::default());
-        let lines = BufReader::new(child.stderr.take().expect("standard error is piped"));
-        thread::spawn({
-            let log = Arc::clone(&log);
-            move || log.follow(lines)
-        });
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+        let mut child = Process::start(&mut command, Signal::KILL).expect("the binary exists");
+        let log = Log::follow(child.stderr.take().expect("standard error is piped"));
         Server { child, log, address: None, ready_after: Duration::ZERO }
     }
 
     fn await_ready(&mut self) {
         self.address = self.await_address();
         assert!(self.address.is_some(), "the server does not log its address:\n{}", self.log());
-        let ready = self.log.await_line(|line| {
-            line.contains("this node is the leader: all log entries are applied")
-        });
-        assert!(ready.is_some(), "the server did not become ready:\n{}", self.log());
+        self.await_line("this node is the leader: all log entries are applied");
     }
 
     /// Waits for the log line with the address. Returns `None` if the process exits before.
     pub(crate) fn await_address(&self) -> Option<SocketAddr> {
-        self.log.await_line(|line| line.contains("serving "))?;
-        self.last_address("serving ")
+        self.log.await_address()
     }
 
     /// Starts a cluster node and waits until it listens. If the node restarts by itself, its
     /// address changes.
     pub(crate) fn start_node(data: &Path, settings: &[(&str, &str)]) -> Server {
-        let mut command = command(settings);
-        command.arg("serve").arg("--data").arg(data).args(["--listen", "127.0.0.1:0"]);
-        Server::run_until_it_listens(command)
+        Server::serve(command(settings), data)
     }
 
     /// Creates a cluster on this new node, and waits until the node serves. `settings` are those of
@@ -126,28 +100,18 @@ impl Server {
 
     /// Returns true if `/health/ready` returns 200.
     pub(crate) fn is_ready(&self) -> bool {
-        Connection::open(self.address())
-            .and_then(|mut connection| connection.send(&Request::get("/health/ready")))
-            .is_ok_and(|reply| reply.status == 200)
+        client::is_ready(self.address())
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
-        self.address.or_else(|| self.last_address("serving ")).expect("the server was waited for")
+        self.address
+            .or_else(|| self.log.last_address("serving "))
+            .expect("the server was waited for")
     }
 
     /// Returns the address for other nodes.
     pub(crate) fn peer_address(&self) -> SocketAddr {
-        self.last_address("listening for other nodes").expect("the node logs its peer address")
-    }
-
-    /// Returns the address in the last log line that contains `words`.
-    fn last_address(&self, words: &str) -> Option<SocketAddr> {
-        let written = self.log.written.lock().expect("no reader panics");
-        let line = written
-            .lines
-            .iter()
-            .rfind(|line| line.contains(words) && line.contains("\"address\""))?;
-        text(&serde_json::from_str::<Value>(line).ok()?["address"]).parse().ok()
+        self.log.last_address("listening for other nodes").expect("the node logs its peer address")
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -160,12 +124,12 @@ impl Server {
 
     /// Returns the whole standard error output so far.
     pub(crate) fn log(&self) -> String {
-        self.log.written.lock().expect("no reader panics").lines.join("\n")
+        self.log.text()
     }
 
     /// Waits for a log line that contains `words`.
     pub(crate) fn await_line(&self, words: &str) -> String {
-        let line = self.log.await_line(|line| line.contains(words));
+        let line = self.log.await_line(words);
         line.unwrap_or_else(|| panic!("the server did not log {words:?}:\n{}", self.log()))
     }
 
@@ -192,14 +156,11 @@ impl Server {
 
     /// Sends SIGTERM.
     pub(crate) fn terminate(&self) {
-        self.signal("TERM");
+        self.signal(Signal::TERM);
     }
 
-    pub(crate) fn signal(&self, name: &str) {
-        // The `kill` of the shell needs no unsafe code.
-        let kill =
-            Command::new("sh").arg("-c").arg(format!("kill -{name} {}", self.pid())).status();
-        assert!(kill.expect("sh can be started").success(), "SIG{name} could not be sent");
+    pub(crate) fn signal(&self, signal: Signal) {
+        self.child.signal(signal).expect("the process is a child");
     }
 
     /// Sends SIGTERM and checks that the exit code is 0.
@@ -211,64 +172,24 @@ impl Server {
 
     /// Waits until the process exits. Returns its exit code and its standard error output.
     pub(crate) fn exit(mut self) -> (Option<i32>, String) {
-        let mut status: Option<ExitStatus> = None;
-        await_condition("the process ends", || {
-            status = self.child.try_wait().expect("the status of the process can be read");
-            status.is_some()
-        });
+        let status = retry(WAIT_MAX, || self.child.try_wait().ok().flatten().ok_or("it runs"));
+        let code = status.expect("the process ends").code();
         self.log.await_end();
-        (status.and_then(|status| status.code()), self.log())
+        (code, self.log())
     }
 
     /// Returns a value of `/proc/PID/status` in bytes. `VmHWM` is the peak resident memory, `VmRSS`
     /// the current one.
     pub(crate) fn memory(&self, line: &str) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()))
-            .expect("a running process has a status");
-        let value = status.lines().find_map(|found| found.strip_prefix(line)?.strip_prefix(':'));
-        let value = value.and_then(|value| value.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-        value.unwrap_or_else(|| panic!("no {line} in {status}")) * 1024
+        memory_bytes(self.pid(), line).expect("a running process has a status")
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // An error means that the process has exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
         if thread::panicking() {
             eprintln!("log of the failed test's server:\n{}", self.log());
         }
-    }
-}
-
-impl Log {
-    fn follow(&self, lines: impl BufRead) {
-        for line in lines.lines() {
-            let line =
-                line.unwrap_or_else(|error| format!("(a line that cannot be read: {error})"));
-            self.written.lock().expect("no reader panics").lines.push(line);
-            self.changed.notify_all();
-        }
-        self.written.lock().expect("no reader panics").ended = true;
-        self.changed.notify_all();
-    }
-
-    /// Returns the first matching line. Returns `None` if the process closes its standard error
-    /// before, or after the time limit.
-    fn await_line(&self, fits: impl Fn(&str) -> bool) -> Option<String> {
-        let written = self.written.lock().expect("no reader panics");
-        let search = |written: &Written| written.lines.iter().find(|line| fits(line)).cloned();
-        let waits = |written: &mut Written| search(written).is_none() && !written.ended;
-        let (written, _) =
-            self.changed.wait_timeout_while(written, WAIT_MAX, waits).expect("no reader panics");
-        search(&written)
-    }
-
-    fn await_end(&self) {
-        let written = self.written.lock().expect("no reader panics");
-        let waited = self.changed.wait_timeout_while(written, WAIT_MAX, |written| !written.ended);
-        drop(waited.expect("no reader panics"));
     }
 }
 
@@ -289,11 +210,7 @@ pub(crate) fn command_of(before: &[String], binary: &str, settings: &[(&str, &st
     let words = before.iter().map(String::as_str).chain([binary]).collect::<Vec<_>>();
     let mut command = Command::new(words[0]);
     command.args(&words[1..]);
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("ONEBOX_") {
-            command.env_remove(name);
-        }
-    }
+    remove_settings(&mut command);
     command.envs(settings.iter().copied());
     command
 }
@@ -309,9 +226,6 @@ pub(crate) fn await_condition_within(
     what: &str,
     mut holds: impl FnMut() -> bool,
 ) {
-    let started = Instant::now();
-    while !holds() {
-        assert!(started.elapsed() < longest, "not true after {longest:?}: {what}");
-        thread::sleep(POLL_INTERVAL);
-    }
+    let waited = retry(longest, || holds().then_some(()).ok_or(what));
+    assert!(waited.is_ok(), "not true after {longest:?}: {what}");
 }

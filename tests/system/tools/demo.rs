@@ -6,6 +6,8 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use onebox_harness::{Process, Signal};
+
 use crate::setup::server::command;
 use crate::setup::test_folder::{TestFolder, file_names};
 use crate::turn;
@@ -38,19 +40,15 @@ fn a_short_demo_loses_nothing_and_leaves_nothing_behind() {
 fn a_demo_that_is_interrupted_twice_leaves_nothing_behind() {
     let _turn = turn();
     let folder = TestFolder::new("demo-interrupted");
-    let mut process = demo(&folder.join(""))
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the binary can be started");
+    let mut demo = demo(&folder.join(""));
+    demo.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = Process::start(&mut demo, Signal::KILL).expect("the binary exists");
     let output = BufReader::new(process.stdout.take().expect("standard output is piped"));
     let mut lines = output.lines().map_while(Result::ok);
     // The first signal arrives during the load, the second during the checks.
     for line in ["   1 s  ", "Checking "] {
         assert!(lines.any(|printed| printed.starts_with(line)), "the demo prints {line:?}");
-        let kill = format!("kill -INT {}", process.id());
-        let kill = Command::new("sh").args(["-c", &kill]).status();
-        assert!(kill.expect("sh can be started").success());
+        process.signal(Signal::INT).expect("the demo is a child");
     }
     lines.for_each(drop);
     process.wait().expect("the process ends");

@@ -165,9 +165,7 @@ fn steps_in(lines: &[(usize, &str)]) -> Vec<Step> {
 /// Runs the commands on a new server of the binary. Returns the first difference as an error.
 fn run(name: &str, binary: &str, steps: &[Step]) -> Result<(), String> {
     let folder = TestFolder::new(name);
-    let mut serve = command_of(&[], binary, &[]);
-    serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-    let server = Server::run_until_it_listens(serve);
+    let server = Server::serve(command_of(&[], binary, &[]), folder.join("data"));
     await_condition("the server is ready", || server.is_ready());
     for Step { line, command, output } in steps {
         let here = command.replace(ADDRESS_IN_README, &server.address().to_string());

@@ -2,4 +2,5 @@
 
 pub(crate) mod logging;
 pub(crate) mod signals;
-pub(crate) mod this_program;
+
+pub(crate) use onebox_harness::this_program;

@@ -1,13 +1,11 @@
 //! Runs commands and nodes of a build.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
-use serde_json::Value;
+use onebox_harness::http::{Connection, Request, is_ready};
+use onebox_harness::{Log, Process, Signal, WAIT_MAX, retry};
 
 pub(crate) fn command(build: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kiosk"));
@@ -28,8 +26,8 @@ pub(crate) fn output(command: &mut Command) -> String {
 pub(crate) struct Node {
     build: &'static str,
     data: PathBuf,
-    address: String,
-    process: Child,
+    address: SocketAddr,
+    _process: Process,
 }
 
 impl Node {
@@ -38,36 +36,20 @@ impl Node {
         let mut serve = command(build);
         serve.args(["serve", "--listen", "127.0.0.1:0", "--stop-at-end-of-input", "--data"]);
         serve.arg(data).env("ONEBOX_LOG_FORMAT", "json").stdin(Stdio::piped());
-        let mut process = serve.stderr(Stdio::piped()).spawn().expect("the node starts");
-        let mut lines = BufReader::new(process.stderr.take().expect("it is piped")).lines();
-        let mut node = Node { build, data: data.to_owned(), address: String::new(), process };
-        let mut log = String::new();
-        while node.address.is_empty() {
-            let Some(Ok(line)) = lines.next() else { return Err(log) };
-            let entry: Value = serde_json::from_str(&line).unwrap_or_default();
-            if entry["message"].as_str().is_some_and(|text| text.starts_with("serving ")) {
-                node.address = entry["address"].as_str().expect("it is text").to_owned();
-            }
-            log.push_str(&line);
-        }
-        thread::spawn(move || lines.count());
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while node.request("GET /health/ready", "").0 != 200 {
-            assert!(Instant::now() < deadline, "the node does not become ready");
-            thread::sleep(Duration::from_millis(10));
-        }
-        Ok(node)
+        let mut process = Process::start(serve.stderr(Stdio::piped()), Signal::TERM)?;
+        let log = Log::follow(process.stderr.take().expect("it is piped"));
+        let address = log.await_address().ok_or_else(|| log.text())?;
+        let ready = retry(WAIT_MAX, || is_ready(address).then_some(()).ok_or_else(|| log.text()));
+        ready.expect("the node becomes ready");
+        Ok(Node { build, data: data.to_owned(), address, _process: process })
     }
 
     /// Returns the status and the body of the response. `line` is the verb and the path.
-    pub(crate) fn request(&self, line: &str, body: &str) -> (u16, String) {
-        let mut stream = TcpStream::connect(&self.address).expect("the node listens");
-        let headers = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
-        write!(stream, "{line} HTTP/1.0\r\nHost: 127.0.0.1\r\n{headers}\r\n\r\n{body}").unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).expect("the node responds");
-        let (head, body) = response.split_once("\r\n\r\n").expect("the response has a head");
-        (head[9..12].parse().expect("the head has a status"), body.to_owned())
+    pub(crate) fn request(&self, line: &'static str, body: &str) -> (u16, String) {
+        let (method, path) = line.split_once(' ').expect("the line has a verb");
+        let request = Request { method, ..Request::post_text(path, body) };
+        let reply = Connection::open(self.address).expect("the node listens").request(&request);
+        (reply.status, String::from_utf8(reply.body).expect("the response is text"))
     }
 
     pub(crate) fn sell(&self) {
@@ -80,12 +62,5 @@ impl Node {
         let mut command = command(self.build);
         command.args(words).arg("--at").arg(&self.data);
         command
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        drop(self.process.stdin.take());
-        self.process.wait().expect("the node is a child of this process");
     }
 }

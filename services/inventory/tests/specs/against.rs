@@ -1,80 +1,43 @@
 //! Runs the specs on other implementations: one in Python, and this service over HTTP.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
+use onebox_harness::http::{Connection, Request};
+use onebox_harness::{Log, Process, Signal};
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::binary::{inventory, stdout};
 
 /// An implementation in a process that is killed at the end of the test.
 struct Remote {
-    child: Child,
-    address: String,
-    /// The output of the process. Closing it would end the process.
-    _log: Box<dyn Read>,
-    data: Option<PathBuf>,
+    _process: Process,
+    _data: Option<TempDir>,
+    address: SocketAddr,
 }
 
 impl Remote {
-    /// Starts a process and waits until it prints its address. `address_of` parses a line.
-    fn start(
-        mut command: Command,
-        data: Option<PathBuf>,
-        from_stderr: bool,
-        address_of: fn(&str) -> Option<String>,
-    ) -> Remote {
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("the implementation should start");
-        let out: Box<dyn Read> = if from_stderr {
-            Box::new(child.stderr.take().unwrap())
-        } else {
-            Box::new(child.stdout.take().unwrap())
-        };
-        let mut lines = BufReader::new(out);
-        let mut output = String::new();
-        let address = loop {
-            let mut line = String::new();
-            assert!(
-                lines.read_line(&mut line).unwrap() > 0,
-                "the process ended before it printed its address:\n{output}"
-            );
-            if let Some(address) = address_of(&line) {
-                break address;
-            }
-            output.push_str(&line);
-        };
-        Remote { child, address, _log: Box::new(lines), data }
-    }
-
     fn python(arguments: &[&str]) -> Remote {
         let mut command = Command::new("python3");
-        command
-            .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/conformance/second.py"))
-            .args(arguments);
-        Remote::start(command, None, false, |line| {
-            line.strip_prefix("listening on ").map(|address| address.trim().to_owned())
-        })
+        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/conformance/second.py"));
+        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Process::start(&mut command, Signal::KILL).unwrap();
+        let line = Log::follow(process.stdout.take().unwrap()).await_line("listening on ").unwrap();
+        let address = line.trim_start_matches("listening on ").parse().unwrap();
+        Remote { _process: process, _data: None, address }
     }
 
-    fn own(name: &str, arguments: &[&str]) -> Remote {
-        let data = Path::new(env!("CARGO_TARGET_TMPDIR"))
-            .join(format!("against-{name}-{}", std::process::id()));
+    fn own(arguments: &[&str]) -> Remote {
+        let data = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_inventory"));
-        command
-            .args(["serve", "--listen", "127.0.0.1:0", "--data"])
-            .arg(&data)
-            .args(arguments)
-            .env("ONEBOX_SEGMENT_BYTES", "67108864");
-        Remote::start(command, Some(data), true, |line| {
-            let line: Value = serde_json::from_str(line).ok()?;
-            line["message"]
-                .as_str()?
-                .starts_with("serving")
-                .then(|| line["address"].as_str().unwrap_or("").to_owned())
-        })
+        command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data.path().join("data"));
+        command.args(arguments).env("ONEBOX_SEGMENT_BYTES", "67108864").stderr(Stdio::piped());
+        let mut process = Process::start(&mut command, Signal::KILL).unwrap();
+        let log = Log::follow(process.stderr.take().unwrap());
+        let address = log.await_address().unwrap_or_else(|| panic!("{}", log.text()));
+        Remote { _process: process, _data: Some(data), address }
     }
 
     fn url(&self) -> String {
@@ -82,31 +45,10 @@ impl Remote {
     }
 
     /// Sends an HTTP request. Returns the status and the body.
-    fn send(&self, verb: &str, path: &str, body: &str) -> (u16, Value) {
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        let head = format!(
-            "{verb} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-type: application/json\r\n"
-        );
-        stream
-            .write_all(format!("{head}content-length: {}\r\n\r\n{body}", body.len()).as_bytes())
-            .unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        let (head, body) = response.split_once("\r\n\r\n").expect("a response has a head");
-        (
-            head.split(' ').nth(1).unwrap().parse().unwrap(),
-            serde_json::from_str(body).expect("a body is JSON"),
-        )
-    }
-}
-
-impl Drop for Remote {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if let Some(data) = &self.data {
-            let _ = std::fs::remove_dir_all(data);
-        }
+    fn post(&self, path: &str, body: &str) -> (u16, Value) {
+        let reply =
+            Connection::open(self.address).unwrap().request(&Request::post_text(path, body));
+        (reply.status, reply.json())
     }
 }
 
@@ -140,50 +82,42 @@ fn specs_detect_a_mistake_in_a_second_implementation() {
 
 #[test]
 fn this_implementation_passes_the_specs_over_http() {
-    let own = Remote::own("own", &["--specs"]);
+    let own = Remote::own(&["--specs"]);
     let output = inventory(&["spec", "--against", &own.url()]);
     assert!(output.status.success(), "{}", stdout(&output));
     let given = r#"{"@type": "type.googleapis.com/inventory.v1.ProductAdded", "product": "7", "sku": "GPU"}"#;
     let when =
         r#"{"@type": "type.googleapis.com/inventory.v1.AddProductsRequest", "skus": ["CPU"]}"#;
-    let (status, ran) = own.send(
-        "POST",
-        "/onebox/v1/specs:run",
-        &format!(r#"{{"given": [{given}], "when": {when}}}"#),
-    );
+    let (status, ran) =
+        own.post("/onebox/v1/specs:run", &format!(r#"{{"given": [{given}], "when": {when}}}"#));
     assert_eq!(
         (status, &ran["response"]["products"][0], &ran["events"][0]["product"]),
         (200, &Value::from("8"), &Value::from("8"))
     );
-    let (_, ran) = own.send(
-        "POST",
+    let (_, ran) = own.post(
         "/onebox/v1/specs:run",
         &format!(r#"{{"given": [{given}], "when": {when}, "nextId": "100"}}"#),
     );
     assert_eq!(ran["events"][0]["product"], "100");
     let again = when.replace("CPU", "GPU");
-    let (status, ran) = own.send(
-        "POST",
-        "/onebox/v1/specs:run",
-        &format!(r#"{{"given": [{given}], "when": {again}}}"#),
-    );
+    let (status, ran) =
+        own.post("/onebox/v1/specs:run", &format!(r#"{{"given": [{given}], "when": {again}}}"#));
     assert_eq!(
         (status, ran["status"]["code"].as_u64(), ran["status"]["details"][0]["sku"].as_str()),
         (200, Some(6), Some("GPU"))
     );
     // The specs did not change the data of the node.
-    let (status, _) =
-        own.send("POST", "/v1/locations/7/stock", r#"{"product": "7", "change": "1"}"#);
+    let (status, _) = own.post("/v1/locations/7/stock", r#"{"product": "7", "change": "1"}"#);
     assert_eq!(status, 404);
-    let (_, added) = own.send("POST", "/v1/products", r#"{"skus": ["GPU"]}"#);
+    let (_, added) = own.post("/v1/products", r#"{"skus": ["GPU"]}"#);
     assert_eq!(added["products"][0], "1");
 }
 
 #[test]
 fn an_invalid_spec_is_rejected_with_the_position_of_the_error() {
-    let own = Remote::own("sense", &["--specs"]);
+    let own = Remote::own(&["--specs"]);
     let refused = |body: &str, expected: &str| {
-        let (status, response) = own.send("POST", "/onebox/v1/specs:run", body);
+        let (status, response) = own.post("/onebox/v1/specs:run", body);
         assert_eq!(status, 400, "{response}");
         assert!(response.to_string().contains(expected), "{response} does not contain {expected}");
     };
@@ -213,8 +147,8 @@ fn an_invalid_spec_is_rejected_with_the_position_of_the_error() {
 
 #[test]
 fn a_node_runs_specs_only_with_the_option_specs() {
-    let own = Remote::own("closed", &[]);
-    let (status, _) = own.send("POST", "/onebox/v1/specs:run", "{}");
+    let own = Remote::own(&[]);
+    let (status, _) = own.post("/onebox/v1/specs:run", "{}");
     assert_eq!(status, 404);
     let output = inventory(&["spec", "--against", &own.url(), "cancel"]);
     assert!(!output.status.success());

@@ -3,19 +3,18 @@
 use std::io::Write;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::process::{Child, ExitCode};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use onebox_harness::{LocalNode, Process};
 use onebox_node::Settings;
 use onebox_node::admin::{self, ClusterStatus, NewCluster, SameHost};
 use onebox_node::backup::RecoveryReason;
 use onebox_service::{Format, Schema, Service};
-
-use crate::cli::local_node::LocalNode;
 
 mod format;
 mod recover;
@@ -415,7 +414,7 @@ fn events_text(status: &ClusterStatus) -> String {
 
 struct RunningNode {
     name: String,
-    process: Child,
+    process: Process,
     /// The command line that restarts the node, for the user.
     restart: String,
 }

@@ -1,21 +1,19 @@
 //! The three nodes of the demo: processes of this binary with data in a temporary directory.
 //! Dropping [`Cleanup`] ends the processes and removes the data.
 
-use std::net::{SocketAddr, TcpListener};
-use std::ops::Range;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Child;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use onebox_harness::{LocalNode, Process, Signal, free_addresses, remove_settings};
 use onebox_node::Settings;
 use onebox_node::admin::{self, ClusterStatus};
 use onebox_service::Schema;
 use serde::Serialize;
 
 use super::timeline::{Role, Timeline};
-use crate::cli::local_node::LocalNode;
 
 /// The number of nodes. Three tolerate the loss of one.
 pub(super) const NODES: usize = 3;
@@ -25,9 +23,6 @@ const STATUS_EVERY: Duration = Duration::from_millis(50);
 const LAG_MAX: u64 = 1_000;
 /// The time limit for the nodes to form a cluster, or to reach equal states.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The ports of the nodes. They are below the ephemeral range, so that no outgoing connection takes
-/// the port of a killed node.
-const PORTS: Range<u16> = 10_000..20_000;
 
 /// A node, for a page.
 #[derive(Clone, Serialize)]
@@ -64,7 +59,7 @@ pub(super) struct Nodes {
 /// The current state of a node.
 #[derive(Default)]
 struct Slot {
-    process: Option<Child>,
+    process: Option<Process>,
     /// One status for each service. Empty while the process does not respond.
     statuses: Vec<ClusterStatus>,
     /// True once the process has caught up with the leader. If the process later has no leader, it
@@ -85,15 +80,7 @@ impl Nodes {
         let directory = std::env::temp_dir().join(format!("{name}-demo-{}", std::process::id()));
         let ports = free_addresses((1 + schemas.len()) * NODES)?;
         let peers: Vec<_> = ports[NODES..].iter().copied().step_by(schemas.len()).collect();
-        let nodes: Vec<LocalNode> = (0..NODES)
-            .map(|node| LocalNode {
-                number: node as u16 + 1,
-                data: directory.join(format!("node-{}", node + 1)),
-                listen: ports[node],
-                peer_listen: peers[node],
-                peers: peers.clone(),
-            })
-            .collect();
+        let nodes = LocalNode::cluster(&directory, &ports[..NODES], &peers);
         let shown = nodes.iter().map(|node| (node.name(), node.listen));
         let timeline = Arc::new(Timeline::new(name, duration, shown));
         let slots = Mutex::new((0..NODES).map(|_| Slot::default()).collect());
@@ -116,16 +103,13 @@ impl Nodes {
     pub(super) fn start(&self, node: usize) -> Result<(), String> {
         let mut slots = self.slots();
         let slot = slots.get_mut(node).ok_or("the demo is over")?;
-        let process = self.nodes[node].spawn(|command| {
+        let mut process = self.nodes[node].spawn(|command| {
             // Settings in the environment are for another node.
-            for (name, _) in std::env::vars_os() {
-                if name.as_encoded_bytes().starts_with(b"ONEBOX_") {
-                    command.env_remove(name);
-                }
-            }
+            remove_settings(command);
             command.env("ONEBOX_CHAOS", "true");
             command.env("ONEBOX_LOG_LEVEL", "error").env("ONEBOX_LOG_FORMAT", "text");
         })?;
+        process.stop = Signal::KILL;
         slot.process = Some(process);
         self.timeline.set_role(node, Role::Starting);
         Ok(())
@@ -175,7 +159,6 @@ impl Nodes {
         };
         let _ = process.kill();
         self.timeline.killed(node);
-        let _ = process.wait();
         slots[node] = Slot::default();
         true
     }
@@ -239,7 +222,7 @@ impl Nodes {
     /// Fails if a node exited by itself.
     pub(super) fn check_processes(&self) -> Result<(), String> {
         for (slot, node) in self.slots().iter_mut().zip(&self.nodes) {
-            if let Some(Ok(Some(ended))) = slot.process.as_mut().map(Child::try_wait) {
+            if let Some(Ok(Some(ended))) = slot.process.as_mut().map(|it| it.try_wait()) {
                 return Err(format!("{} stopped by itself ({ended})", node.name()));
             }
         }
@@ -297,7 +280,7 @@ impl Nodes {
 
     fn note_status(&self, node: usize, process: Option<u32>, statuses: Vec<ClusterStatus>) {
         let mut slots = self.slots();
-        let current = slots.get(node).and_then(|slot| slot.process.as_ref()).map(Child::id);
+        let current = slots.get(node).and_then(|slot| slot.process.as_ref()).map(|it| it.id());
         // The node was killed or started since the status was read.
         if process.is_none() || current != process {
             return;
@@ -316,10 +299,6 @@ impl Nodes {
 
     fn remove(&self) {
         let mut slots = self.slots();
-        for process in slots.iter_mut().filter_map(|slot| slot.process.as_mut()) {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
         slots.clear();
         if let Err(error) = std::fs::remove_dir_all(&self.directory)
             && error.kind() != std::io::ErrorKind::NotFound
@@ -337,7 +316,7 @@ impl Nodes {
 fn process_id(nodes: &Weak<Nodes>, node: usize) -> Option<Option<u32>> {
     let nodes = nodes.upgrade()?;
     let slots = nodes.slots();
-    slots.get(node).map(|slot| slot.process.as_ref().map(Child::id))
+    slots.get(node).map(|slot| slot.process.as_ref().map(|it| it.id()))
 }
 
 /// Returns the peer address of the service at this position. The services of a process have
@@ -366,15 +345,4 @@ fn is_caught_up(slot: &Slot, all: &[Slot]) -> bool {
             && status.applied + LAG_MAX >= committed.max().unwrap_or(0)
     };
     !slot.statuses.is_empty() && slot.statuses.iter().enumerate().all(is_current)
-}
-
-/// Returns free addresses with consecutive ports on this machine.
-fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
-    let addresses: Vec<_> = PORTS.map(|port| SocketAddr::from(([127, 0, 0, 1], port))).collect();
-    let blocks = addresses.chunks_exact(count);
-    // Demos that start at the same time begin their search at different ports.
-    let first = std::process::id() as usize % blocks.len();
-    let mut candidates = blocks.clone().skip(first).chain(blocks.take(first));
-    let free = candidates.find(|block| block.iter().all(|at| TcpListener::bind(at).is_ok()));
-    free.map(<[_]>::to_vec).ok_or_else(|| format!("cannot find {count} free ports on 127.0.0.1"))
 }

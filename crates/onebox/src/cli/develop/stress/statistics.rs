@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use onebox_harness::percentile_of_counts;
 use onebox_service::Code;
 
 use super::connection::CallResult;
@@ -50,7 +51,9 @@ impl Statistics {
     /// Formats a row below [`HEADER`]. The rate does not include errors.
     pub(super) fn row(&self, label: &str, period: Duration, disk_bytes: Option<u64>) -> String {
         let rate = (self.succeeded + self.refused) as f64 / period.as_secs_f64();
-        let [p50, p99, max] = [50, 99, 100].map(|percent| match self.percentile(percent) {
+        let counts = self.latencies.iter().map(|(micros, count)| (*micros, *count));
+        let percentile = |percent| percentile_of_counts(counts.clone(), percent);
+        let [p50, p99, max] = [50.0, 99.0, 100.0].map(|percent| match percentile(percent) {
             Some(micros) => format!("{:.2}", micros as f64 / 1_000.0),
             None => "-".to_owned(),
         });
@@ -60,15 +63,6 @@ impl Statistics {
         format!(
             "{label:>6}{rate:>12}{p50:>10}{p99:>10}{max:>10}{refused:>11}{errors:>10}{disk:>10}\n"
         )
-    }
-
-    fn percentile(&self, percent: u64) -> Option<u64> {
-        let rank = (self.latencies.values().sum::<u64>() * percent).div_ceil(100);
-        let mut seen = 0;
-        self.latencies.iter().find_map(|(micros, count)| {
-            seen += count;
-            (seen >= rank).then_some(*micros)
-        })
     }
 
     /// Returns an empty line, and a line for each code of an error.

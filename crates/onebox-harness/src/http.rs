@@ -9,39 +9,49 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::retry;
+
 /// The socket timeout, which is longer than any response takes.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// An HTTP request. It can be sent several times.
 #[derive(Clone)]
-pub(crate) struct Request {
-    pub(crate) method: &'static str,
-    pub(crate) path: String,
-    pub(crate) headers: Vec<(&'static str, String)>,
-    pub(crate) body: Option<Vec<u8>>,
+pub struct Request {
+    /// The verb.
+    pub method: &'static str,
+    /// The path, with the query.
+    pub path: String,
+    /// The headers besides `Host` and `Content-Length`.
+    pub headers: Vec<(&'static str, String)>,
+    /// The body, if there is one.
+    pub body: Option<Vec<u8>>,
 }
 
 impl Request {
-    pub(crate) fn get(path: impl Into<String>) -> Request {
+    /// Creates a `GET` request.
+    pub fn get(path: impl Into<String>) -> Request {
         Request { method: "GET", path: path.into(), headers: Vec::new(), body: None }
     }
 
-    pub(crate) fn post(path: impl Into<String>, body: &Value) -> Request {
+    /// Creates a `POST` request with JSON.
+    pub fn post(path: impl Into<String>, body: &Value) -> Request {
         Request::post_text(path, body.to_string())
     }
 
     /// Creates a request whose body may be invalid JSON.
-    pub(crate) fn post_text(path: impl Into<String>, body: impl Into<Vec<u8>>) -> Request {
+    pub fn post_text(path: impl Into<String>, body: impl Into<Vec<u8>>) -> Request {
         let headers = vec![("Content-Type", "application/json".to_owned())];
         Request { method: "POST", path: path.into(), headers, body: Some(body.into()) }
     }
 
-    pub(crate) fn with(mut self, name: &'static str, value: impl Into<String>) -> Request {
+    /// Adds a header.
+    pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Request {
         self.headers.push((name, value.into()));
         self
     }
 
-    pub(crate) fn keyed(self, key: impl Into<String>) -> Request {
+    /// Adds an idempotency key.
+    pub fn keyed(self, key: impl Into<String>) -> Request {
         self.with("Idempotency-Key", key)
     }
 }
@@ -59,24 +69,28 @@ impl std::fmt::Debug for Request {
 
 /// A complete HTTP response.
 #[derive(Debug, Clone)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
+pub struct Reply {
+    /// The status code.
+    pub status: u16,
     /// The keys are in lower case.
     headers: BTreeMap<String, String>,
-    pub(crate) body: Vec<u8>,
+    /// The whole body.
+    pub body: Vec<u8>,
 }
 
 impl Reply {
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+    /// Returns a header by its name in lower case.
+    pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(String::as_str)
     }
 
-    pub(crate) fn json(&self) -> Value {
+    /// Returns the body. Panics if it is not JSON.
+    pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self}"))
     }
 
     /// Returns the error code of the response, or an empty string for a success.
-    pub(crate) fn code(&self) -> String {
+    pub fn code(&self) -> String {
         if self.status < 400 {
             return String::new();
         }
@@ -84,7 +98,8 @@ impl Reply {
             .map_or_else(|_| String::new(), |body| text(&body["code"]).to_owned())
     }
 
-    pub(crate) fn repeated(&self) -> bool {
+    /// Returns true if this is the stored response of an earlier attempt.
+    pub fn repeated(&self) -> bool {
         self.header("onebox-repeated") == Some("true")
     }
 }
@@ -96,18 +111,19 @@ impl std::fmt::Display for Reply {
 }
 
 /// A persistent connection.
-pub(crate) struct Connection {
+pub struct Connection {
     stream: BufReader<TcpStream>,
     address: SocketAddr,
 }
 
 impl Connection {
-    pub(crate) fn open(address: SocketAddr) -> io::Result<Connection> {
+    /// Opens a connection.
+    pub fn open(address: SocketAddr) -> io::Result<Connection> {
         Connection::open_within(address, SOCKET_TIMEOUT)
     }
 
     /// Opens a connection with a socket timeout.
-    pub(crate) fn open_within(address: SocketAddr, timeout: Duration) -> io::Result<Connection> {
+    pub fn open_within(address: SocketAddr, timeout: Duration) -> io::Result<Connection> {
         let stream = TcpStream::connect_timeout(&address, timeout)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
@@ -116,23 +132,29 @@ impl Connection {
     }
 
     /// Sends a request and waits for the response.
-    pub(crate) fn send(&mut self, request: &Request) -> io::Result<Reply> {
+    pub fn send(&mut self, request: &Request) -> io::Result<Reply> {
         self.write(request)?;
         self.read()
     }
 
+    /// Sends a request. Returns the JSON of a successful response, or else a description.
+    pub fn call(&mut self, request: &Request) -> Result<Value, String> {
+        let failed = |why: String| format!("{} {}: {why}", request.method, request.path);
+        let reply = self.send(request).map_err(|error| failed(format!("no response: {error}")))?;
+        let json = serde_json::from_slice(&reply.body).ok().filter(|_| reply.status < 300);
+        json.ok_or_else(|| failed(reply.to_string()))
+    }
+
     /// Sends a request and panics if there is no response.
-    pub(crate) fn request(&mut self, request: &Request) -> Reply {
+    pub fn request(&mut self, request: &Request) -> Reply {
         self.send(request).unwrap_or_else(|error| {
             panic!("{} {}: no response: {error}", request.method, request.path)
         })
     }
 
     /// Sends a request that must succeed, and returns the JSON of the response.
-    pub(crate) fn succeed(&mut self, request: &Request) -> Value {
-        let reply = self.request(request);
-        assert!(reply.status < 300, "{} {}: {reply}", request.method, request.path);
-        reply.json()
+    pub fn succeed(&mut self, request: &Request) -> Value {
+        self.call(request).unwrap_or_else(|why| panic!("{why}"))
     }
 
     fn write(&mut self, request: &Request) -> io::Result<()> {
@@ -181,13 +203,72 @@ impl Connection {
     }
 }
 
+/// Returns true if `/health/ready` returns 200.
+pub fn is_ready(node: SocketAddr) -> bool {
+    let reply = Connection::open(node).and_then(|mut it| it.send(&Request::get("/health/ready")));
+    reply.is_ok_and(|reply| reply.status == 200)
+}
+
+/// A client that sends a request to one node after the other, until a status is below 500.
+pub struct RetryingClient {
+    /// The first node receives the next attempt.
+    nodes: Vec<SocketAddr>,
+    attempt_time_max: Duration,
+    connection: Option<Connection>,
+}
+
+/// The result of a request with its retries.
+pub struct FinalReply {
+    /// The response, or the reason why there is none.
+    pub reply: Result<Reply, String>,
+    /// The number of attempts.
+    pub attempts: u32,
+    /// The reason why the first attempt failed.
+    pub why: Option<String>,
+}
+
+impl RetryingClient {
+    /// Creates a client that begins with the node at the position `first`, modulo their number.
+    pub fn new(nodes: &[SocketAddr], first: usize, attempt_time_max: Duration) -> RetryingClient {
+        let (before, after) = nodes.split_at(first % nodes.len());
+        RetryingClient { nodes: [after, before].concat(), attempt_time_max, connection: None }
+    }
+
+    /// Sends a request until a node answers it, or until the time limit.
+    pub fn send(&mut self, request: &Request, limit: Duration) -> FinalReply {
+        let (mut attempts, mut why) = (0, None);
+        let reply = retry(limit, || {
+            attempts += 1;
+            self.attempt(request).inspect_err(|error| {
+                why.get_or_insert_with(|| error.to_string());
+                self.nodes.rotate_left(1);
+            })
+        });
+        let reply = reply.map_err(|error| {
+            format!("no response in {limit:?} and {attempts} attempts; the last error: {error}")
+        });
+        FinalReply { reply, attempts, why }
+    }
+
+    fn attempt(&mut self, request: &Request) -> io::Result<Reply> {
+        let open = || Connection::open_within(self.nodes[0], self.attempt_time_max);
+        let mut connection = self.connection.take().map_or_else(open, Ok)?;
+        let reply = connection.send(request)?;
+        if reply.status >= 500 {
+            return Err(io::Error::other(reply.to_string()));
+        }
+        self.connection = Some(connection);
+        Ok(reply)
+    }
+}
+
 /// Returns the string in a JSON value, or an empty string if it has another type.
-pub(crate) fn text(value: &Value) -> &str {
+pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 /// Returns a 64-bit number, which proto3 JSON encodes as a string and omits if it is 0.
-pub(crate) fn number(value: &Value) -> i64 {
+pub fn number(value: &Value) -> i64 {
     match value {
         Value::Null => 0,
         value => {

@@ -1,62 +1,8 @@
-//! Starts and stops the measured programs, and reads their use of resources from `/proc`.
+//! Reads the use of resources of the measured programs from `/proc`.
 
 use std::fs;
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
-
-use super::Result;
 use crate::meter::TICK_MICROS;
-
-const START_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A running program. Dropping it sends the signal `stop`, and waits for the exit.
-pub(super) struct Process {
-    pub(super) child: Child,
-    pub(super) stop: Signal,
-}
-
-impl Process {
-    pub(super) fn start(command: &mut Command, stop: Signal) -> Result<Process> {
-        let child = command.spawn().map_err(|error| cannot_start(command, &error))?;
-        Ok(Process { child, stop })
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = kill_process(Pid::from_child(&self.child), self.stop);
-        let _ = self.child.wait();
-    }
-}
-
-/// Runs a command to its end, and returns its output.
-pub(super) fn output(command: &mut Command) -> Result<String> {
-    let output = command.output().map_err(|error| cannot_start(command, &error))?;
-    if !output.status.success() {
-        let error = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("{} failed: {error}", command.get_program().display()).into());
-    }
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
-}
-
-fn cannot_start(command: &Command, error: &std::io::Error) -> String {
-    format!("cannot start `{}`: {error}", command.get_program().display())
-}
-
-/// Repeats `attempt` while a server starts.
-pub(super) fn retry<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    let start = Instant::now();
-    loop {
-        match attempt() {
-            Err(_) if start.elapsed() < START_TIMEOUT => {
-                std::thread::sleep(Duration::from_millis(30));
-            }
-            result => return result,
-        }
-    }
-}
 
 #[derive(Default)]
 pub(super) struct Usage {

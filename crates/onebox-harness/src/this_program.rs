@@ -6,7 +6,7 @@ use std::process::Command;
 use std::{env, fs};
 
 /// Returns a command without arguments.
-pub(crate) fn command() -> Command {
+pub fn command() -> Command {
     let name = env::args_os().next().unwrap_or_default();
     // Linux appends " (deleted)" to the path of a replaced file, and keeps the file at this link.
     let mut paths = env::current_exe().into_iter().chain([PathBuf::from("/proc/self/exe")]);
@@ -17,7 +17,7 @@ pub(crate) fn command() -> Command {
 }
 
 /// Gives a process that was started through the link its usual name again, for `ps` and monitoring.
-pub(crate) fn restore_name() {
+pub fn restore_name() {
     const NAME: &str = "/proc/self/comm";
     let path = PathBuf::from(env::args_os().next().unwrap_or_default());
     if let Some(name) = path.file_name().filter(|_| fs::read(NAME).is_ok_and(|it| it == b"exe\n")) {
