@@ -9,67 +9,62 @@
 //!
 //! Reading order for authors: [`feature`] (the traits to implement), [`tx`] (access to tables,
 //! events, ids and time), [`refusal`] (typed errors), [`spec`](mod@spec) (examples that are also
-//! tests). Reading order for contributors to onebox: [`service`] (the interface that generated code
-//! implements), [`execute`] (runs one request), [`table`] and [`keyspace`] (how rows are stored),
-//! [`attempt`] (the messages between clients and replicas).
+//! tests).
+//!
+//! The folders are layers. A folder imports only the folders before it:
+//!
+//! 1. `values`: identifiers, times, callers, budgets, refusals and faults.
+//! 2. `simulation_hooks`: [`buggify`] and [`mutant`].
+//! 3. `storage`: the [`keyspace`], the platform's [`row_numbers`], the active format and version.
+//! 4. `interfaces`: types between other crates, for example the [`attempt`] of a client.
+//! 5. `author`: features, transactions, tables, specs, and the trait [`Service`].
+//! 6. `platform`: timers, messages, subscriptions, scripts and canvases.
+//! 7. `runtime`: migrations, functions, and [`execute`], which runs one request.
+//! 8. `stand_ins`: services that imitate an older build or a pushed module.
+//!
+//! The folders are private. Other crates use the modules and items that this file exports.
 
-pub mod added_index;
-pub mod attempt;
-pub mod budget;
-pub mod buggify;
-pub mod caller;
-pub mod canvas;
-pub mod compaction;
-pub mod delivery;
-pub mod delivery_rows;
-pub mod execute;
-pub mod fault;
-pub mod feature;
-pub mod format;
-pub mod function;
-pub mod identifiers;
-pub mod keyspace;
+mod author;
+mod interfaces;
 mod legacy;
-pub mod message;
-pub mod migration;
-pub mod mutant;
-pub mod older_build;
-pub mod prefetch;
-pub mod prepare;
-pub mod refusal;
-pub mod row_numbers;
-pub mod script;
-pub mod service;
-pub mod spec;
-pub mod table;
-pub mod timer;
-pub mod timestamp;
-pub mod tx;
-pub mod usage;
-pub mod version;
-pub mod with_function;
+mod platform;
+mod runtime;
+mod simulation_hooks;
+mod stand_ins;
+mod storage;
+mod values;
 
-pub use added_index::AddedIndex;
-pub use budget::{Budget, MethodLimits, Resource, RowCounts};
-pub use caller::{ANONYMOUS, Caller};
-pub use canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
-pub use compaction::{Compact, CompactionRule, Compactor};
-pub use execute::{Context, Failure};
-pub use fault::{Fault, FaultKind};
-pub use feature::{Apply, Event, Feature, Method, Query};
-pub use format::Format;
-pub use identifiers::{EventId, MethodId, TenantId, Time};
-pub use keyspace::{Bytes, Keyspace, KeyspaceMut};
-pub use message::{Address, ReplyRequest, Sendable, To};
-pub use migration::{Convert, Lifetime, NewRows};
-pub use prepare::{Entropy, Preparation, Prepare, Signer};
-pub use refusal::{Code, Outcome, Refusal, RefusalMessage, WRONG_PARTITION, refuse};
-pub use script::{Hook, ScriptInstalled};
-pub use service::{
+pub use author::added_index::AddedIndex;
+pub use author::compaction::{Compact, CompactionRule, Compactor};
+pub use author::context::Context;
+pub use author::feature::{Apply, Event, Feature, Method, Query};
+pub use author::lifetime::{Convert, Lifetime, NewRows};
+pub use author::prepare::{Entropy, Preparation, Prepare, Signer};
+pub use author::service::{
     BadRequest, EventInfo, FieldInfo, IndexInfo, MethodInfo, RefusalInfo, Route, Schema, Service,
     TableInfo, Verb,
 };
-pub use spec::{EncodedEvent, Request, Spec, spec};
-pub use table::{Key, Row, Scan, Table};
-pub use timestamp::{Duration, Timestamp};
-pub use tx::{Missed, Read, Reader, Rows, Tx};
+pub use author::spec::{EncodedEvent, Request, Spec, spec};
+pub use author::table::{Key, Row, Scan, Table};
+pub use author::tx::{Read, Reader, Rows, Tx};
+pub use author::{added_index, compaction, feature, prepare, service, spec, table, tx};
+pub use interfaces::{attempt, usage};
+pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
+pub use platform::message::{ReplyRequest, Sendable, To};
+pub use platform::script::{Hook, ScriptInstalled};
+pub use platform::timer::Missed;
+pub use platform::{canvas, delivery, delivery_rows, message, script, timer};
+pub use runtime::{execute, function, migration, prefetch};
+pub use simulation_hooks::{buggify, mutant};
+pub use stand_ins::{older_build, with_function};
+pub use storage::format::Format;
+pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
+pub use storage::{format, keyspace, row_numbers, version};
+pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};
+pub use values::caller::{ANONYMOUS, Address, Caller};
+pub use values::failure::Failure;
+pub use values::fault::{Fault, FaultKind};
+pub use values::identifiers::{EventId, MethodId, TenantId, Time};
+pub use values::refusal::{Code, Outcome, Refusal, RefusalMessage, WRONG_PARTITION, refuse};
+pub use values::timestamp::{Duration, Timestamp};
+pub use values::{budget, caller, fault, identifiers, refusal, timestamp};

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use crate::machine::{Machine, list};
 
 const ADVICE: &str = "Until `cluster format activate`, a build may write only format 3. Write the \
-    new bytes only while a newer format is active (see crates/onebox-service/src/format.rs)";
+    new bytes only while a newer format is active (see crates/onebox-service/src/storage/format.rs)";
 
 /// The ids of the platform's events follow this one.
 const PLATFORM_EVENTS: u64 = 1 << 27;

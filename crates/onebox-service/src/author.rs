@@ -1,0 +1,17 @@
+//! The API that the author of a service and the generated code use: features, transactions, tables,
+//! specs, and the trait `Service`.
+//!
+//! The files of this folder import each other, and cannot be layered. A `Tx` reads tables and
+//! applies events, a table reads through a `Tx`, and a `Service` both takes a `Tx` and describes
+//! its tables.
+
+pub mod added_index;
+pub mod compaction;
+pub(crate) mod context;
+pub mod feature;
+pub(crate) mod lifetime;
+pub mod prepare;
+pub mod service;
+pub mod spec;
+pub mod table;
+pub mod tx;

@@ -1,0 +1,233 @@
+//! Indexes with a `since_version`, which can be added to tables that already have rows.
+//!
+//! From the activation of that version on, each write updates the index. The leader adds the
+//! entries of older rows in logged steps: one tenant after the other, in primary key order.
+//!
+//! Invariant: each index entry matches its row, and each row before the fill position has its
+//! entry. The position is stored in rows, so a new leader continues the fill.
+
+use std::fmt;
+use std::ops::ControlFlow;
+use std::panic::resume_unwind;
+
+use prost::{DecodeError, Message};
+
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::keyspace::{self, PLATFORM_TABLE};
+use crate::storage::row_numbers::{FILL_NEXT_ROW, FILL_NEXT_TENANT};
+use crate::storage::version;
+use crate::values::failure::Abort;
+use crate::{Code, Fault, FaultKind, Keyspace, KeyspaceMut, Read, Refusal, Row, Schema, TenantId};
+
+/// An index with a `since_version`. It is never unique, because older rows may have equal values.
+pub struct AddedIndex {
+    table: u32,
+    table_name: &'static str,
+    pub(crate) number: u32,
+    name: &'static str,
+    pub(crate) since_version: u32,
+    indexed_fields: fn(&[u8], u32) -> Result<Vec<u8>, DecodeError>,
+}
+
+/// A step of a fill, as the log stores it. The step contains its limits, so that a changed setting
+/// does not change a replay.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct FillStep {
+    /// The id of the table.
+    #[prost(uint32, tag = "1")]
+    pub table: u32,
+    /// The number of the index.
+    #[prost(uint32, tag = "2")]
+    pub index: u32,
+    /// The step ends after this number of rows.
+    #[prost(uint32, tag = "3")]
+    pub rows_max: u32,
+    /// The step ends when its rows have at least this size together.
+    #[prost(uint32, tag = "4")]
+    pub bytes_max: u32,
+}
+
+/// Activates a version of `apply`, and begins the fill of the indexes that it adds. In a state
+/// without rows of tenants, these indexes are complete at once.
+///
+/// # Errors
+/// Returns a fault if a row cannot be read.
+pub fn activate_version(
+    schema: &Schema,
+    space: &mut dyn KeyspaceMut,
+    new: u32,
+) -> Result<(), Fault> {
+    let old = version::active(space)?;
+    version::set_active(space, new)?;
+    all(schema)
+        .filter(|index| old < index.since_version && index.since_version <= new)
+        .try_for_each(|index| index.continue_after(space, TenantId::PLATFORM))
+}
+
+/// Returns the first index that is being filled, and the tenant of its next step.
+///
+/// # Errors
+/// Returns a fault if a row cannot be read.
+pub fn next_fill(
+    schema: &Schema,
+    space: &dyn Keyspace,
+) -> Result<Option<(&'static AddedIndex, TenantId)>, Fault> {
+    for index in all(schema) {
+        if let Some(tenant) = index.next_tenant(space)? {
+            return Ok(Some((index, tenant)));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the index of a step, or `None` if the schema has no such index.
+pub fn find(schema: &Schema, step: FillStep) -> Option<&'static AddedIndex> {
+    all(schema).find(|index| (index.table, index.number) == (step.table, step.index))
+}
+
+fn all(schema: &Schema) -> impl Iterator<Item = &'static AddedIndex> {
+    schema.tables.iter().flat_map(|table| table.added_indexes)
+}
+
+impl AddedIndex {
+    /// Describes an index of the table with rows of type `R`.
+    pub const fn of<R: Row>(number: u32, name: &'static str, since_version: u32) -> AddedIndex {
+        let indexed_fields = indexed_fields::<R>;
+        AddedIndex {
+            table: R::TABLE,
+            table_name: R::NAME,
+            number,
+            name,
+            since_version,
+            indexed_fields,
+        }
+    }
+
+    /// Returns a step of this index with these limits.
+    pub fn step(&self, rows_max: u32, bytes_max: u32) -> FillStep {
+        FillStep { table: self.table, index: self.number, rows_max, bytes_max }
+    }
+
+    /// Writes the index entries of a tenant's next rows, and advances the fill position. Returns
+    /// the number of rows.
+    ///
+    /// # Errors
+    /// Returns a fault if a row cannot be read or decoded.
+    pub fn fill(
+        &self,
+        space: &mut dyn KeyspaceMut,
+        tenant: TenantId,
+        step: FillStep,
+    ) -> Result<usize, Fault> {
+        let position = self.position_key(tenant, FILL_NEXT_ROW);
+        let table = keyspace::key(tenant, self.table, 0, &());
+        let from = [&table[..], &space.get(&position)?.unwrap_or_default()].concat();
+        let (mut rows, mut bytes, mut next) = (Vec::new(), 0, None);
+        space.scan(&from, &keyspace::end_of_prefix(table.clone()), &mut |key, row| {
+            let primary = key[table.len()..].to_vec();
+            if rows.len() >= step.rows_max as usize || bytes >= step.bytes_max as usize {
+                next = Some(primary);
+                return ControlFlow::Break(());
+            }
+            bytes += row.len();
+            rows.push((primary, (self.indexed_fields)(row, self.number)));
+            ControlFlow::Continue(())
+        })?;
+        let index = keyspace::key(tenant, self.table, self.number, &());
+        for (primary, fields) in &rows {
+            let fields = fields.as_ref().map_err(|error| self.corruption(error))?;
+            space.put(&[&index[..], fields, primary].concat(), primary)?;
+        }
+        if let Some(primary) = next {
+            space.put(&position, &primary)?;
+        } else {
+            space.delete(&position)?;
+            self.continue_after(space, tenant)?;
+        }
+        Ok(rows.len())
+    }
+
+    /// Returns the tenant of the next step, or `None` if the index is not being filled.
+    ///
+    /// # Errors
+    /// Returns a fault if the row cannot be read.
+    pub fn next_tenant(&self, space: &dyn Keyspace) -> Result<Option<TenantId>, Fault> {
+        let position = self.position_key(TenantId::PLATFORM, FILL_NEXT_TENANT);
+        let Some(value) = space.get(&position)? else { return Ok(None) };
+        let bytes = value[..].try_into().map_err(|error| self.corruption(&error))?;
+        Ok(Some(TenantId(u64::from_be_bytes(bytes))))
+    }
+
+    /// Returns true if the fill has yet to complete the index of this tenant.
+    pub(crate) fn is_filling(&self, space: &dyn Keyspace, tenant: TenantId) -> Result<bool, Fault> {
+        let next = self.next_tenant(space)?;
+        if mutant("index read before it is filled") {
+            return Ok(next.is_some_and(|next| next < tenant));
+        }
+        Ok(next.is_some_and(|next| next <= tenant))
+    }
+
+    /// Ends the request unless the index is complete.
+    ///
+    /// This check also runs in `apply`. It cannot fail for a committed event, because the event has
+    /// passed it on the leader, at the same fill position.
+    pub(crate) fn require_complete(&self, read: &dyn Read) {
+        let (name, since, active) = (self.name, self.since_version, read.version());
+        assert!(
+            active >= since,
+            "{self} exists from version {since} on, and version {active} is active; check \
+             {name}_is_complete() first, or run `cluster activate` once all nodes have the new build"
+        );
+        if read.is_filling(self) {
+            let message = format!("cannot read {self}: it is still being filled; retry later");
+            resume_unwind(Box::new(Abort::Refused(Refusal::platform(Code::Unavailable, message))));
+        }
+    }
+
+    /// Moves the fill to the next tenant that has any row, or ends the fill.
+    fn continue_after(&self, space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
+        let (mut from, mut next) = (Vec::new(), None);
+        keyspace::pack_onto(&(tenant.0 + 1), &mut from);
+        space.scan(&from, &keyspace::end_of_prefix(Vec::new()), &mut |key, _| {
+            next = keyspace::tenant_of(key);
+            ControlFlow::Break(())
+        })?;
+        let position = self.position_key(TenantId::PLATFORM, FILL_NEXT_TENANT);
+        match next {
+            Some(next) => space.put(&position, &next.0.to_be_bytes()),
+            None => space.delete(&position),
+        }
+    }
+
+    fn position_key(&self, tenant: TenantId, platform_index: u32) -> Vec<u8> {
+        keyspace::key(tenant, PLATFORM_TABLE, platform_index, &(self.table, self.number))
+    }
+
+    fn corruption(&self, error: &dyn fmt::Display) -> Fault {
+        let detail = format!("a row for the fill of {self} is invalid: {error}");
+        Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
+    }
+}
+
+impl fmt::Display for AddedIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "index {} of table {}", self.name, self.table_name)
+    }
+}
+
+impl fmt::Debug for AddedIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self} since version {}", self.since_version)
+    }
+}
+
+/// Returns the encoded fields of index `number` for an encoded row.
+fn indexed_fields<R: Row>(row: &[u8], number: u32) -> Result<Vec<u8>, DecodeError> {
+    let mut found = Vec::new();
+    R::decode(row)?.pack_indexes(&mut |index, _, fields| {
+        if index == number {
+            found = fields;
+        }
+    });
+    Ok(found)
+}

@@ -1,0 +1,409 @@
+//! The interface between onebox and a service. Generated code implements [`Service`].
+//!
+//! Requests, responses and events are passed as encoded messages, because onebox does not know the
+//! message types of a service. [`Schema`] describes these messages.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use prost::DecodeError;
+
+use crate::author::added_index::AddedIndex;
+use crate::author::compaction::CompactionRule;
+use crate::author::lifetime::Lifetime;
+use crate::author::prepare::Preparation;
+use crate::interfaces::function_runtime::Runtime;
+use crate::storage::version::FIRST_VERSION;
+use crate::values::budget::MethodLimits;
+use crate::values::failure::Failure;
+use crate::{Caller, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Spec, Tx};
+
+/// A service with its features, queries and `apply` functions. Implemented by generated code.
+pub trait Service: Send + Sync + 'static {
+    /// Returns the description of the schema.
+    fn schema(&self) -> &'static Schema;
+
+    /// Returns the range of versions of `apply` that this build supports. All replicas of a
+    /// partition use the same active version, which [`Read::version`](crate::Read::version)
+    /// returns. The command `cluster activate` activates the newest version once all nodes support
+    /// it.
+    fn versions(&self) -> RangeInclusive<u32> {
+        FIRST_VERSION..=FIRST_VERSION
+    }
+
+    /// Returns the events of other services that are requests of this one: the short name of the
+    /// service, and the full name of the event.
+    fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+        &[]
+    }
+
+    /// Returns the steps around the feature of `method`, if its request has a `prepared` field.
+    fn preparation(&self, _method: MethodId) -> Option<Preparation> {
+        None
+    }
+
+    /// Returns the compaction rule of an event, if it has one.
+    fn compaction_rule(&self, _event: EventId) -> Option<CompactionRule> {
+        None
+    }
+
+    /// Runs the feature of `method` with an encoded request and returns the encoded response.
+    ///
+    /// # Errors
+    /// Returns the refusal.
+    fn execute(&self, method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>>;
+
+    /// Runs the query of the read-only `method` with an encoded request and returns the encoded
+    /// response. For a feature with a preparation, runs [`Prepare::read`](crate::Prepare::read).
+    ///
+    /// # Errors
+    /// Returns the refusal.
+    fn query(&self, method: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>>;
+
+    /// Applies an encoded event.
+    ///
+    /// # Errors
+    /// Returns a description if the event id is unknown or the bytes cannot be decoded.
+    fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String>;
+
+    /// Converts a JSON request to its canonical protobuf encoding, in which equal requests have
+    /// equal bytes. `variables` are the names and values of fields from the URL path and query
+    /// string.
+    ///
+    /// # Errors
+    /// Returns the position and the reason if the request is invalid.
+    fn request_from_json(
+        &self,
+        method: MethodId,
+        body: &[u8],
+        variables: &[(&str, &str)],
+    ) -> Result<Vec<u8>, BadRequest>;
+
+    /// Converts a protobuf request to its canonical encoding, in which equal requests have equal
+    /// bytes.
+    ///
+    /// # Errors
+    /// Returns the reason if the request cannot be decoded.
+    fn request_from_binary(&self, method: MethodId, body: &[u8]) -> Result<Vec<u8>, BadRequest>;
+
+    /// Returns an encoded request without its secret fields. The log stores this redacted request.
+    /// Both redactions return `Cow::Borrowed` only if the type of the message has no secret fields.
+    fn redact_request<'r>(&self, method: MethodId, request: &'r [u8]) -> Cow<'r, [u8]>;
+
+    /// Returns an encoded response without its secret fields. The log stores this redacted
+    /// response, and a client that retries the request receives it.
+    fn redact_response<'r>(&self, method: MethodId, response: &'r [u8]) -> Cow<'r, [u8]>;
+
+    /// Converts an encoded response to canonical proto3 JSON.
+    ///
+    /// # Errors
+    /// Returns a description if the bytes are not a response of `method`.
+    fn response_to_json(&self, method: MethodId, response: &[u8]) -> Result<Vec<u8>, String>;
+
+    /// Returns the specs of all methods, in the order of the schema.
+    fn specs(&self) -> Vec<Spec>;
+
+    /// Converts an encoded refusal message to canonical proto3 JSON. Returns `None` if the schema
+    /// has no refusal with the full name `kind`.
+    fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>>;
+
+    crate::legacy_service_methods!();
+}
+
+/// Implements the methods of [`Service`] by calling those of the field `service`. The caller
+/// implements `versions`, `execute` and `query`.
+#[macro_export]
+macro_rules! forward_to_service {
+    () => {
+        fn schema(&self) -> &'static $crate::Schema {
+            self.service.schema()
+        }
+        fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+            self.service.followed_events()
+        }
+        fn compaction_rule(&self, event: $crate::EventId) -> Option<$crate::CompactionRule> {
+            self.service.compaction_rule(event)
+        }
+        fn preparation(&self, method: $crate::MethodId) -> Option<$crate::Preparation> {
+            self.service.preparation(method)
+        }
+        fn apply(
+            &self,
+            event: $crate::EventId,
+            bytes: &[u8],
+            rows: &mut $crate::Rows<'_>,
+        ) -> Result<(), String> {
+            self.service.apply(event, bytes, rows)
+        }
+        fn request_from_json(
+            &self,
+            method: $crate::MethodId,
+            body: &[u8],
+            variables: &[(&str, &str)],
+        ) -> Result<Vec<u8>, $crate::BadRequest> {
+            self.service.request_from_json(method, body, variables)
+        }
+        fn request_from_binary(
+            &self,
+            method: $crate::MethodId,
+            body: &[u8],
+        ) -> Result<Vec<u8>, $crate::BadRequest> {
+            self.service.request_from_binary(method, body)
+        }
+        fn redact_request<'r>(
+            &self,
+            method: $crate::MethodId,
+            request: &'r [u8],
+        ) -> ::std::borrow::Cow<'r, [u8]> {
+            self.service.redact_request(method, request)
+        }
+        fn redact_response<'r>(
+            &self,
+            method: $crate::MethodId,
+            response: &'r [u8],
+        ) -> ::std::borrow::Cow<'r, [u8]> {
+            self.service.redact_response(method, response)
+        }
+        fn response_to_json(
+            &self,
+            method: $crate::MethodId,
+            response: &[u8],
+        ) -> Result<Vec<u8>, String> {
+            self.service.response_to_json(method, response)
+        }
+        fn specs(&self) -> Vec<$crate::Spec> {
+            self.service.specs()
+        }
+        fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
+            self.service.refusal_to_json(kind, detail)
+        }
+    };
+}
+
+/// The error for a request that cannot be decoded. The caller receives INVALID_ARGUMENT.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct BadRequest {
+    /// The problem, and how to fix it.
+    pub problem: String,
+    /// The path of the invalid field, for example `locations[1].name`. Empty if the error does not
+    /// concern a field.
+    pub field: String,
+    /// The line and the column in a JSON body, both starting at 1.
+    pub at: Option<(usize, usize)>,
+}
+
+impl fmt::Display for BadRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((line, column)) = self.at {
+            write!(f, "line {line}, column {column}: ")?;
+        }
+        if !self.field.is_empty() {
+            write!(f, "field {}: ", self.field)?;
+        }
+        f.write_str(&self.problem)
+    }
+}
+
+/// The description of a schema, generated at build time.
+#[derive(Debug)]
+pub struct Schema {
+    /// The service's short name in lower case, for example `inventory`.
+    pub name: &'static str,
+    /// Full name of the gRPC service, for example `inventory.v1.Inventory`.
+    pub service: &'static str,
+    /// Methods. The [`MethodId`] of a method is its position in this list.
+    pub methods: &'static [MethodInfo],
+    /// Events, ascending by id.
+    pub events: &'static [EventInfo],
+    /// Refusals, in the order of the proto file.
+    pub refusals: &'static [RefusalInfo],
+    /// Tables, ascending by id.
+    pub tables: &'static [TableInfo],
+    /// The number of the schema's draft. A service cannot read data of another draft.
+    pub draft: u32,
+    /// The encoded protobuf `FileDescriptorSet` of the schema, with imports and custom options. It
+    /// has the public names of the declarations.
+    pub descriptors: &'static [u8],
+}
+
+impl Schema {
+    /// Returns the id of the method with this name, or `None`.
+    pub fn method(&self, name: &str) -> Option<MethodId> {
+        let position = self.methods.iter().position(|method| method.name == name)?;
+        u16::try_from(position).ok().map(MethodId)
+    }
+
+    /// Returns the method whose request has this full name, unless the method is read-only.
+    pub fn feature_of_request(&self, name: &str) -> Option<MethodId> {
+        let method = self.methods.iter().find(|method| method.request == name)?;
+        self.method(method.name).filter(|_| !method.read_only)
+    }
+
+    /// Returns the name of an event, for messages.
+    pub fn event_name(&self, id: EventId) -> &'static str {
+        self.events.iter().find(|event| event.id == id).map_or("unknown", |event| event.name)
+    }
+
+    /// Returns the description of a method.
+    ///
+    /// # Panics
+    /// Panics if the schema has no method with this id.
+    pub fn info(&self, id: MethodId) -> &'static MethodInfo {
+        let (service, count) = (self.service, self.methods.len());
+        let method = self.methods.get(usize::from(id.0));
+        method.unwrap_or_else(|| panic!("{service} has {count} methods, but none with id {}", id.0))
+    }
+}
+
+/// A method of the schema.
+#[derive(Debug)]
+pub struct MethodInfo {
+    /// The name, for example `UpdateStock`.
+    pub name: &'static str,
+    /// True for a query, false for a feature.
+    pub read_only: bool,
+    /// The roles that may call the method. Empty for all callers.
+    pub allow: &'static [&'static str],
+    /// The HTTP routes.
+    pub routes: &'static [Route],
+    /// Full name of the request message.
+    pub request: &'static str,
+    /// Full name of the response message.
+    pub response: &'static str,
+    /// The limits of one request.
+    pub limits: &'static MethodLimits,
+    /// `None` unless a pushed function can implement the method.
+    pub function: Option<&'static FunctionInfo>,
+}
+
+impl MethodInfo {
+    /// Checks that a caller may call the method.
+    ///
+    /// # Errors
+    /// The refusal, which names the roles.
+    pub fn check_caller(&self, caller: &Caller) -> Result<(), Refusal> {
+        if self.allow.is_empty() || self.allow.iter().any(|role| caller.has_role(role)) {
+            return Ok(());
+        }
+        let roles = self.allow.join(" or ");
+        let message = format!("{} requires the role {roles}", self.name);
+        Err(Refusal::platform(Code::PermissionDenied, message))
+    }
+}
+
+/// The HTTP method of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verb {
+    /// GET
+    Get,
+    /// POST
+    Post,
+    /// PUT
+    Put,
+    /// PATCH
+    Patch,
+    /// DELETE
+    Delete,
+}
+
+/// One HTTP route of a method.
+#[derive(Debug)]
+pub struct Route {
+    /// The HTTP method.
+    pub verb: Verb,
+    /// The path, for example `/v1/locations/{location}:move`.
+    pub path: &'static str,
+    /// True if the request is sent as a JSON body, false if its fields are query parameters.
+    pub body: bool,
+}
+
+/// An event of the schema.
+#[derive(Debug)]
+pub struct EventInfo {
+    /// The id in the log.
+    pub id: EventId,
+    /// The name of the message.
+    pub name: &'static str,
+}
+
+/// A refusal of the schema.
+#[derive(Debug)]
+pub struct RefusalInfo {
+    /// The full name of the message.
+    pub name: &'static str,
+    /// The status code.
+    pub code: Code,
+    /// The error text, with `{field}` as a placeholder for a field.
+    pub message: &'static str,
+}
+
+/// A table of the schema.
+#[derive(Debug)]
+pub struct TableInfo {
+    /// The id in stored keys.
+    pub id: u32,
+    /// The name, for example `locations`.
+    pub name: &'static str,
+    /// Full name of the row message.
+    pub row: &'static str,
+    /// The fields of the primary key.
+    pub key: &'static [FieldInfo],
+    /// The indexes. The index at position `n` has the number `n + 1` in stored keys.
+    pub indexes: &'static [IndexInfo],
+    /// The indexes that have a `since_version`.
+    pub added_indexes: &'static [AddedIndex],
+    /// The migrations that fill and replace the table.
+    pub lifetime: Lifetime,
+    /// True if the rows are the pages of a [canvas](crate::platform::canvas).
+    pub is_canvas: bool,
+}
+
+/// An index of a table.
+#[derive(Debug)]
+pub struct IndexInfo {
+    /// The name of the lookup method, for example `by_parent`.
+    pub name: &'static str,
+    /// The indexed fields.
+    pub fields: &'static [FieldInfo],
+    /// True if no two rows can have the same values in these fields.
+    pub unique: bool,
+}
+
+/// A field of a key or an index.
+#[derive(Debug)]
+pub struct FieldInfo {
+    /// The name in the schema.
+    pub name: &'static str,
+}
+
+pub(crate) fn with_event_name(service: &dyn Service, event: EventId, failure: Failure) -> Failure {
+    let name = service.schema().event_name(event);
+    match failure {
+        Failure::Bug(bug) => Failure::Bug(format!("event {name} (id {}): {bug}", event.0)),
+        Failure::Refused(_) | Failure::Fault(_) => failure,
+    }
+}
+
+/// The part of a method's description that concerns its function.
+#[derive(Debug)]
+pub struct FunctionInfo {
+    /// True if the service also implements the method in Rust.
+    pub has_builtin: bool,
+    /// The events that the function may record.
+    pub records: &'static [(EventId, Recorder)],
+    /// The ids of the canvases that the function may change.
+    pub writes: &'static [u32],
+    /// Converts a response to its canonical encoding.
+    pub response: fn(&[u8]) -> Result<Vec<u8>, String>,
+    /// Returns the decoder of the refusal with this full name.
+    pub refusal: fn(&str) -> Option<RefusalDecoder>,
+    /// `None` in a build without the cargo feature `functions`.
+    pub runtime: Option<fn() -> &'static dyn Runtime>,
+}
+
+/// The type of [`record`](crate::runtime::function::record).
+pub type Recorder = fn(&mut Tx<'_>, &[u8]) -> Result<(), String>;
+
+/// The type of [`decode_refusal`](crate::runtime::function::decode_refusal).
+pub type RefusalDecoder = fn(&[u8]) -> Result<Refusal, DecodeError>;

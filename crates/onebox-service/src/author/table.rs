@@ -1,0 +1,305 @@
+//! Typed tables, stored in a [`Keyspace`](crate::Keyspace). Rows are protobuf messages. Writing a
+//! row also updates its index entries.
+//!
+//! Format of stored keys and values:
+//!
+//! | key | value |
+//! |---|---|
+//! | `(tenant, table, 0, primary key...)` | the encoded row |
+//! | `(tenant, table, n, indexed fields...)` for a unique index | the encoded primary key |
+//! | `(tenant, table, n, indexed fields..., primary key...)` for other indexes | the encoded primary key |
+
+use std::collections::VecDeque;
+use std::marker::PhantomData;
+use std::ops::{Bound, ControlFlow, RangeBounds};
+
+use foundationdb_tuple::TuplePack;
+use prost::Message;
+
+use crate::storage::keyspace::{self, Bytes};
+use crate::{AddedIndex, Lifetime, Read, Rows};
+
+/// Number of rows in the first page of a scan. Each following page is four times larger.
+const SCAN_PAGE_FIRST: usize = 16;
+/// Maximum number of rows in a page of a scan.
+const SCAN_PAGE_MAX: usize = 1024;
+
+/// A value or tuple of values that can be encoded as a key: integers, bools, `&str`, `&[u8]`.
+pub trait Key: TuplePack {}
+impl<T: TuplePack> Key for T {}
+
+/// A message with the option `(onebox.table)`. Generated code implements this trait.
+pub trait Row: Message + Default {
+    /// The id of the table.
+    const TABLE: u32;
+    /// The name of the table, for error messages.
+    const NAME: &'static str;
+    /// True if the table has indexes. Without indexes, a write does not need to read the old row.
+    const INDEXED: bool;
+    /// The indexes that have a `since_version`.
+    const ADDED_INDEXES: &'static [AddedIndex] = &[];
+    /// The migrations that fill and replace the table.
+    const LIFETIME: Lifetime = Lifetime::UNLIMITED;
+    /// Appends the encoded primary key.
+    fn pack_key(&self, out: &mut Vec<u8>);
+    /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
+    /// true for a unique index, and the encoding of the indexed fields of this row.
+    fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>));
+}
+
+/// Read access to one table. Generated code wraps it in an accessor whose methods have the names of
+/// fields, for example `by_parent`.
+pub struct Table<'t, R: Row> {
+    read: &'t dyn Read,
+    row: PhantomData<R>,
+}
+
+impl<'t, R: Row> Table<'t, R> {
+    /// Creates an accessor that reads through `read`.
+    pub fn new(read: &'t dyn Read) -> Table<'t, R> {
+        R::LIFETIME.check_read(R::NAME, read);
+        Table { read, row: PhantomData }
+    }
+
+    /// Returns the row with this primary key, or `None`.
+    pub fn get(&self, key: &impl Key) -> Option<R> {
+        let value = self.read.get(R::TABLE, 0, &|out| keyspace::pack_onto(key, out))?;
+        Some(decode(&value))
+    }
+
+    /// Returns the row with these values in the unique index number `index`, or `None`.
+    pub fn unique(&self, index: u32, fields: &impl Key) -> Option<R> {
+        let primary = self.read.get(R::TABLE, index, &|out| keyspace::pack_onto(fields, out))?;
+        Some(decode(&row_of_entry(self.read, R::TABLE, &primary)))
+    }
+
+    /// Iterates over the rows whose first fields in index number `index` have the values `prefix`.
+    /// The rows are sorted by the fields of the index. Index 0 is the primary key.
+    pub fn starting_with(&self, index: u32, prefix: &impl Key) -> Scan<'t, R> {
+        Scan::new(self.read, index, &|out| keyspace::pack_onto(prefix, out))
+    }
+
+    /// Iterates over the rows whose first fields in index number `index` have the values that
+    /// `prefix` encodes, and whose next field is in `range`. The rows are sorted by the fields of
+    /// the index.
+    pub fn range<K: Key>(
+        &self,
+        index: u32,
+        prefix: &dyn Fn(&mut Vec<u8>),
+        range: &impl RangeBounds<K>,
+    ) -> Scan<'t, R> {
+        let bound = |value: Option<&K>| {
+            let mut key = Vec::with_capacity(32);
+            keyspace::pack_head(self.read.tenant(), R::TABLE, index, &mut key);
+            prefix(&mut key);
+            if let Some(value) = value {
+                keyspace::pack_onto(value, &mut key);
+            }
+            key
+        };
+        let from = match range.start_bound() {
+            Bound::Included(first) => bound(Some(first)),
+            Bound::Excluded(before) => keyspace::end_of_prefix(bound(Some(before))),
+            Bound::Unbounded => bound(None),
+        };
+        let to = match range.end_bound() {
+            Bound::Included(last) => keyspace::end_of_prefix(bound(Some(last))),
+            Bound::Excluded(after) => bound(Some(after)),
+            Bound::Unbounded => keyspace::end_of_prefix(bound(None)),
+        };
+        // A range whose end precedes its start is empty.
+        let to = to.max(from.clone());
+        Scan::between(self.read, index, from, to)
+    }
+
+    /// Returns true if index number `index` contains all rows of the tenant, and can be read.
+    pub fn is_complete(&self, index: u32) -> bool {
+        added::<R>(index).is_none_or(|added| {
+            self.read.version() >= added.since_version && !self.read.is_filling(added)
+        })
+    }
+
+    /// Iterates over all rows, ordered by primary key.
+    pub fn all(&self) -> Scan<'t, R> {
+        Scan::new(self.read, 0, &|_| {})
+    }
+}
+
+/// An iterator over rows. It reads them in pages of growing size.
+pub struct Scan<'t, R: Row> {
+    read: &'t dyn Read,
+    cursor: Cursor,
+    row: PhantomData<R>,
+}
+
+impl<'t, R: Row> Scan<'t, R> {
+    fn new(read: &'t dyn Read, index: u32, prefix: &dyn Fn(&mut Vec<u8>)) -> Scan<'t, R> {
+        let mut from = Vec::with_capacity(32);
+        keyspace::pack_head(read.tenant(), R::TABLE, index, &mut from);
+        prefix(&mut from);
+        let to = keyspace::end_of_prefix(from.clone());
+        Scan::between(read, index, from, to)
+    }
+
+    fn between(read: &'t dyn Read, index: u32, from: Vec<u8>, to: Vec<u8>) -> Scan<'t, R> {
+        if let Some(added) = added::<R>(index) {
+            added.require_complete(read);
+        }
+        Scan { read, cursor: Cursor::new(R::TABLE, index, from, to), row: PhantomData }
+    }
+}
+
+impl<R: Row> Iterator for Scan<'_, R> {
+    type Item = R;
+
+    fn next(&mut self) -> Option<R> {
+        self.cursor.next(self.read).map(|row| decode(&row))
+    }
+}
+
+/// The position of a scan, without the type of its rows.
+pub(crate) struct Cursor {
+    table: u32,
+    index: u32,
+    from: Vec<u8>,
+    to: Vec<u8>,
+    page: VecDeque<Bytes>,
+    /// The number of rows to read for the next page.
+    next_page_rows: usize,
+    /// True if the keyspace has no rows after this page.
+    is_last_page: bool,
+}
+
+impl Cursor {
+    pub(crate) fn new(table: u32, index: u32, from: Vec<u8>, to: Vec<u8>) -> Cursor {
+        let (page, next_page_rows) = (VecDeque::new(), SCAN_PAGE_FIRST);
+        Cursor { table, index, from, to, page, next_page_rows, is_last_page: false }
+    }
+
+    /// Returns the next encoded row.
+    pub(crate) fn next(&mut self, read: &dyn Read) -> Option<Bytes> {
+        if self.page.is_empty() && !self.is_last_page {
+            self.fetch(read);
+        }
+        let value = self.page.pop_front()?;
+        Some(if self.index == 0 { value } else { row_of_entry(read, self.table, &value) })
+    }
+
+    fn fetch(&mut self, read: &dyn Read) {
+        let wanted = self.next_page_rows;
+        self.next_page_rows = (wanted * 4).min(SCAN_PAGE_MAX);
+        let (page, mut last) = (&mut self.page, Vec::new());
+        read.scan(&self.from, &self.to, &mut |key, value| {
+            page.push_back(Bytes::from(value));
+            if page.len() < wanted {
+                return ControlFlow::Continue(());
+            }
+            last = key.to_vec();
+            ControlFlow::Break(())
+        });
+        self.is_last_page = self.page.len() < wanted;
+        last.push(0);
+        self.from = last;
+    }
+}
+
+/// Writes a row and updates its index entries.
+pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
+    R::LIFETIME.check_write(R::NAME, rows);
+    let mut primary = Vec::with_capacity(24);
+    row.pack_key(&mut primary);
+    if R::INDEXED {
+        let old = rows
+            .get(R::TABLE, 0, &|out| out.extend_from_slice(&primary))
+            .map(|value| decode::<R>(&value));
+        let stale = old.as_ref().map(|old| entries(rows, old, &primary)).unwrap_or_default();
+        let fresh = entries(rows, row, &primary);
+        for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
+            rows.delete_raw(R::TABLE, entry.index, &entry.fields);
+        }
+        for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
+            let taken = entry.unique
+                && rows
+                    .get(R::TABLE, entry.index, &|out| out.extend_from_slice(&entry.fields))
+                    .is_some();
+            assert!(
+                !taken,
+                "unique index {} of table {} already contains another row with these values; the \
+                 feature must refuse such a request",
+                entry.index,
+                R::NAME
+            );
+            rows.put_raw(R::TABLE, entry.index, &entry.fields, &primary);
+        }
+    }
+    rows.put_message(R::TABLE, &primary, row);
+}
+
+/// Deletes a row and its index entries. Does nothing if the row does not exist.
+pub(crate) fn delete<R: Row>(rows: &mut Rows<'_>, key: &impl Key) {
+    R::LIFETIME.check_write(R::NAME, rows);
+    let mut primary = Vec::with_capacity(24);
+    keyspace::pack_onto(key, &mut primary);
+    if R::INDEXED {
+        let Some(old) = rows.get(R::TABLE, 0, &|out| out.extend_from_slice(&primary)) else {
+            return;
+        };
+        for entry in entries(rows, &decode::<R>(&old), &primary) {
+            rows.delete_raw(R::TABLE, entry.index, &entry.fields);
+        }
+    }
+    rows.delete_raw(R::TABLE, 0, &primary);
+}
+
+/// An index entry of a row.
+#[derive(PartialEq)]
+pub(crate) struct Entry {
+    pub(crate) index: u32,
+    unique: bool,
+    pub(crate) fields: Vec<u8>,
+}
+
+/// The type of [`index_entries`].
+pub(crate) type IndexEntries = fn(&[u8], u32) -> (Vec<u8>, Vec<Entry>);
+
+/// Returns the primary key of an encoded row, and its entries in the indexes of a version.
+pub(crate) fn index_entries<R: Row>(row: &[u8], version: u32) -> (Vec<u8>, Vec<Entry>) {
+    let (row, mut primary) = (decode::<R>(row), Vec::new());
+    row.pack_key(&mut primary);
+    let entries = entries_of_version(&|| version, &row, &primary);
+    (primary, entries)
+}
+
+fn added<R: Row>(index: u32) -> Option<&'static AddedIndex> {
+    R::ADDED_INDEXES.iter().find(|added| added.number == index)
+}
+
+/// Returns the entries of a row in the indexes of the active version.
+fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
+    entries_of_version(&|| read.version(), row, primary)
+}
+
+fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8]) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    row.pack_indexes(&mut |index, unique, mut fields| {
+        if added::<R>(index).is_some_and(|added| version() < added.since_version) {
+            return;
+        }
+        if !unique {
+            fields.extend_from_slice(primary);
+        }
+        entries.push(Entry { index, unique, fields });
+    });
+    entries
+}
+
+/// Returns the encoded row to which an index entry refers.
+pub(crate) fn row_of_entry(read: &dyn Read, table: u32, primary: &[u8]) -> Bytes {
+    let row = read.get(table, 0, &|out| out.extend_from_slice(primary));
+    row.unwrap_or_else(|| panic!("an index of table {table} refers to a row that does not exist"))
+}
+
+pub(crate) fn decode<R: Row>(value: &[u8]) -> R {
+    R::decode(value)
+        .unwrap_or_else(|error| panic!("cannot decode a row of table {}: {error}", R::NAME))
+}

@@ -1,0 +1,504 @@
+//! Access to the rows of one tenant: [`Tx`] for features, [`Reader`] for queries and [`Rows`] for
+//! `apply`.
+//!
+//! Read methods return plain values, not results. If a row cannot be read, or if the request
+//! exceeds its budget, the method unwinds to [`execute`](crate::runtime::execute), which ends the request.
+//! The code of a service therefore never continues with missing data.
+//!
+//! The methods of [`Tx`] for [timers](crate::platform::timer), [messages](crate::platform::message) and
+//! [canvases](crate::platform::canvas) are in the files of these capabilities.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::panic::resume_unwind;
+
+use crate::author::added_index::AddedIndex;
+use crate::author::context::{Context, RecordedEvents};
+use crate::author::table::{self, Key, Row};
+use crate::storage::keyspace::{self, Bytes, EachRow, PLATFORM_TABLE};
+use crate::storage::row_numbers::ID_COUNTER;
+use crate::storage::version::{self, FIRST_VERSION};
+use crate::values::budget::{Meter, MethodLimits, Resource};
+use crate::values::failure::{Abort, Failure, or_abort};
+use crate::{Apply, Caller, EventId, Fault, Keyspace, KeyspaceMut, Outcome, TenantId, Time};
+
+/// The initial size of the buffer for written rows.
+const ROW_BYTES_TYPICAL: usize = 256;
+
+/// Read access to the rows of one tenant. The generated table accessors, for example
+/// `tx.locations()`, use this trait.
+pub trait Read {
+    /// Returns the tenant that owns the rows.
+    fn tenant(&self) -> TenantId;
+    /// Returns the log time. For features and `apply`, this is the time of the log entry that
+    /// contains the request. For queries, it is the time of the last entry that the query can see.
+    /// Only `cluster reset-time` sets log time back. Use log time instead of the system clock.
+    fn now(&self) -> Time;
+    /// Returns the active version of `apply`. All replicas switch to a new version at the same log
+    /// entry. During a migration, each tenant switches by itself.
+    fn version(&self) -> u32;
+    /// Returns true while the older rows of this tenant are being added to an index.
+    fn is_filling(&self, index: &AddedIndex) -> bool;
+    /// Returns the value of one key, or `None`. `fields` must append the encoded key fields to its
+    /// argument.
+    fn get(&self, table: u32, index: u32, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes>;
+    /// Calls `each` with all rows whose key is in `from..to`, in ascending order.
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>);
+}
+
+/// The state that [`Tx`], [`Reader`] and [`Rows`] share.
+pub(crate) struct Access {
+    tenant: TenantId,
+    now: Time,
+    meter: Meter,
+    /// The active version of `apply`. `None` until the request reads it. The version cannot change
+    /// during a request.
+    version: Cell<Option<u32>>,
+    /// The newest version that an applied event needs, and that event.
+    newest_event: Cell<(u32, EventId)>,
+    /// The buffer in which each key is encoded.
+    key_buffer: RefCell<Vec<u8>>,
+    /// The buffer in which each written row is encoded.
+    value_buffer: Cell<Vec<u8>>,
+    /// The number of further keys that `noted_keys` accepts.
+    notes_left: Cell<usize>,
+    /// The actions and keys for the trace of a function.
+    noted_keys: RefCell<Vec<(&'static str, Vec<u8>)>>,
+}
+
+impl Access {
+    /// `version` replaces the active version.
+    pub(crate) fn new(context: &Context<'_>, version: Option<u32>) -> Access {
+        let meter = Meter::new(context.budget);
+        Access {
+            tenant: context.tenant,
+            now: context.now,
+            meter,
+            version: Cell::new(version),
+            newest_event: Cell::new((FIRST_VERSION, EventId(0))),
+            key_buffer: RefCell::new(Vec::with_capacity(64)),
+            value_buffer: Cell::default(),
+            notes_left: Cell::new(0),
+            noted_keys: RefCell::default(),
+        }
+    }
+
+    /// See [`Meter::restrict`].
+    pub(crate) fn restrict(&self, limits: &'static MethodLimits) {
+        self.meter.restrict(limits);
+    }
+
+    /// Notes the next keys that the request reads or writes, up to this number.
+    pub(crate) fn note_keys(&self, count: usize) {
+        self.notes_left.set(count);
+    }
+
+    pub(crate) fn take_noted_keys(&self) -> Vec<(&'static str, Vec<u8>)> {
+        self.noted_keys.take()
+    }
+
+    fn note(&self, action: &'static str, key: &[u8]) {
+        if let Some(left) = self.notes_left.get().checked_sub(1) {
+            self.notes_left.set(left);
+            self.noted_keys.borrow_mut().push((action, key.to_vec()));
+        }
+    }
+
+    pub(crate) fn charge(&self, resource: Resource, amount: usize) {
+        if let Err(refusal) = self.meter.charge(resource, amount) {
+            resume_unwind(Box::new(Abort::Refused(refusal)));
+        }
+    }
+
+    /// Returns the number of rows that were read, scanned and written.
+    pub(crate) fn rows_used(&self) -> crate::RowCounts {
+        self.meter.rows()
+    }
+
+    pub(crate) fn newest_event(&self) -> (u32, EventId) {
+        self.newest_event.get()
+    }
+
+    pub(crate) fn bytes_used(&self) -> u64 {
+        self.meter.bytes()
+    }
+
+    /// Charges the size of a response or a refusal.
+    pub(crate) fn charge_outcome(&self, outcome: Outcome<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+        let bytes = match &outcome {
+            Ok(response) => response.len(),
+            Err(refusal) => refusal.message.len() + refusal.detail.len(),
+        };
+        self.charge(Resource::Bytes, bytes);
+        outcome.map_err(Failure::Refused)
+    }
+
+    /// Ends the request if a key has too many bytes. No row has such a key. Without the check, a
+    /// request could copy a huge string into a key for each read that its budget allows.
+    fn check_key(&self, bytes: usize) {
+        if let Err(refusal) = self.meter.check_key(bytes) {
+            resume_unwind(Box::new(Abort::Refused(refusal)));
+        }
+    }
+
+    fn version(&self, keyspace: &dyn Keyspace) -> u32 {
+        let version = self.version.get().unwrap_or_else(|| or_abort(version::active(keyspace)));
+        self.version.set(Some(version));
+        version
+    }
+
+    fn with_key<T>(
+        &self,
+        table: u32,
+        index: u32,
+        fields: &dyn Fn(&mut Vec<u8>),
+        then: impl FnOnce(&[u8]) -> T,
+    ) -> T {
+        let mut key = self.key_buffer.take();
+        key.clear();
+        keyspace::pack_head(self.tenant, table, index, &mut key);
+        fields(&mut key);
+        let result = then(&key);
+        self.key_buffer.replace(key);
+        result
+    }
+
+    fn get(
+        &self,
+        keyspace: &dyn Keyspace,
+        table: u32,
+        index: u32,
+        fields: &dyn Fn(&mut Vec<u8>),
+    ) -> Option<Bytes> {
+        self.charge(Resource::RowsRead, 1);
+        let value = self.with_key(table, index, fields, |key| {
+            self.check_key(key.len());
+            let value = or_abort(keyspace.get(key));
+            self.note(if value.is_some() { "read" } else { "miss" }, key);
+            value
+        });
+        self.charge(Resource::Bytes, value.as_ref().map_or(0, |value| value.len()));
+        value
+    }
+
+    fn scan(&self, keyspace: &dyn Keyspace, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
+        self.charge(Resource::RowsRead, 1);
+        // The second and later pages of a scan begin at the last key plus one byte.
+        self.check_key(from.len().saturating_sub(1));
+        or_abort(keyspace.scan(from, to, &mut |key, value| {
+            self.note("scan", key);
+            self.charge(Resource::ScanSteps, 1);
+            self.charge(Resource::Bytes, value.len());
+            each(key, value)
+        }));
+    }
+}
+
+/// Read access to a consistent snapshot of all tables, for queries: `reader.locations().get(7)`.
+pub struct Reader<'a> {
+    keyspace: &'a dyn Keyspace,
+    access: Access,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(keyspace: &'a dyn Keyspace, access: Access) -> Reader<'a> {
+        Reader { keyspace, access }
+    }
+
+    pub(crate) fn keyspace(&self) -> &dyn Keyspace {
+        self.keyspace
+    }
+
+    pub(crate) fn access(&self) -> &Access {
+        &self.access
+    }
+}
+
+/// The transaction of one request, for features.
+///
+/// The transaction gives read access to tables (`tx.locations().get(7)`), records events, and
+/// provides ids, random numbers and the time. If the feature refuses the request or panics, onebox
+/// undoes all changes.
+pub struct Tx<'a> {
+    /// The short name of the service.
+    service: &'static str,
+    caller: &'a Caller,
+    keyspace: &'a mut dyn KeyspaceMut,
+    access: Access,
+    ids: Ids,
+    seed: u64,
+    random_calls: u64,
+    pub(crate) recorded: &'a mut RecordedEvents,
+}
+
+impl<'a> Tx<'a> {
+    pub(crate) fn new(
+        service: &'static str,
+        keyspace: &'a mut dyn KeyspaceMut,
+        context: &Context<'a>,
+        version: Option<u32>,
+        recorded: &'a mut RecordedEvents,
+    ) -> Tx<'a> {
+        Tx {
+            service,
+            caller: context.caller,
+            keyspace,
+            access: Access::new(context, version),
+            ids: Ids::default(),
+            seed: context.seed,
+            random_calls: 0,
+            recorded,
+        }
+    }
+
+    /// Returns the sender of the request: its name and its roles.
+    pub fn caller(&self) -> &'a Caller {
+        self.caller
+    }
+
+    /// Records an event and applies it immediately. Later reads of this request see the new rows.
+    ///
+    /// # Panics
+    /// If the event, or a field that is set, has a `since_version` that is not active yet: nodes
+    /// with an older build could not apply the event. Check `tx.version()` first.
+    pub fn record<E: Apply>(&mut self, event: E) {
+        let needed = event.needed_version();
+        if needed > FIRST_VERSION {
+            let active = self.version();
+            assert!(
+                active >= needed,
+                "the event {} has this content from version {needed} on, and version {active} is \
+                 active; check tx.version() first, or run `cluster activate` once all nodes have the \
+                 new build",
+                E::NAME,
+            );
+        }
+        self.access.charge(Resource::Events, 1);
+        let bytes = self.recorded.push(E::ID, &event);
+        self.access.charge(Resource::Bytes, bytes);
+        self.rows().apply(event);
+    }
+
+    /// Returns a new id, starting at 1 and unique within the tenant.
+    ///
+    /// The request must record the id in an event, in a field marked `new_id`. Otherwise the
+    /// request fails with INTERNAL, because the id could be assigned again.
+    pub fn new_id(&mut self) -> u64 {
+        self.access.charge(Resource::NewIds, 1);
+        let keyspace: &dyn Keyspace = &*self.keyspace;
+        let stored = *self.ids.stored.get_or_insert_with(|| stored_counter(&self.access, keyspace));
+        let last = self.ids.unrecorded.last().copied().unwrap_or(0);
+        let id = stored
+            .max(self.ids.created_max)
+            .max(last)
+            .checked_add(1)
+            .expect("the id counter of the tenant has reached its maximum");
+        self.ids.unrecorded.insert(id);
+        id
+    }
+
+    /// Returns true if `new_id()` has returned this id, and no event contains it yet.
+    pub(crate) fn is_unrecorded_id(&self, id: u64) -> bool {
+        self.ids.unrecorded.contains(&id)
+    }
+
+    /// Returns a random number, derived from a seed that the log stores. Do not use it for secrets:
+    /// anybody who can read the log can compute the number.
+    pub fn random(&mut self) -> u64 {
+        self.random_calls += 1;
+        xxhash_rust::xxh3::xxh3_64_with_seed(&self.random_calls.to_le_bytes(), self.seed)
+    }
+
+    /// Writes the id counter if it changed. Returns an id that `new_id()` returned and that no
+    /// event contains, if there is one.
+    pub(crate) fn finish(&mut self) -> Option<u64> {
+        self.rows().finish();
+        self.ids.unrecorded.first().copied()
+    }
+
+    /// Returns the short name of the service.
+    pub(crate) fn service_name(&self) -> &'static str {
+        self.service
+    }
+
+    pub(crate) fn rows(&mut self) -> Rows<'_> {
+        Rows { keyspace: &mut *self.keyspace, access: &self.access, ids: &mut self.ids }
+    }
+
+    pub(crate) fn keyspace(&self) -> &dyn Keyspace {
+        self.keyspace
+    }
+
+    pub(crate) fn access(&self) -> &Access {
+        &self.access
+    }
+}
+
+/// Read and write access to the rows of one tenant, for `apply`.
+///
+/// `rows.put(&location)` writes a row, `rows.delete::<Location>(&7u64)` deletes one, and
+/// `rows.locations().get(7)` reads one.
+pub struct Rows<'a> {
+    keyspace: &'a mut dyn KeyspaceMut,
+    access: &'a Access,
+    ids: &'a mut Ids,
+}
+
+impl<'a> Rows<'a> {
+    pub(crate) fn new(
+        keyspace: &'a mut dyn KeyspaceMut,
+        access: &'a Access,
+        ids: &'a mut Ids,
+    ) -> Rows<'a> {
+        Rows { keyspace, access, ids }
+    }
+
+    pub(crate) fn access(&self) -> &Access {
+        self.access
+    }
+
+    /// Inserts a row or replaces the row with the same key, and updates its index entries.
+    ///
+    /// # Panics
+    /// Panics if another row has the same values in a unique index. The feature must check this and
+    /// refuse the request.
+    pub fn put<R: Row>(&mut self, row: &R) {
+        table::put(self, row);
+    }
+
+    /// Deletes the row with this key and its index entries. Does nothing if the row does not exist.
+    pub fn delete<R: Row>(&mut self, key: &impl Key) {
+        table::delete::<R>(self, key);
+    }
+
+    /// Applies one event, and raises the id counter to the highest new id in the event.
+    pub fn apply<E: Apply>(&mut self, event: E) {
+        event.new_ids(&mut |id| self.ids.created(id));
+        let needed = event.needed_version();
+        if needed > self.access.newest_event.get().0 {
+            self.access.newest_event.set((needed, E::ID));
+        }
+        event.apply(self);
+    }
+
+    /// Writes the id counter if the events contain a new id above the stored counter.
+    pub(crate) fn finish(&mut self) {
+        if self.ids.created_max == 0 {
+            return;
+        }
+        let stored =
+            self.ids.stored.unwrap_or_else(|| stored_counter(self.access, &*self.keyspace));
+        if self.ids.created_max > stored {
+            self.put_raw(PLATFORM_TABLE, ID_COUNTER, &[], &self.ids.created_max.to_be_bytes());
+        }
+    }
+
+    pub(crate) fn put_message<R: Row>(&mut self, table: u32, primary: &[u8], row: &R) {
+        let mut value = self.access.value_buffer.take();
+        value.clear();
+        value.reserve(ROW_BYTES_TYPICAL);
+        // Unlike `encode`, this does not compute the length first.
+        row.encode_raw(&mut value);
+        self.put_raw(table, 0, primary, &value);
+        self.access.value_buffer.set(value);
+    }
+
+    pub(crate) fn put_raw(&mut self, table: u32, index: u32, fields: &[u8], value: &[u8]) {
+        self.access.charge(Resource::RowsWritten, 1);
+        self.access.charge(Resource::Bytes, value.len());
+        let (keyspace, access) = (&mut *self.keyspace, self.access);
+        access.with_key(table, index, &|out| out.extend_from_slice(fields), |key| {
+            access.check_key(key.len());
+            access.note("write", key);
+            or_abort(keyspace.put(key, value));
+        });
+    }
+
+    /// Passes the keyspace to code of the platform that writes at most `rows` rows.
+    pub(crate) fn write_directly(
+        &mut self,
+        rows: usize,
+        write: impl FnOnce(&mut dyn KeyspaceMut) -> Result<(), Fault>,
+    ) {
+        self.access.charge(Resource::RowsWritten, rows);
+        or_abort(write(self.keyspace));
+    }
+
+    /// Writes a row of the platform without a value.
+    pub(crate) fn put_platform_row(&mut self, index: u32, fields: &[u8]) {
+        self.access.charge(Resource::RowsWritten, 1);
+        or_abort(self.keyspace.put(&platform_key(index, fields), &[]));
+    }
+
+    pub(crate) fn delete_platform_row(&mut self, index: u32, fields: &[u8]) {
+        self.access.charge(Resource::RowsWritten, 1);
+        or_abort(self.keyspace.delete(&platform_key(index, fields)));
+    }
+
+    pub(crate) fn delete_raw(&mut self, table: u32, index: u32, fields: &[u8]) {
+        self.access.charge(Resource::RowsWritten, 1);
+        let keyspace = &mut *self.keyspace;
+        self.access.with_key(table, index, &|out| out.extend_from_slice(fields), |key| {
+            self.access.note("delete", key);
+            or_abort(keyspace.delete(key))
+        });
+    }
+}
+
+fn platform_key(index: u32, fields: &[u8]) -> Vec<u8> {
+    keyspace::join(TenantId::PLATFORM, PLATFORM_TABLE, index, fields)
+}
+
+macro_rules! read_through {
+    ($type:ident, $self:ident => $keyspace:expr) => {
+        impl Read for $type<'_> {
+            fn tenant(&self) -> TenantId {
+                self.access.tenant
+            }
+            fn now(&self) -> Time {
+                self.access.now
+            }
+            fn version(&$self) -> u32 {
+                $self.access.version($keyspace)
+            }
+            fn is_filling(&$self, index: &AddedIndex) -> bool {
+                $self.access.charge(Resource::RowsRead, 1);
+                or_abort(index.is_filling($keyspace, $self.access.tenant))
+            }
+            fn get(&$self, table: u32, index: u32, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes> {
+                $self.access.get($keyspace, table, index, fields)
+            }
+            fn scan(&$self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
+                $self.access.scan($keyspace, from, to, each);
+            }
+        }
+    };
+}
+read_through!(Reader, self => self.keyspace);
+read_through!(Tx, self => &*self.keyspace);
+read_through!(Rows, self => &*self.keyspace);
+
+/// The new ids of one request, and the id counter of its tenant.
+#[derive(Default)]
+pub(crate) struct Ids {
+    /// The id counter of the tenant before this request. `None` until it has been read.
+    stored: Option<u64>,
+    /// The highest new id in the events of this request, or 0.
+    created_max: u64,
+    /// The ids from `new_id()` that no recorded event contains yet.
+    unrecorded: BTreeSet<u64>,
+}
+
+impl Ids {
+    fn created(&mut self, id: u64) {
+        self.created_max = self.created_max.max(id);
+        self.unrecorded.remove(&id);
+    }
+}
+
+fn stored_counter(access: &Access, keyspace: &dyn Keyspace) -> u64 {
+    let value = access.get(keyspace, PLATFORM_TABLE, ID_COUNTER, &|_| {});
+    value.map_or(0, |value| {
+        u64::from_be_bytes(value[..].try_into().expect("the id counter is 8 bytes"))
+    })
+}

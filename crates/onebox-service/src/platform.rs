@@ -1,0 +1,13 @@
+//! The capabilities that onebox adds to the transaction of a feature: timers, messages,
+//! subscriptions, scripts and canvases.
+//!
+//! A capability consists of events, the rows that their `apply` writes, and the methods of `Tx` and
+//! `Spec` that record or expect these events. `events` lists the ids of all these events.
+
+pub mod canvas;
+pub mod delivery;
+pub mod delivery_rows;
+pub(crate) mod events;
+pub mod message;
+pub mod script;
+pub mod timer;

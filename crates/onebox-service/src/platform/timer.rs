@@ -1,0 +1,526 @@
+//! Timers: requests that onebox executes at a later time.
+//!
+//! [`Tx::schedule`](crate::Tx::schedule) records the event [`TimerSet`]. `apply` of this event
+//! writes two rows: the timer under its tenant, and its due time under the platform, sorted by
+//! time. When log time reaches the due time, the leader executes the request. The same log entry
+//! contains [`TimerFired`], which removes the rows. The request therefore executes exactly once,
+//! also if the leader fails.
+//!
+//! A timer is identified by its request. A tenant has at most one timer for each request, so that a
+//! service can cancel or move a timer without storing an id.
+
+use std::ops::ControlFlow;
+
+use foundationdb_tuple::unpack;
+use prost::Message;
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::author::spec::{Request, Spec};
+use crate::author::tx::{Rows, Tx};
+pub use crate::platform::events::PLATFORM_EVENT_ID_MIN;
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::keyspace::{self, PLATFORM_TABLE};
+pub use crate::storage::row_numbers::{DUE, TIMER};
+use crate::{
+    Apply, Code, Duration, Fault, FaultKind, Feature, Keyspace, Read, Refusal, TenantId, Time,
+    Timestamp,
+};
+
+/// The prefix of type names in `google.protobuf.Any`.
+const TYPE_URL: &str = "type.googleapis.com/";
+/// Microseconds until the first retry of a request that failed, and at most between two retries.
+const RETRY_AFTER: (u64, u64) = (1_000_000, 3_600_000_000);
+/// Microseconds between two retries while this build does not have the method. Another node may
+/// have it.
+const RETRY_WITHOUT_METHOD: u64 = 10_000_000;
+
+/// An encoded message with its type: `google.protobuf.Any`.
+#[derive(Clone, PartialEq, Message)]
+pub struct AnyRequest {
+    /// The prefix `type.googleapis.com/` and the full name of the message.
+    #[prost(string, tag = "1")]
+    pub type_url: String,
+    /// The encoded message.
+    #[prost(bytes = "vec", tag = "2")]
+    pub value: Vec<u8>,
+}
+
+impl AnyRequest {
+    /// Encodes a request.
+    pub fn of<R: Request>(request: &R) -> AnyRequest {
+        AnyRequest::new(R::NAME, request.encode_to_vec())
+    }
+
+    /// Combines the full name of a message with its encoding.
+    #[must_use]
+    pub fn new(name: &str, value: Vec<u8>) -> AnyRequest {
+        AnyRequest { type_url: format!("{TYPE_URL}{name}"), value }
+    }
+
+    /// Returns the full name of the message.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.type_url.strip_prefix(TYPE_URL).unwrap_or(&self.type_url)
+    }
+}
+
+/// The event that sets a timer, or moves the timer of the same request.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerSet {
+    /// The time at which the request is due.
+    #[prost(message, optional, tag = "1")]
+    pub at: Option<Timestamp>,
+    /// The request.
+    #[prost(message, optional, tag = "2")]
+    pub request: Option<AnyRequest>,
+    /// Microseconds until the request is due again; 0 for a request that executes once.
+    #[prost(uint64, tag = "3")]
+    pub every_micros: u64,
+    /// After a time without a leader, the request executes once for each missed time, and not only
+    /// once.
+    #[prost(bool, tag = "4")]
+    pub catches_up: bool,
+}
+
+/// The event that removes a timer before it is due.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerCancelled {
+    /// The request of the timer.
+    #[prost(message, optional, tag = "1")]
+    pub request: Option<AnyRequest>,
+}
+
+/// The event of a timer whose request has succeeded. It comes before the events of the request,
+/// which can set the timer again.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerFired {
+    /// The request of the timer.
+    #[prost(message, optional, tag = "1")]
+    pub request: Option<AnyRequest>,
+    /// The next time of a repeating timer. 0 if the timer ends.
+    #[prost(fixed64, tag = "2")]
+    pub planned: u64,
+}
+
+/// The event of a timer whose request was refused or has failed.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerFailed {
+    /// The request of the timer.
+    #[prost(message, optional, tag = "1")]
+    pub request: Option<AnyRequest>,
+    /// The number of the gRPC code.
+    #[prost(int32, tag = "2")]
+    pub code: i32,
+    /// The reason.
+    #[prost(string, tag = "3")]
+    pub message: String,
+    /// The time of the next attempt. 0 if the timer waits for an operator.
+    #[prost(fixed64, tag = "4")]
+    pub due: u64,
+    /// See [`Timer::planned`].
+    #[prost(fixed64, tag = "5")]
+    pub planned: u64,
+}
+
+/// The event of an operator who retries a request that has failed.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerRetried {
+    /// The request of the timer.
+    #[prost(message, optional, tag = "1")]
+    pub request: Option<AnyRequest>,
+}
+
+/// The row of a timer.
+#[derive(Clone, PartialEq, Message)]
+pub struct Timer {
+    /// Log time in microseconds at which the request is due. 0 if it was refused and waits for an
+    /// operator.
+    #[prost(fixed64, tag = "1")]
+    pub due: u64,
+    /// The request.
+    #[prost(message, optional, tag = "2")]
+    pub request: Option<AnyRequest>,
+    /// See [`TimerSet::every_micros`].
+    #[prost(uint64, tag = "3")]
+    pub every_micros: u64,
+    /// See [`TimerSet::catches_up`].
+    #[prost(bool, tag = "4")]
+    pub catches_up: bool,
+    /// The number of failed attempts since the last success.
+    #[prost(uint32, tag = "5")]
+    pub failures: u32,
+    /// The gRPC code of the last failure; 0 for none.
+    #[prost(int32, tag = "6")]
+    pub code: i32,
+    /// The reason of the last failure.
+    #[prost(string, tag = "7")]
+    pub message: String,
+    /// The time at which the request should have executed first. Retries do not change it.
+    #[prost(fixed64, tag = "8")]
+    pub planned: u64,
+}
+
+/// Identifies a timer within its tenant: a hash of its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TimerId(pub u128);
+
+impl TimerId {
+    /// Returns the id of the timer with this request.
+    #[must_use]
+    pub fn of(request: &AnyRequest) -> TimerId {
+        let mut hash = Xxh3::new();
+        hash.update(&(request.type_url.len() as u64).to_le_bytes());
+        hash.update(request.type_url.as_bytes());
+        hash.update(&request.value);
+        TimerId(hash.digest128())
+    }
+
+    fn fields(self) -> Vec<u8> {
+        let mut fields = Vec::with_capacity(20);
+        keyspace::pack_onto(&self.0.to_be_bytes().as_slice(), &mut fields);
+        fields
+    }
+}
+
+/// A timer that is due. Timers fire in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DueTimer {
+    /// The time at which it is due.
+    pub due: Time,
+    /// Its tenant.
+    pub tenant: TenantId,
+    /// Its id.
+    pub id: TimerId,
+}
+
+impl DueTimer {
+    /// Returns a value after all timers that are due at this time.
+    #[must_use]
+    pub fn end_of(due: Time) -> DueTimer {
+        DueTimer { due, tenant: TenantId(u64::MAX), id: TimerId(u128::MAX) }
+    }
+
+    fn fields(self) -> Vec<u8> {
+        let mut fields = Vec::with_capacity(40);
+        let id = self.id.0.to_be_bytes();
+        keyspace::pack_onto(&(self.due.0, self.tenant.0, id.as_slice()), &mut fields);
+        fields
+    }
+}
+
+/// Returns the first timer after `after` that is due at `until`. A search over timers that have
+/// fired would be slow, because their deleted rows still cost time.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn first_due(
+    space: &dyn Keyspace,
+    after: DueTimer,
+    until: Time,
+) -> Result<Option<DueTimer>, Fault> {
+    if after >= DueTimer::end_of(until) {
+        return Ok(None);
+    }
+    let mut head = Vec::new();
+    keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, DUE, &mut head);
+    let key = |due: DueTimer| [&head[..], &due.fields()].concat();
+    let mut first = None;
+    // The end of the range is exclusive, and so is `after`.
+    let start = [&key(after)[..], &[0]].concat();
+    space.scan(&start, &key(DueTimer::end_of(until)), &mut |key, _| {
+        first = Some(decode_due(&key[head.len()..]));
+        ControlFlow::Break(())
+    })?;
+    first.transpose()
+}
+
+fn decode_due(fields: &[u8]) -> Result<DueTimer, Fault> {
+    let corrupt = || {
+        let detail = "the row of a due time is invalid";
+        Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
+    };
+    let (due, tenant, id): (u64, u64, Vec<u8>) = unpack(fields).map_err(|_| corrupt())?;
+    let id = id.try_into().map_err(|_| corrupt())?;
+    let id = TimerId(u128::from_be_bytes(id));
+    Ok(DueTimer { due: Time(due), tenant: TenantId(tenant), id })
+}
+
+/// Returns a timer.
+///
+/// # Errors
+/// The fault of reading the row.
+pub fn get(space: &dyn Keyspace, tenant: TenantId, id: TimerId) -> Result<Option<Timer>, Fault> {
+    let row =
+        space.get(&keyspace::key(tenant, PLATFORM_TABLE, TIMER, &id.0.to_be_bytes().as_slice()))?;
+    row.map(|row| decode(&row)).transpose()
+}
+
+fn decode(row: &[u8]) -> Result<Timer, Fault> {
+    Timer::decode(row).map_err(|_| {
+        let detail = "the row of a timer is invalid";
+        Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
+    })
+}
+
+/// Calls `each` with the timers of a tenant, sorted by id, from `from` on.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn list(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    from: TimerId,
+    each: &mut dyn FnMut(Timer) -> ControlFlow<()>,
+) -> Result<(), Fault> {
+    let first = keyspace::key(tenant, PLATFORM_TABLE, TIMER, &from.0.to_be_bytes().as_slice());
+    let mut head = Vec::new();
+    keyspace::pack_head(tenant, PLATFORM_TABLE, TIMER, &mut head);
+    let mut fault = None;
+    space.scan(&first, &keyspace::end_of_prefix(head), &mut |_, row| match decode(row) {
+        Ok(timer) => each(timer),
+        Err(error) => {
+            fault = Some(error);
+            ControlFlow::Break(())
+        }
+    })?;
+    fault.map_or(Ok(()), Err)
+}
+
+/// Returns the key of a timer's due time, if the row is a timer.
+pub fn due_key_of_row(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    let tenant = keyspace::tenant_of(key)?;
+    let id = key.strip_prefix(&keyspace::key(tenant, PLATFORM_TABLE, TIMER, &())[..])?;
+    let fields = (decode(value).ok()?.due, tenant.0);
+    Some([&keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, DUE, &fields), id].concat())
+}
+
+impl TimerSet {
+    /// Returns the event that sets the timer in this row, if the row is a timer.
+    pub fn of_row(key: &[u8], value: &[u8]) -> Option<TimerSet> {
+        let head = keyspace::key(keyspace::tenant_of(key)?, PLATFORM_TABLE, TIMER, &());
+        let Timer { request, every_micros, catches_up, planned, .. } =
+            key.starts_with(&head).then(|| decode(value))?.ok()?;
+        Some(TimerSet { at: Some(Time(planned).into()), request, every_micros, catches_up })
+    }
+}
+
+impl Timer {
+    /// Returns the event for a success at the log time `now`.
+    #[must_use]
+    pub fn fired(&self, now: Time) -> TimerFired {
+        let planned = if self.every_micros > 0 { self.next_time(now) } else { 0 };
+        TimerFired { request: self.request.clone(), planned }
+    }
+
+    /// Returns the event for a refusal or a failure at the log time `now`. `has_method` is false if
+    /// this build does not have the method.
+    #[must_use]
+    pub fn failed(&self, now: Time, refusal: &Refusal, has_method: bool) -> TimerFailed {
+        // Unlike a message, a timer has no sender that could react to an exceeded limit.
+        let is_failure = refusal.kind.is_empty()
+            && matches!(refusal.code, Code::Internal | Code::ResourceExhausted);
+        let is_refused = !is_failure && !refusal.is_temporary();
+        let (due, planned) = if is_refused && self.every_micros > 0 {
+            let next = self.next_time(now);
+            (next, next)
+        } else if is_refused {
+            (0, self.planned)
+        } else {
+            let (first, most) = RETRY_AFTER;
+            let delay = first.saturating_mul(1 << self.failures.min(32)).min(most);
+            let delay = if has_method { delay } else { RETRY_WITHOUT_METHOD };
+            (now.0.saturating_add(delay), self.planned)
+        };
+        let (code, message) = (refusal.code as i32, refusal.message.clone());
+        TimerFailed { request: self.request.clone(), code, message, due, planned }
+    }
+
+    /// Returns the event for a request that must not run, because it does not end on some node.
+    /// The timer waits for an operator if the request is refused. Otherwise it is due again soon.
+    #[must_use]
+    pub fn held(&self, now: Time, refusal: &Refusal) -> TimerFailed {
+        let due = if refusal.is_temporary() { now.0.saturating_add(RETRY_AFTER.0) } else { 0 };
+        TimerFailed { due, planned: self.planned, ..self.failed(now, refusal, true) }
+    }
+
+    /// Returns the next time of a repeating timer.
+    fn next_time(&self, now: Time) -> u64 {
+        let next = self.planned.saturating_add(self.every_micros);
+        if self.catches_up || next > now.0 {
+            return next;
+        }
+        let missed = (now.0 - next) / self.every_micros + 1;
+        next.saturating_add(missed.saturating_mul(self.every_micros))
+    }
+}
+
+impl Apply for TimerSet {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let planned = self.at.and_then(Timestamp::to_log_time).unwrap_or_default().0;
+        let id = TimerId::of(&self.request.clone().unwrap_or_default());
+        let before = find(rows, id);
+        let timer = Timer {
+            due: planned.max(1),
+            planned,
+            request: self.request,
+            every_micros: self.every_micros,
+            catches_up: self.catches_up,
+            ..Timer::default()
+        };
+        replace(rows, id, before.as_ref(), Some(timer));
+    }
+}
+
+impl Apply for TimerCancelled {
+    fn apply(self, rows: &mut Rows<'_>) {
+        update(rows, self.request, |_| None);
+    }
+}
+
+impl Apply for TimerFired {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let planned = self.planned;
+        update(rows, self.request, |timer| match planned {
+            0 if mutant("timer fires twice") => Some(timer),
+            0 => None,
+            due => {
+                Some(Timer { due, planned, failures: 0, code: 0, message: String::new(), ..timer })
+            }
+        });
+    }
+}
+
+impl Apply for TimerFailed {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let TimerFailed { request, code, message, due, planned } = self;
+        update(rows, request, |timer| {
+            let failures = timer.failures.saturating_add(1);
+            Some(Timer { due, planned, failures, code, message, ..timer })
+        });
+    }
+}
+
+impl Apply for TimerRetried {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let due = rows.now().0;
+        update(rows, self.request, |timer| Some(Timer { due, ..timer }));
+    }
+}
+
+/// Returns true if the tenant has a timer with this request.
+fn exists(rows: &Rows<'_>, request: &AnyRequest) -> bool {
+    find(rows, TimerId::of(request)).is_some()
+}
+
+fn find(rows: &Rows<'_>, id: TimerId) -> Option<Timer> {
+    let fields = id.fields();
+    let row = rows.get(PLATFORM_TABLE, TIMER, &|out| out.extend_from_slice(&fields))?;
+    Some(Timer::decode(&row[..]).expect("the rows of timers are valid"))
+}
+
+/// Changes or removes the timer with this request, if it exists.
+fn update(
+    rows: &mut Rows<'_>,
+    request: Option<AnyRequest>,
+    change: impl FnOnce(Timer) -> Option<Timer>,
+) {
+    let id = TimerId::of(&request.unwrap_or_default());
+    let Some(before) = find(rows, id) else { return };
+    let after = change(before.clone());
+    replace(rows, id, Some(&before), after);
+}
+
+/// Writes or removes the row of a timer and that of its due time.
+fn replace(rows: &mut Rows<'_>, id: TimerId, before: Option<&Timer>, after: Option<Timer>) {
+    let due =
+        |rows: &Rows<'_>, due| DueTimer { due: Time(due), tenant: rows.tenant(), id }.fields();
+    if let Some(before) = before.filter(|before| before.due > 0) {
+        let fields = due(rows, before.due);
+        rows.delete_platform_row(DUE, &fields);
+    }
+    let Some(mut timer) = after else {
+        return rows.delete_raw(PLATFORM_TABLE, TIMER, &id.fields());
+    };
+    if timer.due > 0 {
+        // No timer is due at the time of the entry that sets it: `first_due` may have passed that
+        // time.
+        timer.due = timer.due.max(rows.now().0 + 1);
+        let fields = due(rows, timer.due);
+        rows.put_platform_row(DUE, &fields);
+    }
+    rows.put_raw(PLATFORM_TABLE, TIMER, &id.fields(), &timer.encode_to_vec());
+}
+
+impl Tx<'_> {
+    /// Executes a request at a later time, exactly once, also if nodes fail. The caller of this
+    /// request has no name and all roles. If the service refuses the request, the command `timers`
+    /// lists it, and can retry it. After any other failure, onebox retries it.
+    ///
+    /// A tenant has at most one timer for each request: to schedule an equal request again moves
+    /// the timer.
+    pub fn schedule<R: Request<Method: Feature>>(&mut self, at: impl Into<Timestamp>, request: &R) {
+        const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
+        let (at, request) = (Some(at.into()), Some(AnyRequest::of(request)));
+        self.record(TimerSet { at, request, ..TimerSet::default() });
+    }
+
+    /// Executes a request at a later time and then again and again, with this interval.
+    ///
+    /// # Panics
+    /// If the interval is shorter than a second.
+    pub fn schedule_every<R: Request<Method: Feature>>(
+        &mut self,
+        first: impl Into<Timestamp>,
+        interval: Duration,
+        missed: Missed,
+        request: &R,
+    ) {
+        const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
+        let every_micros = interval.to_micros();
+        assert!(every_micros >= 1_000_000, "the interval of a timer must be at least a second");
+        self.record(TimerSet {
+            at: Some(first.into()),
+            request: Some(AnyRequest::of(request)),
+            every_micros,
+            catches_up: missed == Missed::CatchUp,
+        });
+    }
+
+    /// Cancels the timer of an equal request. Does nothing if there is none.
+    pub fn cancel<R: Request>(&mut self, request: &R) {
+        let request = AnyRequest::of(request);
+        if exists(&self.rows(), &request) {
+            self.record(TimerCancelled { request: Some(request) });
+        }
+    }
+}
+
+/// The policy of a repeating timer for times at which the service was down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Missed {
+    /// The request executes once for all of them.
+    Skip,
+    /// The request executes once for each of them.
+    CatchUp,
+}
+
+impl Spec {
+    /// Expects that the request schedules another one, after the events expected so far.
+    ///
+    /// # Panics
+    /// Panics if the spec expects a refusal.
+    #[must_use]
+    pub fn schedules<R: Request>(self, at: impl Into<Timestamp>, request: R) -> Spec {
+        let (at, request) = (Some(at.into()), Some(AnyRequest::of(&request)));
+        self.records([TimerSet { at, request, ..TimerSet::default() }])
+    }
+
+    /// Expects that the request cancels a scheduled one, after the events expected so far.
+    ///
+    /// # Panics
+    /// Panics if the spec expects a refusal.
+    #[must_use]
+    pub fn cancels<R: Request>(self, request: R) -> Spec {
+        self.records([TimerCancelled { request: Some(AnyRequest::of(&request)) }])
+    }
+}

@@ -1,0 +1,11 @@
+//! Runs the code of a service for the replica.
+//!
+//! From the bottom up: `migration` selects the tables of a tenant, `read_access` opens them for
+//! reading, and `function` runs a pushed module instead of a feature. `execute` runs one request
+//! with these parts, and `prefetch` runs a request only to load its rows.
+
+pub mod execute;
+pub mod function;
+pub mod migration;
+pub mod prefetch;
+pub(crate) mod read_access;

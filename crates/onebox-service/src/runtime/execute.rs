@@ -1,0 +1,227 @@
+//! Runs the feature or query of one request, or applies the committed events of one request.
+//! Catches panics in the code of the service.
+//!
+//! After an error, the keyspace can contain writes of the failed request. The caller must undo
+//! these writes.
+
+use crate::author::context::unlimited;
+pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
+use crate::author::service::with_event_name;
+use crate::author::tx::{Access, Ids};
+use crate::platform::events;
+use crate::platform::timer::Timer;
+use crate::runtime::function;
+use crate::runtime::migration::shape::Shape;
+pub use crate::runtime::read_access::with_reader;
+use crate::values::budget::UNLIMITED;
+pub use crate::values::failure::Failure;
+use crate::values::failure::guarded;
+use crate::{
+    EventId, Keyspace, KeyspaceMut, MethodId, Reader, RowCounts, Rows, Service, TenantId, Time, Tx,
+};
+
+/// Runs the feature of a method and returns the encoded response. Replaces the contents of
+/// `recorded` with the events of this request.
+///
+/// # Errors
+/// Returns the reason of the failure. The caller must undo the writes of this request to
+/// `keyspace`.
+pub fn execute(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+) -> Result<Vec<u8>, Failure> {
+    run(service, method, request, keyspace, context, recorded, |_| {})
+}
+
+/// Executes the request of a timer that is due, like [`execute`], and records that it has fired.
+///
+/// # Errors
+/// Returns the reason of the failure, as for [`execute`].
+pub fn fire(
+    service: &dyn Service,
+    method: MethodId,
+    timer: &Timer,
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+) -> Result<Vec<u8>, Failure> {
+    let request = timer.request.as_ref().map_or(&[][..], |request| &request.value);
+    run(service, method, request, keyspace, context, recorded, |tx| {
+        tx.record(timer.fired(context.now))
+    })
+}
+
+/// Like [`execute`], with the standby version of a rebuild. Returns `None` if the tenant has no
+/// standby version. The caller must undo the writes, also after a success.
+pub fn execute_standby(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+) -> Option<Result<Vec<u8>, Failure>> {
+    let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
+    let call = (method, request, |_: &mut Tx<'_>| {});
+    let (result, _) = shape.write(keyspace, &context.budget, |keyspace| {
+        run_feature(service, call, keyspace, (context, Some(shape.version)), recorded)
+    });
+    Some(result)
+}
+
+fn run(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+    before: impl FnOnce(&mut Tx<'_>),
+) -> Result<Vec<u8>, Failure> {
+    let call = (method, request, before);
+    let Some(shape) = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)? else {
+        return run_feature(service, call, keyspace, (context, None), recorded).0;
+    };
+    let (result, newest_event) = shape.write(keyspace, &context.budget, |keyspace| {
+        run_feature(service, call, keyspace, (context, Some(shape.version)), recorded)
+    });
+    let response = result?;
+    let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
+    shape.finish(service, keyspace, events, newest_event)?;
+    Ok(response)
+}
+
+/// Also returns [`Access::newest_event`].
+fn run_feature(
+    service: &dyn Service,
+    (method, request, before): (MethodId, &[u8], impl FnOnce(&mut Tx<'_>)),
+    keyspace: &mut dyn KeyspaceMut,
+    (context, version): (&Context<'_>, Option<u32>),
+    recorded: &mut RecordedEvents,
+) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
+    recorded.clear();
+    let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
+    let result = guarded(|| {
+        before(&mut tx);
+        tx.access().restrict(service.schema().info(method).limits);
+        let outcome = function::execute(service, method, &mut tx, request);
+        let response = tx.access().charge_outcome(outcome)?;
+        match tx.finish() {
+            None => Ok(response),
+            Some(id) => Err(Failure::Bug(format!(
+                "id {id} from new_id() was not recorded in a field marked new_id of any event"
+            ))),
+        }
+    });
+    let newest_event = tx.access().newest_event();
+    (recorded.rows_used, recorded.bytes_used) = (tx.access().rows_used(), tx.access().bytes_used());
+    (result, newest_event)
+}
+
+/// Runs the query of a read-only method and returns the encoded response.
+///
+/// # Errors
+/// Returns the reason of the failure.
+pub fn query(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+) -> Result<Vec<u8>, Failure> {
+    query_and_count(service, method, request, keyspace, context).0
+}
+
+/// Like [`query`]. Also returns the number of rows that the query has read.
+pub fn query_and_count(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+) -> (Result<Vec<u8>, Failure>, RowCounts) {
+    let counted = with_reader(service, keyspace, context, |reader| {
+        (run_query(service, method, request, reader), reader.access().rows_used())
+    });
+    counted.unwrap_or_else(|failure| (Err(failure), RowCounts::default()))
+}
+
+/// Like [`query`], with the standby version of a rebuild. Returns `None` if the tenant has no
+/// standby version.
+pub fn query_standby(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+) -> Option<Result<Vec<u8>, Failure>> {
+    let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
+    Some(shape.read(keyspace, &context.budget, |keyspace| {
+        let reader = Reader::new(keyspace, Access::new(context, Some(shape.version)));
+        run_query(service, method, request, &reader)
+    }))
+}
+
+fn run_query(
+    service: &dyn Service,
+    method: MethodId,
+    request: &[u8],
+    reader: &Reader<'_>,
+) -> Result<Vec<u8>, Failure> {
+    guarded(|| {
+        reader.access().restrict(service.schema().info(method).limits);
+        reader.access().charge_outcome(function::query(service, method, reader, request))
+    })
+}
+
+/// Applies the committed events of one request. There is no budget, because committed events must
+/// always be applied.
+///
+/// # Errors
+/// Returns the panic message with the name of the event, or the fault of the disk. The replica must
+/// stop, because its state no longer matches the log.
+pub fn apply<'e>(
+    service: &dyn Service,
+    events: impl Iterator<Item = (EventId, &'e [u8])>,
+    keyspace: &mut dyn KeyspaceMut,
+    tenant: TenantId,
+    now: Time,
+) -> Result<(), Failure> {
+    let context = unlimited(tenant, now);
+    let Some(shape) = Shape::of(service, keyspace, tenant).map_err(Failure::Fault)? else {
+        return apply_all(service, events, keyspace, &Access::new(&context, None));
+    };
+    let (events, access) = (Vec::from_iter(events), Access::new(&context, Some(shape.version)));
+    shape.write(keyspace, &UNLIMITED, |keyspace| {
+        apply_all(service, events.iter().copied(), keyspace, &access)
+    })?;
+    let events = events.into_iter().map(|(id, bytes)| (now, id, bytes));
+    shape.finish(service, keyspace, events, access.newest_event())
+}
+
+fn apply_all<'e>(
+    service: &dyn Service,
+    events: impl Iterator<Item = (EventId, &'e [u8])>,
+    keyspace: &mut dyn KeyspaceMut,
+    access: &Access,
+) -> Result<(), Failure> {
+    let mut ids = Ids::default();
+    for (event, bytes) in events {
+        guarded(|| {
+            let mut rows = Rows::new(&mut *keyspace, access, &mut ids);
+            if events::apply(event, bytes, &mut rows).map_err(Failure::Bug)? {
+                return Ok(());
+            }
+            service.apply(event, bytes, &mut rows).map_err(Failure::Bug)
+        })
+        .map_err(|failure| with_event_name(service, event, failure))?;
+    }
+    guarded(|| {
+        Rows::new(keyspace, access, &mut ids).finish();
+        Ok(())
+    })
+}

@@ -1,0 +1,249 @@
+//! The modules of a partition, and the commands that change them. Every replica executes each
+//! logged command with [`apply`].
+//!
+//! Invariant: a method is served by the module that was activated last, among the active modules
+//! that export the method. One row for each such method names this module.
+
+use std::collections::BTreeMap;
+
+use prost::{Enumeration, Message};
+
+use super::ModuleId;
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::keyspace::{self, PLATFORM_TABLE};
+use crate::storage::row_numbers::{METHOD_MODULE, MODULE_CODE, MODULE_REGISTRY};
+use crate::{Bytes, Code, Fault, Key, Keyspace, KeyspaceMut, Outcome, Refusal, TenantId, Time};
+
+/// The maximum size of a module.
+pub const MODULE_BYTES_MAX: usize = 512 << 10;
+/// The maximum number of stored modules. A further module replaces the oldest inactive module, or
+/// else the oldest module that serves no method.
+pub const MODULES_MAX: usize = 16;
+
+/// The stored modules of a partition.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Registry {
+    /// The number of activations and deactivations.
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
+    /// In the order in which they were last stored or activated.
+    #[prost(message, repeated, tag = "2")]
+    pub modules: Vec<Module>,
+}
+
+/// The description of a stored module.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Module {
+    /// The [`ModuleId`].
+    #[prost(bytes = "vec", tag = "1")]
+    pub hash: Vec<u8>,
+    /// The name of the pushed file.
+    #[prost(string, tag = "2")]
+    pub name: String,
+    /// The methods that the module exports.
+    #[prost(string, repeated, tag = "3")]
+    pub methods: Vec<String>,
+    /// The caller that has stored or last activated the module.
+    #[prost(string, tag = "4")]
+    pub caller: String,
+    /// The log time of the activation. `None` if the module is not active.
+    #[prost(uint64, optional, tag = "5")]
+    pub activated_at: Option<u64>,
+}
+
+/// A command of an operator. The response is the [`Registry`] after the command.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct FunctionCommand {
+    /// The operation.
+    #[prost(enumeration = "Verb", tag = "1")]
+    pub verb: i32,
+    /// The module. Only [`Verb::Store`] uses its name and its methods.
+    #[prost(message, required, tag = "2")]
+    pub module: Module,
+    /// The binary encoding of the module, for [`Verb::Store`].
+    #[prost(bytes = "vec", tag = "3")]
+    pub code: Vec<u8>,
+    /// The revision that the operator has seen. A delayed activation or deactivation thus cannot
+    /// undo a later one.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+}
+
+/// The operation of a [`FunctionCommand`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Verb {
+    /// Changes nothing.
+    List = 0,
+    /// Stores a module, so that all nodes compile it.
+    Store = 1,
+    /// Makes a stored module serve its methods.
+    Activate = 2,
+    /// Returns the methods of a module to earlier modules, or to their code in Rust.
+    Deactivate = 3,
+}
+
+impl Module {
+    /// Returns the hash of the module.
+    pub fn id(&self) -> ModuleId {
+        ModuleId(self.hash[..].try_into().unwrap_or_default())
+    }
+}
+
+impl FunctionCommand {
+    /// Returns the command that stores a module.
+    pub fn store(name: &str, methods: Vec<String>, code: Vec<u8>) -> FunctionCommand {
+        let (hash, name) = (ModuleId::of(&code).0.to_vec(), name.to_owned());
+        let module = Module { hash, name, methods, ..Module::default() };
+        FunctionCommand { verb: Verb::Store as i32, module, code, revision: 0 }
+    }
+
+    /// Returns the command that activates or deactivates a module.
+    pub fn change(verb: Verb, id: ModuleId, revision: u64) -> FunctionCommand {
+        let module = Module { hash: id.0.to_vec(), ..Module::default() };
+        FunctionCommand { verb: verb as i32, module, code: Vec::new(), revision }
+    }
+}
+
+impl Registry {
+    /// Reads the registry.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn read(space: &dyn Keyspace) -> Result<Registry, Fault> {
+        let row = space.get(&key(MODULE_REGISTRY, &()))?.unwrap_or_default();
+        Ok(Registry::decode(&row[..]).expect("the registry of functions is valid"))
+    }
+
+    /// Returns the active modules, in the order of their activation.
+    pub fn active(&self) -> impl Iterator<Item = &Module> {
+        self.modules.iter().filter(|module| module.activated_at.is_some())
+    }
+
+    /// Returns the methods that have a function, and their modules.
+    pub fn serving(&self) -> BTreeMap<&str, ModuleId> {
+        let mut serving = BTreeMap::new();
+        for module in self.active() {
+            serving.extend(module.methods.iter().map(|method| (&method[..], module.id())));
+        }
+        serving
+    }
+
+    /// Returns the registry after a command, or `None` if the command changes nothing.
+    ///
+    /// # Errors
+    /// The refusal of the command.
+    pub fn after(&self, command: &FunctionCommand, now: Time) -> Outcome<Option<Registry>> {
+        let id = command.module.id();
+        let position = self.modules.iter().position(|module| module.id() == id);
+        let is_active = position.is_some_and(|at| self.modules[at].activated_at.is_some());
+        let mut next = Registry { revision: self.revision + 1, ..self.clone() };
+        match (command.verb(), position) {
+            (Verb::List, _) | (Verb::Store, Some(_)) | (Verb::Deactivate, None) => return Ok(None),
+            // The first attempt raises the revision even for an inactive module, because an
+            // activation may still be on its way.
+            (Verb::Deactivate, Some(_)) if !is_active && command.revision != self.revision => {
+                return Ok(None);
+            }
+            (Verb::Store, None) => return self.with_stored(command).map(Some),
+            (Verb::Activate, None) => {
+                let message = format!("module {id} is not stored; push it again");
+                return Err(Refusal::platform(Code::NotFound, message));
+            }
+            (Verb::Activate, Some(_)) if self.active().last().is_some_and(|it| it.id() == id) => {
+                return Ok(None);
+            }
+            (Verb::Activate, Some(position)) => {
+                let (module, caller) =
+                    (next.modules.remove(position), command.module.caller.clone());
+                next.modules.push(Module { activated_at: Some(now.0), caller, ..module });
+            }
+            (Verb::Deactivate, Some(position)) => next.modules[position].activated_at = None,
+        }
+        if command.revision != self.revision && !mutant("late function command takes effect") {
+            let message = "another command has changed the functions; check `function list`";
+            return Err(Refusal::platform(Code::Aborted, message));
+        }
+        Ok(Some(next))
+    }
+
+    fn with_stored(&self, command: &FunctionCommand) -> Outcome<Registry> {
+        check_size(&command.code).map_err(|why| Refusal::platform(Code::InvalidArgument, why))?;
+        if ModuleId::of(&command.code) != command.module.id() {
+            return Err(Refusal::platform(Code::InvalidArgument, "the module has another hash"));
+        }
+        let (mut next, serving) = (self.clone(), self.serving());
+        if self.modules.len() >= MODULES_MAX {
+            let is_unused = |module: &Module| serving.values().all(|id| *id != module.id());
+            let inactive = self.modules.iter().position(|module| module.activated_at.is_none());
+            let Some(oldest) = inactive.or_else(|| self.modules.iter().position(is_unused)) else {
+                let message = format!(
+                    "cannot store the module: all {MODULES_MAX} stored modules serve methods; roll \
+                     one back, or implement several methods in one module"
+                );
+                return Err(Refusal::platform(Code::ResourceExhausted, message));
+            };
+            next.modules.remove(oldest);
+        }
+        next.modules.push(Module { activated_at: None, ..command.module.clone() });
+        Ok(next)
+    }
+}
+
+/// Checks the size of a module.
+///
+/// # Errors
+/// The module is too large.
+pub fn check_size(code: &[u8]) -> Result<(), String> {
+    match code.len() {
+        ..=MODULE_BYTES_MAX => Ok(()),
+        bytes => Err(format!(
+            "it has {bytes} bytes, and the limit is {MODULE_BYTES_MAX}; optimize it for size, and \
+             remove its debug information"
+        )),
+    }
+}
+
+/// Writes the rows of a command. Writes nothing if the command is refused.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn apply(
+    space: &mut dyn KeyspaceMut,
+    command: &FunctionCommand,
+    now: Time,
+) -> Result<(), Fault> {
+    let old = Registry::read(space)?;
+    let Ok(Some(new)) = old.after(command, now) else { return Ok(()) };
+    for module in old.modules.iter().filter(|old| new.modules.iter().all(|it| it.hash != old.hash))
+    {
+        space.delete(&key(MODULE_CODE, &&module.hash[..]))?;
+    }
+    if command.verb() == Verb::Store {
+        space.put(&key(MODULE_CODE, &&command.module.hash[..]), &command.code)?;
+    }
+    if !mutant("rollback keeps the function") {
+        old.serving().keys().try_for_each(|method| space.delete(&key(METHOD_MODULE, method)))?;
+    }
+    for (method, id) in new.serving() {
+        space.put(&key(METHOD_MODULE, &method), &id.0)?;
+    }
+    space.put(&key(MODULE_REGISTRY, &()), &new.encode_to_vec())
+}
+
+/// Returns the binary encoding of a module, or no bytes if the module is not stored.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn code(space: &dyn Keyspace, id: ModuleId) -> Result<Bytes, Fault> {
+    Ok(space.get(&key(MODULE_CODE, &&id.0[..]))?.unwrap_or_default())
+}
+
+pub(super) fn active_module(space: &dyn Keyspace, method: &str) -> Result<Option<ModuleId>, Fault> {
+    let row = space.get(&key(METHOD_MODULE, &method))?;
+    Ok(row.map(|row| ModuleId(row[..].try_into().expect("the hash of a module has 32 bytes"))))
+}
+
+fn key(index: u32, fields: &impl Key) -> Vec<u8> {
+    keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, index, fields)
+}

@@ -1,0 +1,136 @@
+//! Runs the *standby* version of a rebuild: the version of `apply` that does not serve the tenant.
+//!
+//! `apply` reads tables that both versions use, and must find them as they were at the time of the
+//! event. The standby version therefore has its own *scratch* copy of these tables.
+//!
+//! Invariant: the standby version writes only scratch tables, and tables that the other version does
+//! not use.
+
+use std::borrow::Cow;
+use std::ops::{Deref, DerefMut};
+
+use super::step::{Page, Quantum};
+use super::{Migration, Obstacle};
+use crate::author::context::unlimited;
+use crate::author::tx::{Access, Ids};
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::keyspace::{self, EachRow, PLATFORM_TABLE};
+use crate::values::failure::guarded;
+use crate::{Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, Rows, Service, TenantId, Time};
+
+/// The id of a scratch table is the id of its original plus this number.
+pub const SCRATCH_TABLES: u32 = 1 << 31;
+
+/// A keyspace in which scratch tables replace the tables that both versions use.
+pub(super) struct Scratch<S> {
+    space: S,
+    migration: Migration,
+}
+
+impl<S> Scratch<S> {
+    pub(super) fn new(space: S, migration: Migration) -> Scratch<S> {
+        Scratch { space, migration }
+    }
+
+    /// Returns the stored key, or `None` for a row of the platform.
+    fn stored<'k>(&self, key: &'k [u8]) -> Option<Cow<'k, [u8]>> {
+        let table = keyspace::split(key).filter(|key| key.table != PLATFORM_TABLE)?.table;
+        Some(match self.migration.is_shared(table) && !mutant("rebuild writes serving tables") {
+            true => Cow::Owned(in_other_copy(key)),
+            false => Cow::Borrowed(key),
+        })
+    }
+}
+
+/// Converts a key of a table to the key of its scratch table, or back.
+fn in_other_copy(key: &[u8]) -> Vec<u8> {
+    let key = keyspace::split(key).expect("the key belongs to a table");
+    keyspace::join(key.tenant, key.table ^ SCRATCH_TABLES, key.index, key.fields)
+}
+
+impl<S: Deref<Target: Keyspace>> Keyspace for Scratch<S> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.space.get(self.stored(key).as_deref().unwrap_or(key))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        match self.stored(from) {
+            Some(Cow::Owned(from)) => {
+                self.space
+                    .scan(&from, &in_other_copy(to), &mut |key, row| each(&in_other_copy(key), row))
+            }
+            Some(Cow::Borrowed(_)) | None => self.space.scan(from, to, each),
+        }
+    }
+}
+
+impl<S: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Scratch<S> {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+        self.stored(key).map_or(Ok(()), |key| self.space.put(&key, value))
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
+        self.stored(key).map_or(Ok(()), |key| self.space.delete(&key))
+    }
+}
+
+/// Applies events with the standby version. Skips the events of timers, messages and scripts. An
+/// error contains the id of the event.
+pub(super) fn apply<'e>(
+    service: &dyn Service,
+    migration: Migration,
+    space: &mut dyn KeyspaceMut,
+    (tenant, version): (TenantId, u32),
+    events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
+) -> Result<(), (EventId, Failure)> {
+    let mut space = Scratch::new(space, migration);
+    let is_own = |id| migration.schema.events.iter().any(|event| event.id == id);
+    for (time, id, bytes) in events.filter(|(_, id, _)| is_own(*id)) {
+        let access = Access::new(&unlimited(tenant, time), Some(version));
+        let mut ids = Ids::default();
+        let rows = &mut Rows::new(&mut space, &access, &mut ids);
+        guarded(|| service.apply(id, bytes, rows).map_err(Failure::Bug))
+            .map_err(|failure| (id, failure))?;
+    }
+    Ok(())
+}
+
+/// The result of comparing some rows with their scratch copies.
+pub(super) enum Comparison {
+    /// This number of rows is equal. The comparison continues at the key.
+    Equal(usize, Vec<u8>),
+    /// All remaining rows are equal.
+    Complete,
+    /// The first difference.
+    Different(Obstacle),
+}
+
+/// Compares the next rows of the tables that both versions use.
+pub(super) fn compare(
+    migration: Migration,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    position: &[u8],
+    quantum: Quantum,
+) -> Result<Comparison, Fault> {
+    for table in migration.schema.tables.iter().filter(|table| migration.is_shared(table.id)) {
+        let head = keyspace::key(tenant, table.id, 0, &());
+        let (from, to) = (position.max(&head[..]), keyspace::end_of_prefix(head.clone()));
+        if *from >= *to {
+            continue;
+        }
+        let serving = Page::read(space, from, &to, quantum)?;
+        let scratch = Page::read(&Scratch::new(space, migration), from, &to, quantum)?;
+        let rows = serving.rows.len().max(scratch.rows.len());
+        let pairs = (0..rows).map(|at| [serving.rows.get(at), scratch.rows.get(at)]);
+        let differing = pairs.filter(|[one, other]| one != other).flatten().flatten().take(2);
+        if let Some((key, _)) = differing.min() {
+            return Ok(Comparison::Different(Obstacle::rows_differ(table.id, &key[head.len()..])));
+        }
+        if rows > 0 {
+            let next = serving.next.into_iter().chain(scratch.next).min();
+            return Ok(Comparison::Equal(rows, next.unwrap_or(to)));
+        }
+    }
+    Ok(Comparison::Complete)
+}

@@ -1,0 +1,126 @@
+//! Selects the version and the tables of a tenant while a migration is pending.
+//!
+//! Invariant: until a migration is started, a build that has it writes the same rows as a build that
+//! does not.
+
+use super::conversion::Converting;
+use super::progress::{Phase, TenantProgress};
+use super::rebuild::{self, Scratch};
+use super::{Kind, Migration, Obstacle};
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::version;
+use crate::{Budget, EventId, Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId, Time};
+
+/// The version and the tables that the code of a service uses for one request.
+pub(crate) struct Shape {
+    migration: Migration,
+    tenant: TenantId,
+    progress: TenantProgress,
+    pub(crate) version: u32,
+    /// True for the version of a rebuild that does not serve the tenant.
+    is_standby: bool,
+}
+
+impl Shape {
+    /// Returns the shape that serves a tenant, or `None` if no migration is pending.
+    pub(crate) fn of(
+        service: &dyn Service,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<Shape>, Fault> {
+        let Some(migration) = Migration::pending(service.schema(), space)? else { return Ok(None) };
+        let row = TenantProgress::read(space, tenant)?;
+        let progress = row.filter(|row| row.version == migration.version).unwrap_or_default();
+        let version =
+            if progress.uses_new_tables() { migration.version } else { version::active(space)? };
+        Ok(Some(Shape { migration, tenant, progress, version, is_standby: false }))
+    }
+
+    /// Returns the shape of the other version, if its tables have all events.
+    pub(crate) fn standby(&self) -> Option<Shape> {
+        let Shape { migration, tenant, ref progress, .. } = *self;
+        if migration.kind != Kind::Rebuild {
+            return None;
+        }
+        let version = match progress.phase() {
+            Phase::Comparing | Phase::Ready if progress.problem.is_none() => migration.version,
+            Phase::Switched if progress.no_way_back.is_none() => migration.version - 1,
+            Phase::Old
+            | Phase::Comparing
+            | Phase::Ready
+            | Phase::Converting
+            | Phase::Switched
+            | Phase::Restoring
+            | Phase::Discarding => return None,
+        };
+        Some(Shape { migration, tenant, progress: progress.clone(), version, is_standby: true })
+    }
+
+    /// Calls `read` with the tables of this shape.
+    pub(crate) fn read<T>(
+        &self,
+        space: &dyn Keyspace,
+        budget: &Budget,
+        read: impl FnOnce(&dyn Keyspace) -> T,
+    ) -> T {
+        match self.migration.kind {
+            Kind::Rebuild if self.is_standby => read(&Scratch::new(space, self.migration)),
+            Kind::Rebuild => read(space),
+            Kind::Conversion => {
+                read(&Converting::new(space, self.migration, self.tenant, &self.progress, budget))
+            }
+        }
+    }
+
+    /// Calls `write` with the tables of this shape.
+    pub(crate) fn write<T>(
+        &self,
+        space: &mut dyn KeyspaceMut,
+        budget: &Budget,
+        write: impl FnOnce(&mut dyn KeyspaceMut) -> T,
+    ) -> T {
+        let Shape { migration, tenant, ref progress, .. } = *self;
+        match migration.kind {
+            Kind::Rebuild if self.is_standby => write(&mut Scratch::new(space, migration)),
+            Kind::Rebuild => write(space),
+            Kind::Conversion => {
+                write(&mut Converting::new(space, migration, tenant, progress, budget))
+            }
+        }
+    }
+
+    /// Completes a request whose events are applied to the serving tables. The last argument is
+    /// the newest version that one of the events needs, and that event.
+    ///
+    /// A failure of the standby version does not fail the request. It ends the standby version.
+    pub(crate) fn finish<'e>(
+        &self,
+        service: &dyn Service,
+        space: &mut dyn KeyspaceMut,
+        events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
+        (newest, event): (u32, EventId),
+    ) -> Result<(), Failure> {
+        let Shape { migration, tenant, ref progress, version, .. } = *self;
+        if newest > version {
+            let name = service.schema().event_name(event);
+            return Err(Failure::Bug(format!("event {name} needs version {newest} of apply")));
+        }
+        let reason = if newest == migration.version && progress.no_way_back.is_none() {
+            Obstacle::new_event(event)
+        } else {
+            let is_skipped = mutant("old tables miss events") && progress.uses_new_tables();
+            let Some(standby) = self.standby().filter(|_| !is_skipped) else { return Ok(()) };
+            match rebuild::apply(service, migration, space, (tenant, standby.version), events) {
+                Ok(()) => return Ok(()),
+                Err((id, Failure::Bug(_) | Failure::Refused(_))) => Obstacle::standby_failed(id),
+                Err((_, fault @ Failure::Fault(_))) => return Err(fault),
+            }
+        };
+        let mut progress = progress.clone();
+        match progress.uses_new_tables() {
+            true => progress.no_way_back = Some(reason),
+            false => progress.problem = Some(reason),
+        }
+        progress.write(space, tenant).map_err(Failure::Fault)
+    }
+}

@@ -1,0 +1,378 @@
+//! The logged steps of a migration. The leader selects them, and every replica executes them.
+//!
+//! Invariant: the rows that a step writes depend only on the step and on the state. A step of a
+//! tenant writes only rows of that tenant. A step of the partition reads no rows of tenants, so it
+//! has the same result after an erasure.
+
+use std::ops::{ControlFlow, Range};
+
+use prost::{Message, Oneof};
+
+use super::conversion::Converting;
+use super::progress::{EventPosition, PartitionProgress, Phase, Stage, TenantProgress};
+use super::rebuild::{self, Comparison, SCRATCH_TABLES};
+use super::{Kind, Migration, Obstacle};
+use crate::storage::keyspace::{self, PLATFORM_TABLE};
+use crate::storage::row_numbers::OUTDATED_ROW;
+use crate::values::budget::UNLIMITED;
+use crate::values::failure::guarded;
+use crate::{EventId, Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId, Time};
+
+/// A step, as the log stores it.
+#[derive(Clone, PartialEq, Message)]
+pub struct Step {
+    /// The work of the step.
+    #[prost(oneof = "Action", tags = "1, 2, 3, 4, 5")]
+    pub action: Option<Action>,
+}
+
+/// The kinds of steps. All but the first belong to a tenant.
+#[derive(Clone, PartialEq, Oneof)]
+pub enum Action {
+    /// Replaces the row of the partition.
+    #[prost(message, tag = "1")]
+    Partition(PartitionProgress),
+    /// Sets the tenant's own choice: true for the new tables. A failed tenant tries again.
+    #[prost(bool, tag = "2")]
+    Choose(bool),
+    /// Does the next background work.
+    #[prost(message, tag = "3")]
+    Advance(Quantum),
+    /// Applies earlier events to the new tables of a rebuild.
+    #[prost(message, tag = "4")]
+    Replay(Replay),
+    /// Stores the problem at which a step has failed on the leader.
+    #[prost(string, tag = "5")]
+    Fail(String),
+}
+
+/// The size of a step. The log stores it, so that a changed setting does not change a replay.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Quantum {
+    /// The step ends after this number of rows; at least 1.
+    #[prost(uint32, tag = "1")]
+    pub rows_max: u32,
+    /// The step ends when its rows have at least this size together; at least 1.
+    #[prost(uint32, tag = "2")]
+    pub bytes_max: u32,
+}
+
+/// Earlier events of a tenant.
+#[derive(Clone, PartialEq, Message)]
+pub struct Replay {
+    /// The position that the tenant must have.
+    #[prost(message, required, tag = "1")]
+    pub from: EventPosition,
+    /// The position after the events.
+    #[prost(message, required, tag = "2")]
+    pub to: EventPosition,
+    /// The events.
+    #[prost(message, repeated, tag = "3")]
+    pub events: Vec<PastEvent>,
+    /// The tenant has no further events. The leader sets this field.
+    #[prost(bool, tag = "4")]
+    pub is_last: bool,
+}
+
+/// An event with its log time.
+#[derive(Clone, PartialEq, Message)]
+pub struct PastEvent {
+    /// The log time.
+    #[prost(fixed64, tag = "1")]
+    pub time: u64,
+    /// The id in the schema.
+    #[prost(uint32, tag = "2")]
+    pub id: u32,
+    /// The encoded event.
+    #[prost(bytes = "vec", tag = "3")]
+    pub data: Vec<u8>,
+}
+
+/// The background work that a tenant needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Work {
+    /// Waits for [`Action::Replay`].
+    AwaitEvents,
+    /// Changes only the phase.
+    Enter(Phase),
+    /// Compares rows with their scratch copies.
+    Compare,
+    /// Converts old rows.
+    Convert,
+    /// Restores outdated old rows.
+    Restore,
+    /// Deletes new rows.
+    Discard,
+    /// Deletes old rows.
+    Wipe,
+}
+
+/// Returns the next work of a tenant, or `None` if it has reached its goal or has a problem. `kind`
+/// is `None` if the migration is finished.
+pub fn next_work(
+    kind: Option<Kind>,
+    partition: &PartitionProgress,
+    row: Option<&TenantProgress>,
+) -> Option<Work> {
+    let (kind, is_cancelling) = match partition.stage() {
+        Stage::Idle => return None,
+        Stage::Finished => return row.map(|_| Work::Wipe),
+        Stage::Cancelling if row.is_none() => return None,
+        Stage::Cancelling => (kind?, true),
+        Stage::Running => (kind?, false),
+    };
+    let tenant = row.cloned().unwrap_or_default();
+    let unless_failed = |work| tenant.problem.is_none().then_some(work);
+    match (tenant.phase(), partition.wants_new(&tenant)) {
+        (Phase::Discarding, _) => Some(Work::Discard),
+        (Phase::Old | Phase::Comparing | Phase::Ready, _) if is_cancelling => {
+            Some(Work::Enter(Phase::Discarding))
+        }
+        (Phase::Old, _) if kind == Kind::Rebuild => unless_failed(Work::AwaitEvents),
+        (Phase::Old | Phase::Restoring, true) => Some(Work::Enter(Phase::Converting)),
+        (Phase::Comparing, _) => unless_failed(Work::Compare),
+        (Phase::Ready, true) => unless_failed(Work::Enter(Phase::Switched)),
+        (Phase::Converting, true) => unless_failed(Work::Convert),
+        (Phase::Switched, false) if kind == Kind::Rebuild => Some(Work::Enter(Phase::Ready)),
+        (Phase::Converting | Phase::Switched, false) => Some(Work::Enter(Phase::Restoring)),
+        (Phase::Restoring, false) => unless_failed(Work::Restore),
+        (Phase::Old | Phase::Ready, false) | (Phase::Switched, true) => None,
+    }
+}
+
+/// Returns true if a step would run code of the service.
+///
+/// # Errors
+/// Returns a fault if a row cannot be read.
+pub fn runs_code(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    action: &Action,
+) -> Result<bool, Fault> {
+    if !matches!(action, Action::Advance(_)) {
+        return Ok(matches!(action, Action::Replay(_)));
+    }
+    let kind = Migration::pending(service.schema(), space)?.map(|migration| migration.kind);
+    let (partition, row) = (PartitionProgress::read(space)?, TenantProgress::read(space, tenant)?);
+    Ok(matches!(next_work(kind, &partition, row.as_ref()), Some(Work::Convert | Work::Restore)))
+}
+
+/// Executes a step. Returns the number of rows or events that it has processed.
+///
+/// # Errors
+/// Code of the service has panicked, or a row cannot be read. The caller must undo the step.
+pub fn execute(
+    service: &dyn Service,
+    space: &mut dyn KeyspaceMut,
+    tenant: TenantId,
+    action: &Action,
+) -> Result<usize, Failure> {
+    if let Action::Partition(row) = action {
+        return row.write(space).map(|()| 0).map_err(Failure::Fault);
+    }
+    guarded(|| {
+        let mut step = TenantStep::begin(service, space, tenant).map_err(Failure::Fault)?;
+        let rows = step.execute(action)?;
+        step.end().map_err(Failure::Fault)?;
+        Ok(rows)
+    })
+}
+
+struct TenantStep<'s> {
+    service: &'s dyn Service,
+    space: &'s mut dyn KeyspaceMut,
+    tenant: TenantId,
+    migration: Option<Migration>,
+    partition: PartitionProgress,
+    progress: TenantProgress,
+    /// The tenant has no rows of the migration anymore.
+    has_ended: bool,
+}
+
+impl<'s> TenantStep<'s> {
+    fn begin(
+        service: &'s dyn Service,
+        space: &'s mut dyn KeyspaceMut,
+        tenant: TenantId,
+    ) -> Result<TenantStep<'s>, Fault> {
+        let migration = Migration::pending(service.schema(), space)?;
+        let partition = PartitionProgress::read(space)?;
+        let progress = TenantProgress::read(space, tenant)?.unwrap_or_default();
+        Ok(TenantStep { service, space, tenant, migration, partition, progress, has_ended: false })
+    }
+
+    fn end(mut self) -> Result<(), Fault> {
+        self.progress.version = self.partition.version;
+        match self.has_ended {
+            true => TenantProgress::delete(self.space, self.tenant),
+            false => self.progress.write(self.space, self.tenant),
+        }
+    }
+
+    fn migration(&self) -> Migration {
+        self.migration.expect("the schema of this build has the migration")
+    }
+
+    fn execute(&mut self, action: &Action) -> Result<usize, Failure> {
+        match action {
+            Action::Partition(_) => unreachable!("the step belongs to no tenant"),
+            Action::Advance(quantum) => return self.advance(*quantum).map_err(Failure::Fault),
+            Action::Replay(replay) => return self.replay(replay),
+            Action::Fail(problem) => self.progress.problem = Some(Obstacle::step_failed(problem)),
+            Action::Choose(wants_new) => {
+                (self.progress.wants_new, self.progress.epoch) = (*wants_new, self.partition.epoch);
+                // The new rows of a failed rebuild lack events.
+                if self.progress.problem.take().is_some() && self.migration().kind == Kind::Rebuild
+                {
+                    self.progress.enter(Phase::Discarding);
+                }
+            }
+        }
+        Ok(0)
+    }
+
+    fn replay(&mut self, replay: &Replay) -> Result<usize, Failure> {
+        let migration = self.migration();
+        let events = replay.events.iter().map(|it| (Time(it.time), EventId(it.id), &it.data[..]));
+        let standby = (self.tenant, migration.version);
+        match rebuild::apply(self.service, migration, self.space, standby, events) {
+            Ok(()) => {}
+            Err((id, Failure::Bug(message))) => {
+                let name = self.service.schema().event_name(id);
+                let (version, after) = (migration.version, replay.from.last_event);
+                return Err(Failure::Bug(format!(
+                    "version {version} of apply fails on {name} after event {after}: {message}"
+                )));
+            }
+            Err((_, failure)) => return Err(failure),
+        }
+        self.progress.events = replay.to;
+        if replay.is_last {
+            self.progress.enter(Phase::Comparing);
+        }
+        Ok(replay.events.len())
+    }
+
+    fn advance(&mut self, quantum: Quantum) -> Result<usize, Fault> {
+        let kind = self.migration.map(|migration| migration.kind);
+        match next_work(kind, &self.partition, Some(&self.progress)) {
+            None | Some(Work::AwaitEvents) => Ok(0),
+            Some(Work::Enter(phase)) => {
+                self.progress.enter(phase);
+                Ok(0)
+            }
+            Some(Work::Compare) => self.compare(quantum),
+            Some(Work::Convert) => self.convert(quantum),
+            Some(Work::Restore) => self.restore(quantum),
+            Some(Work::Discard) => self.discard(quantum),
+            Some(Work::Wipe) => {
+                let rows = self.delete(self.partition.old_tables.clone(), quantum)?;
+                self.has_ended = rows == 0;
+                Ok(rows)
+            }
+        }
+    }
+
+    fn compare(&mut self, quantum: Quantum) -> Result<usize, Fault> {
+        let position = &self.progress.position;
+        match rebuild::compare(self.migration(), self.space, self.tenant, position, quantum)? {
+            Comparison::Equal(rows, next) => {
+                self.progress.position = next;
+                return Ok(rows);
+            }
+            Comparison::Complete => self.progress.enter(Phase::Ready),
+            Comparison::Different(problem) => self.progress.problem = Some(problem),
+        }
+        Ok(0)
+    }
+
+    fn converting(&mut self) -> Converting<'_, &mut (dyn KeyspaceMut + 's)> {
+        let migration = self.migration();
+        Converting::new(&mut *self.space, migration, self.tenant, &self.progress, &UNLIMITED)
+    }
+
+    fn convert(&mut self, quantum: Quantum) -> Result<usize, Fault> {
+        let Some((rows, next)) = self.converting().convert_next(quantum)? else {
+            // The position passes the keys of rows that requests insert later, too.
+            self.progress.position = keyspace::key(self.tenant, SCRATCH_TABLES, 0, &());
+            self.progress.enter(Phase::Switched);
+            return Ok(0);
+        };
+        self.progress.position = next;
+        self.progress.converted += rows as u64;
+        Ok(rows)
+    }
+
+    fn restore(&mut self, quantum: Quantum) -> Result<usize, Fault> {
+        let (rows, is_complete) = self.converting().restore_next(quantum)?;
+        if is_complete {
+            self.progress.enter(Phase::Discarding);
+        }
+        Ok(rows)
+    }
+
+    fn discard(&mut self, quantum: Quantum) -> Result<usize, Fault> {
+        let rows = self.delete(self.migration().new_tables().map(|it| it.id).collect(), quantum)?;
+        if rows == 0 {
+            let TenantProgress { wants_new, epoch, .. } = self.progress;
+            self.progress = TenantProgress { wants_new, epoch, ..TenantProgress::default() };
+            self.has_ended = self.partition.stage() == Stage::Cancelling;
+        }
+        Ok(rows)
+    }
+
+    /// Deletes the next rows of these tables, of the scratch tables, and the marks of outdated rows.
+    /// Returns 0 if none are left.
+    fn delete(&mut self, tables: Vec<u32>, quantum: Quantum) -> Result<usize, Fault> {
+        let key = |table, index| keyspace::key(self.tenant, table, index, &());
+        let marks = key(PLATFORM_TABLE, OUTDATED_ROW)..key(PLATFORM_TABLE, OUTDATED_ROW + 1);
+        let tables = tables.into_iter().map(|table| key(table, 0)..key(table + 1, 0));
+        let scratch = key(SCRATCH_TABLES, 0)..key(u32::MAX, u32::MAX);
+        let mut ranges: Vec<Range<Vec<u8>>> = tables.chain([marks, scratch]).collect();
+        ranges.sort_by(|one, other| one.start.cmp(&other.start));
+        for Range { start, end } in ranges {
+            // A scan from the start would pass all rows that the earlier steps have deleted.
+            let from = start.max(self.progress.deleted_until.clone());
+            let page = Page::read(&*self.space, &from, &end, quantum)?;
+            if !page.rows.is_empty() {
+                page.rows.iter().try_for_each(|(key, _)| self.space.delete(key))?;
+                self.progress.deleted_until = page.next.unwrap_or(end);
+                return Ok(page.rows.len());
+            }
+        }
+        Ok(0)
+    }
+}
+
+/// The first rows of a range.
+#[derive(Default)]
+pub(super) struct Page {
+    pub(super) rows: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The key of the next row in the range.
+    pub(super) next: Option<Vec<u8>>,
+}
+
+impl Page {
+    pub(super) fn read(
+        space: &(impl Keyspace + ?Sized),
+        from: &[u8],
+        to: &[u8],
+        quantum: Quantum,
+    ) -> Result<Page, Fault> {
+        let (mut page, mut bytes) = (Page::default(), 0);
+        if from >= to {
+            return Ok(page);
+        }
+        space.scan(from, to, &mut |key, value| {
+            if page.rows.len() >= quantum.rows_max as usize || bytes >= quantum.bytes_max as usize {
+                page.next = Some(key.to_vec());
+                return ControlFlow::Break(());
+            }
+            bytes += value.len();
+            page.rows.push((key.to_vec(), value.to_vec()));
+            ControlFlow::Continue(())
+        })?;
+        Ok(page)
+    }
+}

@@ -1,0 +1,26 @@
+//! Opens the tables of a tenant for reading, with the version of `apply` that serves the tenant.
+
+use crate::author::context::Context;
+use crate::author::tx::Access;
+use crate::runtime::migration::shape::Shape;
+use crate::values::failure::{Failure, guarded};
+use crate::{Keyspace, Reader, Service};
+
+/// Calls `read` with the read access that a query has.
+///
+/// # Errors
+/// Returns the reason of the failure.
+pub fn with_reader<T>(
+    service: &dyn Service,
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+    read: impl FnOnce(&Reader<'_>) -> T,
+) -> Result<T, Failure> {
+    let shape = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)?;
+    let access = Access::new(context, shape.as_ref().map(|shape| shape.version));
+    let read = |keyspace: &dyn Keyspace| guarded(|| Ok(read(&Reader::new(keyspace, access))));
+    match shape {
+        Some(shape) => shape.read(keyspace, &context.budget, read),
+        None => read(keyspace),
+    }
+}

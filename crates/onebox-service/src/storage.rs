@@ -1,0 +1,9 @@
+//! The ordered map that contains all rows of a partition, and the encoding of its keys.
+//!
+//! This folder also has the numbers of the platform's own rows, and the two rows that every layer
+//! must respect: the active format and the active version of `apply`.
+
+pub mod format;
+pub mod keyspace;
+pub mod row_numbers;
+pub mod version;

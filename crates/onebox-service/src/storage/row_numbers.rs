@@ -1,0 +1,132 @@
+//! The numbers of the platform's own rows, in one list.
+//!
+//! The key of such a row is the tuple of a tenant, [`PLATFORM_TABLE`], one of these numbers as the
+//! index, and further fields. FORMAT.md of `onebox-replica` has the fields and the values.
+//!
+//! Invariant: a number is stored data, so it never changes and never gets another meaning. Give a
+//! new kind of row the number after the highest one. A duplicate does not compile.
+//!
+//! [`PLATFORM_TABLE`]: crate::storage::keyspace::PLATFORM_TABLE
+
+/// Declares a constant for each number, and an enum with the numbers as its discriminants, which
+/// the compiler requires to be distinct.
+macro_rules! row_numbers {
+    ($($(#[$documentation:meta])+ $name:ident = $number:literal;)+) => {
+        $($(#[$documentation])+ pub const $name: u32 = $number;)+
+
+        #[allow(dead_code, non_camel_case_types, clippy::upper_case_acronyms)]
+        enum EachNumberIsUsedOnce {
+            $($name = $number,)+
+        }
+    };
+}
+
+row_numbers! {
+    // Rows of every tenant.
+
+    /// The last id that `new_id()` returned.
+    ID_COUNTER = 0;
+    /// The tenant's hash key, its last event, and its counts of idempotency keys and bytes.
+    TENANT_ROW = 1;
+    /// The responses that a session has not acknowledged, by session and sequence number.
+    RESPONSES = 2;
+    /// The stored outcome of each idempotency key.
+    KEY = 3;
+    /// The idempotency keys, by the time of their expiry.
+    KEY_EXPIRY = 4;
+    /// The timers, by id.
+    TIMER = 5;
+    /// The scripts, by the name of their hook.
+    SCRIPT = 6;
+    /// The primary key at which the fill of an added index continues.
+    FILL_NEXT_ROW = 7;
+    /// The outboxes, by destination.
+    OUTBOX = 8;
+    /// The number of outboxes.
+    OUTBOX_COUNT = 9;
+    /// The messages that wait in the outboxes, by destination and number.
+    MESSAGE = 10;
+    /// The results of executed messages, until their sender has stored them.
+    RECEIPT = 11;
+    /// The last executed message of each outbox of a sender.
+    INBOX = 12;
+    /// The position in the events of each followed service.
+    SOURCE = 13;
+    /// The subscriptions, by name.
+    SUBSCRIPTION = 14;
+    /// The events that a subscription has parked.
+    PARKED_EVENT = 15;
+    /// The tenant's own limits. The platform's tenant has the default limits.
+    QUOTA = 32;
+    /// The progress of the tenant in a migration.
+    TENANT_MIGRATION = 50;
+    /// The keys of the old rows that are outdated during a conversion.
+    OUTDATED_ROW = 51;
+
+    // Rows of the platform's tenant, which belong to the whole partition.
+
+    /// The id of each tenant, by name.
+    TENANT = 16;
+    /// The open sessions.
+    SESSION = 17;
+    /// The rows of responses that a session has outside of its main tenant.
+    OTHER_RESPONSES = 18;
+    /// The sessions, by the time of their expiry.
+    SESSION_EXPIRY = 19;
+    /// The tenants, by the earliest expiry of their idempotency keys.
+    NEXT_KEY_EXPIRY = 20;
+    /// The counters of tenants and sessions.
+    COUNTER = 21;
+    /// The active version of `apply`.
+    ACTIVE_VERSION = 22;
+    /// The partition of each tenant that is assigned to another partition, by name.
+    PLACEMENT = 23;
+    /// The ended timelines, each with the last entry that it shares with the current timeline.
+    ENDED = 24;
+    /// Exists while outgoing work is paused.
+    PAUSED = 25;
+    /// The API keys, by id.
+    API_KEY = 26;
+    /// The number of changes of API keys.
+    API_KEYS_VERSION = 27;
+    /// The timers of all tenants, by due time.
+    DUE = 28;
+    /// The tenant at which the fill of an added index continues. A complete index has no row.
+    FILL_NEXT_TENANT = 29;
+    /// The first fence of the timeline.
+    FENCED = 30;
+    /// The outboxes with messages, and the webhooks that are not paused, of all tenants.
+    ACTIVE = 31;
+    /// The name of each tenant, by id.
+    TENANT_NAME = 33;
+    /// The tenant ids whose removal has begun.
+    REMOVED = 36;
+    /// The tenant ids whose removal has not ended, with its reason.
+    REMOVING = 37;
+    /// The erasures, by the name of their tenant.
+    ERASED_NAME = 38;
+    /// The tenant ids whose encryption key can be destroyed.
+    ERASED = 39;
+    /// The last move out of this partition.
+    DEPARTURE = 40;
+    /// The last move into this partition from each other partition.
+    ARRIVAL = 41;
+    /// The residences of the tenants that have moved, by tenant id.
+    RESIDENCE = 42;
+    /// The number of changes of residences.
+    RESIDENCES_VERSION = 43;
+    /// The number of tenant ids that moves have left behind.
+    RETIRED_IDS = 44;
+    /// For each tenant, an entry up to which the tenant has no events.
+    CREATED_AFTER = 45;
+    /// The progress of the partition in a migration.
+    PARTITION_MIGRATION = 52;
+    /// The list of the stored modules of functions.
+    MODULE_REGISTRY = 53;
+    /// The code of each module, by hash.
+    MODULE_CODE = 54;
+    /// The active module of each method, by the name of the method.
+    METHOD_MODULE = 55;
+    /// The active format.
+    ACTIVE_FORMAT = 56;
+}

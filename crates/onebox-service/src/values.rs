@@ -1,0 +1,12 @@
+//! The plain values that all other layers pass around: identifiers, times, callers, budgets, and
+//! the three ways in which a request fails.
+//!
+//! This layer imports no other layer.
+
+pub mod budget;
+pub mod caller;
+pub(crate) mod failure;
+pub mod fault;
+pub mod identifiers;
+pub mod refusal;
+pub mod timestamp;

@@ -1,0 +1,89 @@
+//! The sender of a request: a client, or a tenant of a service.
+
+use std::fmt;
+
+use prost::Message;
+
+/// The sender of a request, as its token states.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Caller {
+    /// The name: that of an API key, or the subject of a JWT. Empty without authentication.
+    pub name: String,
+    /// The roles.
+    pub roles: Vec<String>,
+    /// Whether the caller has every role. True without authentication.
+    pub has_all_roles: bool,
+}
+
+/// The caller of a node without authentication.
+pub static ANONYMOUS: Caller =
+    Caller { name: String::new(), roles: Vec::new(), has_all_roles: true };
+
+impl Caller {
+    /// Returns the service and the tenant from which a message or a followed event comes. `None` for
+    /// the request of a client.
+    #[must_use]
+    pub fn service(&self) -> Option<Address> {
+        Address::of_caller(&self.name).filter(|address| self.has_role(&address.role()))
+    }
+
+    /// Returns true if the caller has a role.
+    #[must_use]
+    pub fn has_role(&self, role: &str) -> bool {
+        self.has_all_roles || self.roles.iter().any(|own| own == role)
+    }
+}
+
+/// The beginning of the name and the role of a caller that is a service.
+const SERVICE_PREFIX: &str = "service:";
+
+/// A tenant of a service.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct Address {
+    /// The short name of the service.
+    #[prost(string, tag = "1")]
+    pub service: String,
+    /// The name of the tenant. In a destination, an empty name means `To::SameTenant`.
+    #[prost(string, tag = "2")]
+    pub tenant: String,
+}
+
+impl Address {
+    /// Creates an address.
+    #[must_use]
+    pub fn new(service: &str, tenant: &str) -> Address {
+        Address { service: service.to_owned(), tenant: tenant.to_owned() }
+    }
+
+    /// Parses `SERVICE` or `SERVICE/TENANT`.
+    #[must_use]
+    pub fn parse(text: &str) -> Address {
+        let (service, tenant) = text.split_once('/').unwrap_or((text, ""));
+        Address::new(service, tenant)
+    }
+
+    /// Returns the role of this service, for example `service:orders`.
+    #[must_use]
+    pub fn role(&self) -> String {
+        format!("{SERVICE_PREFIX}{}", self.service)
+    }
+
+    /// Returns the caller of the messages and events that come from this address.
+    #[must_use]
+    pub fn caller(&self) -> Caller {
+        let name = format!("{SERVICE_PREFIX}{self}");
+        Caller { name, roles: vec![self.role()], has_all_roles: false }
+    }
+
+    /// Returns the address in the name of a caller, if the name is that of a service.
+    pub(crate) fn of_caller(name: &str) -> Option<Address> {
+        name.strip_prefix(SERVICE_PREFIX).map(Address::parse)
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.tenant.is_empty() { "" } else { "/" };
+        write!(f, "{}{separator}{}", self.service, self.tenant)
+    }
+}
