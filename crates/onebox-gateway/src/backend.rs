@@ -1,4 +1,12 @@
 //! The interface between the gateway and the node: calls in, answers out.
+//!
+//! This file has the trait [`Backend`], which the node implements. Its folder has the types of the
+//! operations besides calls: admin requests, pages, specs and traces.
+
+pub(crate) mod admin_request;
+pub(crate) mod page;
+pub(crate) mod spec_runner;
+pub(crate) mod trace_context;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,10 +18,10 @@ use onebox_service::usage::{Quota, QuotaChange, UsageReport};
 use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service};
 use prometheus_client::registry::Registry;
 
-use crate::admin::AdminRequest;
-use crate::pages::Page;
-use crate::specs::SpecRunner;
-use crate::traces::{Rejection, TraceContext};
+use crate::backend::admin_request::AdminRequest;
+use crate::backend::page::Page;
+use crate::backend::spec_runner::SpecRunner;
+use crate::backend::trace_context::{Rejection, TraceContext};
 
 /// A boxed future that the node returns.
 pub type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;

@@ -15,59 +15,45 @@
 //! Responses to malformed HTTP, to oversized request heads and to connections above the limit lack
 //! the two headers, because the gateway rejects them before it has parsed a request.
 //!
-//! Reading order: `gateway` (one request, in either protocol), `routes` and `json`, `grpc`,
-//! `call_stream` (many calls in one request),
-//! `platform`, `health_and_reflection`, `pages` (descriptions of the API), `specs`, `problem`
-//! (errors in both protocols), `delivery` (responses that clients have not received yet), `serve`
-//! and `tls` (connections), `shared_port` (several services), `local` (requests from other
-//! machines), `shares` (limits per tenant), `metrics`, `events`, `subscriptions` and `messages`.
+//! The folders are layers. A folder imports only the folders before it:
+//!
+//! 1. `bounds`: the settings, the limits, and the counters that enforce them.
+//! 2. `backend`: the interface that the node implements.
+//! 3. `request`: routes, headers, bodies, permissions and errors.
+//! 4. `state`: the state that all requests share, and the metrics.
+//! 5. `protocols`: HTTP/JSON, gRPC, and responses that do not end.
+//! 6. `calls`: the handlers of the service's methods.
+//! 7. `platform_routes`: the handlers of events, subscriptions, admin commands and the like.
+//! 8. `dispatch`: the [`router`], which takes a request to its handler.
+//! 9. `connections`: listeners, TLS, and one port for several services.
+//!
+//! To follow one request, begin with `dispatch/request_steps.rs`.
 
-mod admin;
 mod backend;
-mod body;
-mod call_stream;
-mod delivery;
-mod events;
-mod gateway;
-mod grpc;
-mod headers;
-mod health_and_reflection;
-mod json;
-mod limiter;
-mod limits;
-mod live;
-mod local;
-mod messages;
-mod metrics;
-mod pages;
-mod platform;
-mod problem;
-mod routes;
-mod serve;
-mod shared_port;
-mod shares;
-mod specs;
-mod streams;
-mod subscriptions;
-mod tenant_request;
-mod tls;
-mod traces;
-mod usage;
+mod bounds;
+mod calls;
+mod connections;
+mod dispatch;
+mod platform_routes;
+mod protocols;
+mod request;
+mod state;
 
-pub use admin::AdminRequest;
+pub use backend::admin_request::AdminRequest;
+pub use backend::page::{CONSOLE_POLICY, Page};
+pub use backend::spec_runner::{SpecEncoding, SpecMethod, SpecRunner};
+pub use backend::trace_context::{Rejection, TraceContext, span_id};
 pub use backend::{
     Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Pending,
     RequestOutcome,
 };
-pub use gateway::router;
-pub use limits::GatewaySettings;
-pub use messages::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
-pub use metrics::{Metrics, latency_histogram};
+pub use bounds::limits::GatewaySettings;
+pub use connections::serve::serve;
+pub use connections::shared_port::SharedPort;
+pub use connections::tls::Tls;
+pub use dispatch::router::router;
 pub use onebox_service::identifiers::check_tenant_name;
-pub use pages::{CONSOLE_POLICY, Page};
-pub use problem::refusal_to_json;
-pub use serve::serve;
-pub use shared_port::SharedPort;
-pub use specs::{SpecEncoding, SpecMethod, SpecRunner};
-pub use tls::Tls;
-pub use traces::{Rejection, TraceContext, span_id};
+pub use request::headers::PROTOBUF;
+pub use request::problem::refusal_to_json;
+pub use request::targets::{READ_EVENTS_PATH, RECEIVE_PATH};
+pub use state::metrics::{Metrics, latency_histogram};

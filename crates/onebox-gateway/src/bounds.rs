@@ -1,0 +1,10 @@
+//! The settings and the limits of the gateway, and the counters that enforce the limits.
+//!
+//! Each call, body and response holds a permit of a counter while it uses memory. This layer knows
+//! no route and no protocol.
+
+pub(crate) mod delivery;
+pub(crate) mod limiter;
+pub(crate) mod limits;
+pub(crate) mod origins;
+pub(crate) mod window;

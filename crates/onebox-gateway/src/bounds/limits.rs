@@ -1,0 +1,292 @@
+//! The limits of the gateway, with units and reasons. Operators can change the limits in
+//! [`GatewaySettings`]. The other limits are constants.
+//!
+//! Untrusted clients can make the gateway allocate at most:
+//! - `2 * bodies_in_flight_bytes_max` for request bodies
+//! - `responses_in_flight_bytes_max` for responses, plus the responses to the writes that were in
+//!   flight when that limit was reached
+//! - `connections_max * (HEAD_BYTES_MAX + H2_CONNECTION_WINDOW_BYTES)` for connections
+//! - `HEADS_IN_FLIGHT_BYTES_MAX` for the heads of requests that wait for a body or a response
+//! - `2 * PUBLIC_BYTES_MAX` and `PUBLIC_RESPONSES_MAX` streams for requests without a token
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::bounds::origins::check_origins;
+
+/// The maximum size of a request head: request line and headers. The longest path and all onebox
+/// headers fit several times.
+pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// The maximum total size of all request heads in flight: two thousand of the maximum size, or
+/// 80,000 usual ones.
+pub(crate) const HEADS_IN_FLIGHT_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The memory of a header besides its text. The request line counts as four headers, as in HTTP/2.
+pub(crate) const FIELD_OVERHEAD_BYTES: usize = 64;
+/// The maximum total size of the heads of public requests, and that of their responses. A public
+/// request has no valid token, or needs none.
+pub(crate) const PUBLIC_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The maximum number of unfinished responses to public requests, such as `Health.Watch`.
+pub(crate) const PUBLIC_RESPONSES_MAX: usize = 1_024;
+/// The number of tenants' shares of the limits above which the unused shares are removed.
+pub(crate) const SHARES_MAX: usize = 16_384;
+/// The maximum length of an error message of the gateway, which may repeat text of the client.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 2_048;
+/// The flow control window of an HTTP/2 stream.
+pub(crate) const H2_WINDOW_BYTES: u32 = 128 * 1024;
+
+/// The flow control window of an HTTP/2 connection. h2 counts each unread frame with up to 256 bytes
+/// against half of this window, and closes the connection above it. The size allows one paused
+/// stream of calls in frames of 20 bytes.
+pub(crate) const H2_CONNECTION_WINDOW_BYTES: u32 = 24 * H2_WINDOW_BYTES;
+/// The maximum length of an idempotency key. Two UUIDs and a prefix fit. The node stores each key
+/// in a row.
+pub(crate) const KEY_CHARS_MAX: usize = 128;
+/// The maximum length of a position token from a client. The tokens that a node issues are far
+/// shorter.
+pub(crate) const TOKEN_CHARS_MAX: usize = 128;
+/// The maximum length of a request id in a path. The ids that a node issues are far shorter.
+pub(crate) const REQUEST_ID_CHARS_MAX: usize = 128;
+/// The maximum number of query parameters. Requests with more fields should use a body.
+pub(crate) const QUERY_PARAMETERS_MAX: usize = 64;
+/// The number of bytes of a client's text that an error repeats.
+pub(crate) const SHOWN_BYTES_MAX: usize = 100;
+/// The maximum length of the description of an invalid request, and of the name of its field.
+pub(crate) const ERROR_BYTES_MAX: usize = 400;
+/// The maximum length of a body on a route that has none: an empty object with white space.
+pub(crate) const EMPTY_OBJECT_BYTES_MAX: usize = 16;
+/// The time for a request to the health service, to reflection and to pages. They need no token, so
+/// an unfinished request must not occupy memory for long.
+pub(crate) const OPEN_REQUEST_TIME_MAX: Duration = Duration::from_secs(5);
+/// The maximum size of a request to the health service and to reflection.
+pub(crate) const UNAUTHENTICATED_REQUEST_BYTES_MAX: usize = 16 * 1024;
+/// The length to which an unknown path is truncated before the search for the closest route.
+pub(crate) const COMPARED_PATH_BYTES_MAX: usize = 128;
+/// The maximum number of bytes of a rejected body that the gateway reads and discards. An HTTP/1.1
+/// client that sends its whole body first then sees the error and not a connection reset.
+pub(crate) const DISCARDED_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// The maximum time for discarding a rejected body.
+pub(crate) const DISCARD_TIME_MAX: Duration = Duration::from_secs(5);
+/// The maximum size of an encoded google.rpc.Status. The gateway sends it in a header, and gRPC
+/// clients commonly accept 8 KiB of headers.
+pub(crate) const GRPC_DETAILS_BYTES_MAX: usize = 4 * 1024;
+/// The maximum size of a gRPC error message, which is also sent in a header. Percent-encoding can
+/// triple the size.
+pub(crate) const GRPC_MESSAGE_BYTES_MAX: usize = 1024;
+/// The default `Retry-After`. A full queue drains in this time.
+pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The maximum number of specs that run or wait for the thread that runs them. A client usually
+/// sends one spec at a time.
+pub(crate) const SPECS_RUNNING_MAX: usize = 8;
+/// The number of events on a page, by default and at most.
+pub(crate) const EVENTS_DEFAULT: usize = 100;
+pub(crate) const EVENTS_MAX: usize = 1_000;
+/// Seconds for which a request may wait for events.
+pub(crate) const EVENTS_WAIT_SECONDS_MAX: u64 = 60;
+/// Seconds for which a worker may lease the events of a subscription.
+pub(crate) const LEASE_SECONDS_MAX: u64 = 3_600;
+/// Bytes of the URL of a webhook.
+pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 1_024;
+/// The size at which a page of events ends, in bytes. The last event may exceed it.
+pub(crate) const EVENTS_PAGE_BYTES: usize = 1024 * 1024;
+/// The same for a part of a stream. Each stream keeps one part in memory.
+pub(crate) const EVENTS_STREAM_BYTES: usize = 64 * 1024;
+/// The maximum number of streams. Each one needs a connection or an HTTP/2 stream, and a task.
+pub(crate) const STREAMS_MAX: usize = 10_000;
+/// The slots for calls in flight on one stream, and on all streams of a node. A usual write takes
+/// one slot.
+pub(crate) const WINDOW_SLOTS_MAX: u32 = 16_384;
+/// The latency of a batch above which the node's window shrinks. Well below the time after which
+/// `onebox-client` repeats an attempt.
+pub(crate) const WINDOW_LATENCY_MAX: Duration = Duration::from_millis(400);
+/// The slots of the largest batch, and of the smallest window.
+pub(crate) const BATCH_SLOTS_MAX: u32 = 512;
+/// The estimated memory of a call in a batch, or of its error, besides the request.
+pub(crate) const CALL_OVERHEAD_BYTES: usize = 512;
+/// The request bytes per slot.
+pub(crate) const SLOT_BYTES: usize = 256;
+/// The slots of a read, whose response can be large.
+pub(crate) const READ_SLOTS: u32 = 64;
+/// The batches of one stream whose responses are not sent yet.
+pub(crate) const STREAM_BATCHES_MAX: usize = 1_024;
+/// The number of buffered request bytes at which a stream stops reading ahead.
+pub(crate) const STREAM_BUFFER_BYTES: usize = 64 * 1024;
+/// The number of unsent response bytes at which a stream starts no further call.
+pub(crate) const STREAM_UNSENT_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The interval at which a stream that waits for memory checks the limit again.
+pub(crate) const STREAM_PAUSE: Duration = Duration::from_millis(20);
+/// The interval at which an idle stream of calls checks whether the node stops.
+pub(crate) const STREAM_STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval at which `Health.Watch` checks the health of the node.
+pub(crate) const HEALTH_WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of client addresses above which those without a connection are forgotten.
+pub(crate) const ADDRESSES_MAX: usize = 8_192;
+/// The pause after an error of `accept`, such as a lack of file descriptors.
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The interval of pings on an idle HTTP/2 connection, and the timeout of each ping.
+pub(crate) const H2_PING_INTERVAL: Duration = Duration::from_secs(20);
+
+/// The settings of the gateway.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct GatewaySettings {
+    /// The maximum size of a request body. Default 1 MiB, which fits thousands of items. Larger
+    /// requests would delay all others, because one thread executes all writes of a partition.
+    pub body_bytes_max: usize,
+    /// The maximum total size of all request bodies in flight. Default 64 MiB: 64 bodies of the
+    /// maximum size, or half a million bodies of 128 bytes.
+    pub bodies_in_flight_bytes_max: usize,
+    /// The maximum total size of all responses that clients have not received yet. Default 256 MiB:
+    /// dozens of the largest responses. Above the limit, the gateway rejects new calls, but still
+    /// sends the responses to writes that took effect.
+    pub responses_in_flight_bytes_max: usize,
+    /// The maximum number of calls in flight, without those of streams. Default 16,384, a quarter
+    /// of the default length of a replica's queue.
+    pub calls_in_flight_max: usize,
+    /// The maximum number of client connections. Default 2,048: larger numbers of clients usually
+    /// share a proxy.
+    pub connections_max: usize,
+    /// The maximum number of connections from one address. Default 1,024, so that one client cannot
+    /// take the connections of all others. A proxy may need more.
+    pub connections_per_address_max: usize,
+    /// The maximum number of concurrent calls on one HTTP/2 connection. Default 1,024, because a
+    /// proxy may send all its calls on one connection.
+    pub streams_per_connection_max: u32,
+    /// The timeout of a request that sets none, in milliseconds. Default 10 s: few users wait
+    /// longer.
+    pub request_timeout_default_ms: u64,
+    /// The longest timeout that a request may set, in milliseconds. Default 60 s, which is much
+    /// shorter than the time for which replicas keep the response to a request.
+    pub request_timeout_max_ms: u64,
+    /// The time that a connection may wait for its client, in milliseconds: for the first bytes,
+    /// for the next HTTP/1.1 request, and for the client to receive a whole response. Default 75 s.
+    /// Proxies commonly close idle connections after 60 s. They should close a connection before
+    /// the node does, because a request that arrives at a closed connection fails.
+    pub connection_idle_ms_max: u64,
+    /// The maximum time that a shutdown waits for calls in flight, in milliseconds. Default 10 s,
+    /// like the default timeout of a request.
+    pub drain_ms_max: u64,
+    /// The PEM file with the certificate that clients see, followed by those of its authorities.
+    /// Empty for clear text.
+    pub tls_certificate: String,
+    /// The PEM file with the private key of the certificate.
+    pub tls_key: String,
+    /// Whether clients on other machines may send requests in clear text.
+    pub clear_text: bool,
+    /// Whether requests need a token: `required` or `none`. Empty for the default, which is `none`
+    /// on loopback and `required` on other addresses.
+    pub authentication: String,
+    /// The file with the public keys that sign JWTs, as a JWK set. Empty for none.
+    pub jwt_keys: String,
+    /// The audience that JWTs must name. Required with `jwt_keys`: the keys may also sign tokens
+    /// for other services.
+    pub jwt_audience: String,
+    /// The issuer that JWTs must name. Empty for any. Without `jwt_keys`, the node fetches the
+    /// keys from this OpenID Connect provider.
+    pub jwt_issuer: String,
+    /// The public client with which the console logs in at `jwt_issuer`. Empty for none.
+    pub oidc_client_id: String,
+    /// The scopes that the console requests. Default `openid`.
+    pub oidc_scope: String,
+    /// The origins whose web pages may call the service: `*`, `none`, `local`, or a list. With
+    /// `local`, the node also rejects requests that name another host. Empty for `local` on
+    /// loopback, and otherwise `none`.
+    pub cors_origins: String,
+}
+
+impl Default for GatewaySettings {
+    fn default() -> GatewaySettings {
+        GatewaySettings {
+            body_bytes_max: 1024 * 1024,
+            bodies_in_flight_bytes_max: 64 * 1024 * 1024,
+            responses_in_flight_bytes_max: 256 * 1024 * 1024,
+            calls_in_flight_max: 16_384,
+            connections_max: 2_048,
+            connections_per_address_max: 1_024,
+            streams_per_connection_max: 1_024,
+            request_timeout_default_ms: 10_000,
+            request_timeout_max_ms: 60_000,
+            connection_idle_ms_max: 75_000,
+            drain_ms_max: 10_000,
+            tls_certificate: String::new(),
+            tls_key: String::new(),
+            clear_text: false,
+            authentication: String::new(),
+            jwt_keys: String::new(),
+            jwt_audience: String::new(),
+            jwt_issuer: String::new(),
+            oidc_client_id: String::new(),
+            oidc_scope: "openid".to_owned(),
+            cors_origins: String::new(),
+        }
+    }
+}
+
+impl GatewaySettings {
+    /// Checks the settings for zeros and contradictions.
+    ///
+    /// # Errors
+    /// A sentence with the invalid setting and its valid range.
+    pub fn check(&self) -> Result<(), String> {
+        let positive = [
+            ("body_bytes_max", self.body_bytes_max == 0),
+            ("responses_in_flight_bytes_max", self.responses_in_flight_bytes_max == 0),
+            ("calls_in_flight_max", self.calls_in_flight_max == 0),
+            ("connections_max", self.connections_max == 0),
+            ("connections_per_address_max", self.connections_per_address_max == 0),
+            ("streams_per_connection_max", self.streams_per_connection_max == 0),
+            ("request_timeout_default_ms", self.request_timeout_default_ms == 0),
+            ("connection_idle_ms_max", self.connection_idle_ms_max == 0),
+        ];
+        if let Some((name, _)) = positive.iter().find(|(_, zero)| *zero) {
+            return Err(format!("{name} is 0; it must be at least 1"));
+        }
+        if self.bodies_in_flight_bytes_max < self.body_bytes_max {
+            return Err(format!(
+                "bodies_in_flight_bytes_max is {}; it must be at least body_bytes_max, which is {}",
+                self.bodies_in_flight_bytes_max, self.body_bytes_max
+            ));
+        }
+        if self.body_bytes_max > u32::MAX as usize {
+            return Err(format!(
+                "body_bytes_max is {}; it must be at most {}, the limit of gRPC messages",
+                self.body_bytes_max,
+                u32::MAX
+            ));
+        }
+        if self.request_timeout_max_ms < self.request_timeout_default_ms {
+            return Err(format!(
+                "request_timeout_max_ms is {}; it must be at least request_timeout_default_ms, \
+                 which is {}",
+                self.request_timeout_max_ms, self.request_timeout_default_ms
+            ));
+        }
+        if self.tls_certificate.is_empty() != self.tls_key.is_empty() {
+            return Err("tls_certificate and tls_key must be set together".to_owned());
+        }
+        if !self.oidc_client_id.is_empty() && self.jwt_issuer.is_empty() {
+            return Err("oidc_client_id needs jwt_issuer: the URL of the provider".to_owned());
+        }
+        if !(self.jwt_keys.is_empty() && self.jwt_issuer.is_empty()) && self.jwt_audience.is_empty()
+        {
+            return Err(
+                "JWTs need jwt_audience: the claim aud of the tokens for this service".to_owned()
+            );
+        }
+        if !["", "none", "required"].contains(&&self.authentication[..]) {
+            return Err(format!(
+                "authentication is {:?}; it must be required or none",
+                self.authentication
+            ));
+        }
+        check_origins(&self.cors_origins)
+    }
+
+    pub(crate) fn timeout_default(&self) -> Duration {
+        Duration::from_millis(self.request_timeout_default_ms)
+    }
+
+    pub(crate) fn timeout_max(&self) -> Duration {
+        Duration::from_millis(self.request_timeout_max_ms)
+    }
+}

@@ -1,0 +1,198 @@
+//! Consecutive calls of a stream that travel together: only writes, or only reads.
+//!
+//! Invariants: each batch checks the token. Each call is checked against its tenants and roles.
+
+use http::HeaderMap;
+use onebox_service::identifiers::check_tenant_name;
+use onebox_service::{Code, MethodId};
+
+use super::input::Input;
+use super::wire::{Decoder, Encoder, Envelope};
+use crate::backend::{BatchAnswer, Call, Consistency, Pending, call_each};
+use crate::bounds::limiter::Permit;
+use crate::bounds::limits::{
+    BATCH_SLOTS_MAX, CALL_OVERHEAD_BYTES, KEY_CHARS_MAX, READ_SLOTS, SLOT_BYTES,
+};
+use crate::request::headers::{RequestHeaders, shown};
+use crate::request::problem::Problem;
+use crate::state::call_traces::reject_streamed;
+use crate::state::gateway::{Gateway, Protocol, forbidden_tenant};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Reads,
+    Writes,
+    /// One call that reads before it writes. It runs alone, to keep its place in the stream.
+    Prepared,
+}
+
+impl Kind {
+    /// Returns true if calls of the two kinds may be in flight together.
+    pub(super) fn overlaps_with(self, next: Kind) -> bool {
+        self == next && next != Kind::Prepared
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Batch {
+    /// For each message: the method of its call, or the reason for its rejection.
+    messages: Vec<Result<MethodId, Box<Problem>>>,
+    calls: Vec<Call>,
+    kind: Option<Kind>,
+    slots: u32,
+    /// Counts the memory of the batch as response bytes, until the responses replace it.
+    _memory: Option<Permit>,
+}
+
+impl Batch {
+    /// Takes the next buffered messages.
+    ///
+    /// # Errors
+    /// The token is no longer valid.
+    pub(super) fn take(
+        gateway: &Gateway,
+        headers: &HeaderMap,
+        input: &mut Input,
+        protocol: Protocol,
+    ) -> Result<Batch, Box<Problem>> {
+        let (headers, tenants) = gateway.parse_headers_and_tenants(headers)?;
+        let (mut batch, mut decoder) = (Batch::default(), Decoder::default());
+        let mut bytes = 0;
+        while batch.slots < BATCH_SLOTS_MAX
+            && let Some(message) = input.peek()
+        {
+            let length = message.len();
+            let is_blank = matches!(protocol, Protocol::Json) && message.trim_ascii().is_empty();
+            if !is_blank {
+                let call = decoder
+                    .decode(message, protocol)
+                    .and_then(|envelope| call_of(gateway, &headers, &tenants, envelope, protocol));
+                if !batch.add(gateway, call, length) {
+                    break;
+                }
+            }
+            input.consume(length);
+            bytes += length;
+        }
+        if let Some(Err(first)) = batch.messages.iter().find(|message| message.is_err()) {
+            reject_streamed(gateway, &headers, first.refusal.code);
+        }
+        let mut memory = gateway.empty_response_permit();
+        memory.grow_past_limit(bytes + batch.messages.len() * CALL_OVERHEAD_BYTES);
+        Ok(Batch { _memory: Some(memory), ..batch })
+    }
+
+    /// Returns false, and adds nothing, if the call needs another batch.
+    fn add(&mut self, gateway: &Gateway, call: Result<Call, Box<Problem>>, bytes: usize) -> bool {
+        let mut slots = bytes.div_ceil(SLOT_BYTES) as u32;
+        match call {
+            Ok(call) => {
+                let read_only = gateway.schema.info(call.method).read_only;
+                let kind = match gateway.service.preparation(call.method) {
+                    Some(_) => Kind::Prepared,
+                    None if read_only => Kind::Reads,
+                    None => Kind::Writes,
+                };
+                if self.kind.is_some_and(|earlier| !earlier.overlaps_with(kind)) {
+                    return false;
+                }
+                self.kind = Some(kind);
+                if read_only {
+                    slots = slots.max(READ_SLOTS);
+                }
+                self.messages.push(Ok(call.method));
+                self.calls.push(call);
+            }
+            Err(problem) => self.messages.push(Err(problem)),
+        }
+        self.slots = (self.slots + slots).min(BATCH_SLOTS_MAX);
+        true
+    }
+
+    /// Returns the kind of the calls, or `None` without a valid call.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        self.kind
+    }
+
+    /// The slots that the batch needs in a window.
+    pub(super) fn slots(&self) -> u32 {
+        self.slots
+    }
+
+    /// Passes the calls to the node.
+    pub(super) fn start(&mut self, gateway: &Gateway) -> Pending<Vec<BatchAnswer>> {
+        let calls = std::mem::take(&mut self.calls);
+        match self.kind {
+            Some(Kind::Writes) => gateway.backend.write_batch(calls),
+            Some(Kind::Reads | Kind::Prepared) | None => call_each(&*gateway.backend, calls),
+        }
+    }
+
+    /// Encodes one response for each message, and counts the calls.
+    pub(super) fn encode(
+        self,
+        gateway: &Gateway,
+        answers: Vec<BatchAnswer>,
+        protocol: Protocol,
+    ) -> Vec<u8> {
+        let (mut answers, mut encoder) = (answers.into_iter(), Encoder::new(gateway, protocol));
+        let is_replaced = self.kind == Some(Kind::Reads) && gateway.response_bytes.is_exhausted();
+        let encode = |message: Result<MethodId, Box<Problem>>| match message {
+            Ok(_) if is_replaced => {
+                ("(rejected)", encoder.error(&Problem::overloaded("response bytes"), "", ""))
+            }
+            Ok(method) => {
+                let answer = answers.next().expect("the node answers every call");
+                (gateway.schema.info(method).name, encoder.answer(method, answer))
+            }
+            Err(problem) => ("(rejected)", encoder.error(&problem, "", "")),
+        };
+        let labels: Vec<_> = self.messages.into_iter().map(encode).collect();
+        for equal in labels.chunk_by(PartialEq::eq) {
+            let (method, code) = equal[0];
+            gateway.metrics.count_streamed_calls(method, code, equal.len());
+        }
+        encoder.finish()
+    }
+}
+
+/// Validates and authorizes a call. `tenants` are those of the token, or empty for all.
+fn call_of(
+    gateway: &Gateway,
+    headers: &RequestHeaders,
+    tenants: &[String],
+    Envelope { method, request, key, tenant }: Envelope<'_>,
+    protocol: Protocol,
+) -> Result<Call, Box<Problem>> {
+    let method = gateway.schema.method(&method).ok_or_else(|| {
+        let message = format!("there is no method {:?}; GET / lists all methods", shown(&method));
+        Problem::new(Code::Unimplemented, message)
+    })?;
+    let info = gateway.schema.info(method);
+    info.check_caller(&headers.caller).map_err(|refusal| Problem::from_refusal(refusal, None))?;
+    let tenant = if tenant.is_empty() { headers.tenant.clone() } else { tenant.into_owned() };
+    check_tenant_name(&tenant).map_err(Problem::invalid)?;
+    if !tenants.is_empty() && !tenants.contains(&tenant) {
+        return Err(forbidden_tenant(&tenant));
+    }
+    if key.len() > KEY_CHARS_MAX || !key.bytes().all(|byte| (0x20..0x7f).contains(&byte)) {
+        return Err(Problem::invalid(format!(
+            "an idempotency key must have at most {KEY_CHARS_MAX} characters of printable ASCII"
+        )));
+    }
+    let body = match protocol {
+        Protocol::Grpc => gateway.service.request_from_binary(method, request),
+        Protocol::Json => gateway.service.request_from_json(method, request, &[]),
+    };
+    let consistency = headers.consistency.as_ref().filter(|_| info.read_only);
+    Ok(Call {
+        method,
+        tenant,
+        key: (!key.is_empty() && !info.read_only).then(|| key.into_owned()),
+        caller: headers.caller.clone(),
+        consistency: consistency.map_or(Consistency::Linearizable, |(given, _)| given.clone()),
+        deadline: headers.timeout,
+        trace: headers.trace,
+        body: body.map_err(Problem::bad_request)?,
+    })
+}

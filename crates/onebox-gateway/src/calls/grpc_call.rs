@@ -1,0 +1,37 @@
+//! Handles a unary gRPC call of any method in the schema, without generated code.
+
+use http::StatusCode;
+use http::header::HeaderMap;
+use onebox_service::MethodId;
+use tokio::time::Instant;
+
+use crate::protocols::grpc::{body_limits, message_of};
+use crate::request::body::RequestBody;
+use crate::request::problem::Problem;
+use crate::state::gateway::{Content, Gateway, Reply};
+
+pub(crate) async fn call(
+    gateway: &Gateway,
+    headers: &HeaderMap,
+    mut body: RequestBody,
+    method: MethodId,
+    started: Instant,
+) -> Result<Reply, Box<Problem>> {
+    let info = gateway.schema.info(method);
+    let headers = gateway.parse_headers(headers)?;
+    if !info.read_only {
+        headers.reject_consistency(info.name)?;
+    }
+    let deadline = started + headers.timeout;
+    let (body, _bytes_permit) = body.read(&body_limits(gateway, deadline)).await?;
+    let request = gateway
+        .service
+        .request_from_binary(method, message_of(&body)?)
+        .map_err(Problem::bad_request)?;
+    drop(body);
+    let permit = gateway.acquire_call()?;
+    let answer = gateway.call(method, headers, deadline, request).await?;
+    Ok(gateway
+        .node_reply(info.name, answer, |bytes| Ok(Content { status: StatusCode::OK, bytes }))
+        .with_call_permit(permit, info.read_only))
+}

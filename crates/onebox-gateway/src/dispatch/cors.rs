@@ -1,0 +1,38 @@
+//! Permits web pages of other origins to call the service (CORS).
+
+use axum::Router;
+use http::Method;
+use http::header::{self, HeaderName};
+use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
+
+use crate::backend::trace_context::TRACERESPONSE;
+use crate::bounds::origins::{LOCAL, NONE, parse_origins};
+use crate::request::headers::{POSITION, REPEATED, REQUEST_ID};
+use crate::request::local::is_local_origin;
+
+/// The time for which a browser remembers the permission.
+const PERMISSION_AGE: std::time::Duration = std::time::Duration::from_secs(3600);
+
+/// Allows web pages of the origins to call the service. `origins` is `*`, `none`, `local`, or a
+/// list like `https://shop.example, https://admin.example`.
+pub(crate) fn allow_origins(router: Router, origins: &str) -> Router {
+    let allowed = match origins {
+        "" | NONE => return router,
+        "*" => AllowOrigin::any(),
+        LOCAL => AllowOrigin::predicate(|origin, _| is_local_origin(origin)),
+        list => AllowOrigin::list(parse_origins(list).into_iter().flatten()),
+    };
+    let cors = CorsLayer::new()
+        .allow_origin(allowed)
+        .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
+        .allow_headers(AllowHeaders::mirror_request())
+        .expose_headers::<[HeaderName; 5]>([
+            REQUEST_ID.clone(),
+            POSITION.clone(),
+            REPEATED.clone(),
+            header::RETRY_AFTER,
+            TRACERESPONSE.clone(),
+        ])
+        .max_age(PERMISSION_AGE);
+    router.layer(cors)
+}

@@ -1,0 +1,45 @@
+//! Builds the router of a gateway.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::middleware::{Next, from_fn};
+use http::Request;
+
+use crate::backend::Backend;
+use crate::bounds::limits::GatewaySettings;
+use crate::dispatch::cors::allow_origins;
+use crate::dispatch::shares::Shares;
+use crate::platform_routes::{health_and_reflection, metrics_page, pages};
+use crate::state::gateway::Gateway;
+use crate::state::metrics::Metrics;
+
+/// Returns a router for the service's routes and gRPC methods, health, reflection, the platform
+/// routes and the pages of the backend.
+///
+/// # Panics
+/// If `settings` do not pass [`GatewaySettings::check`], or if the schema has malformed or
+/// conflicting routes. The build of a service rejects such schemas.
+pub fn router(
+    backend: Arc<dyn Backend>,
+    settings: GatewaySettings,
+    metrics: &Metrics,
+) -> axum::Router {
+    settings.check().expect("the caller has checked the settings");
+    let gateway = Arc::new(Gateway::new(backend, settings, metrics.clone()));
+    let router = health_and_reflection::mount(axum::Router::new(), &gateway);
+    let router = pages::mount(router, gateway.backend.pages());
+    let router = metrics_page::mount(router, &gateway, metrics);
+    let shares = Arc::new(Shares::new(Arc::clone(&gateway)));
+    let guard = Arc::clone(&shares);
+    let router = router.layer(from_fn(move |request: Request<Body>, next: Next| {
+        let guard = Arc::clone(&guard);
+        async move { guard.pass_on(request, next).await }
+    }));
+    let origins = gateway.settings.cors_origins.clone();
+    let router = router.fallback(move |request: Request<Body>| {
+        let shares = shares.clone();
+        async move { shares.handle(request).await }
+    });
+    allow_origins(router, &origins)
+}

@@ -1,0 +1,140 @@
+//! Divides the limits of the gateway among its clients, so that one client cannot block all others.
+//!
+//! Tokens for the same tenants share one half of each limit. Tokens for all tenants may use the
+//! whole limits. Public requests, which have no valid token or need none, have separate limits.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::body::{Body, HttpBody};
+use axum::middleware::Next;
+use bytes::Bytes;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
+use http::{Request, Response, StatusCode};
+use http_body_util::BodyExt;
+
+use crate::bounds::limiter::{Limiter, Permit};
+use crate::bounds::limits::{self, PUBLIC_BYTES_MAX, PUBLIC_RESPONSES_MAX, SHARES_MAX};
+use crate::dispatch::request_steps::{handle, pass_on};
+use crate::platform_routes::metrics_page;
+use crate::state::gateway::Gateway;
+
+/// Copies of the gateway that differ only in their limiters.
+pub(crate) struct Shares {
+    whole: Arc<Gateway>,
+    by_tenants: Mutex<HashMap<Vec<String>, Arc<Gateway>>>,
+    public: Arc<Gateway>,
+    public_responses: Arc<Limiter>,
+}
+
+impl Shares {
+    pub(crate) fn new(whole: Arc<Gateway>) -> Shares {
+        let public = Arc::new(Gateway {
+            head_bytes: Limiter::new(PUBLIC_BYTES_MAX),
+            response_bytes: Limiter::new(PUBLIC_BYTES_MAX),
+            ..Gateway::clone(&whole)
+        });
+        let public_responses = Limiter::new(PUBLIC_RESPONSES_MAX);
+        Shares { whole, by_tenants: Mutex::default(), public, public_responses }
+    }
+
+    /// Handles a request within the limits of its sender. Each route checks the permissions itself.
+    pub(crate) async fn handle(&self, request: Request<Body>) -> Response<Body> {
+        if request.uri().path().starts_with("/health/") {
+            return self.limit_public(handle(&self.public, request).await, true);
+        }
+        let is_safe = request.method().is_safe();
+        match self.whole.authenticate(request.headers()) {
+            Ok(access) if access.tenants.is_empty() => handle(&self.whole, request).await,
+            Ok(access) => {
+                let share = self.of_tenants(access.tenants);
+                let response = handle(&share, request).await;
+                // Errors may exceed the limit, but must not fill the other half.
+                if !response.status().is_success() && share.response_bytes.is_exhausted() {
+                    return without_body(response);
+                }
+                response
+            }
+            Err(_) => {
+                let response = handle(&self.public, request).await;
+                // A new key can become valid meanwhile. The response to a write must stay intact.
+                if response.status().is_success() && !is_safe {
+                    return response;
+                }
+                self.limit_public(response, false)
+            }
+        }
+    }
+
+    /// Passes a request on to a route that does not call the node.
+    pub(crate) async fn pass_on(&self, request: Request<Body>, next: Next) -> Response<Body> {
+        if request.uri().path() == metrics_page::PATH
+            && self.whole.authenticate(request.headers()).is_ok_and(|it| it.tenants.is_empty())
+        {
+            return pass_on(&self.whole, request, next).await;
+        }
+        self.limit_public(pass_on(&self.public, request, next).await, false)
+    }
+
+    fn of_tenants(&self, mut tenants: Vec<String>) -> Arc<Gateway> {
+        tenants.sort_unstable();
+        tenants.dedup();
+        let mut shares = self.by_tenants.lock().unwrap_or_else(PoisonError::into_inner);
+        if shares.len() >= SHARES_MAX && !shares.contains_key(&tenants) {
+            shares.retain(|_, it| Arc::strong_count(it) > 1 || it.response_bytes.in_use() > 0);
+        }
+        let whole = &self.whole;
+        let half = || Gateway {
+            specs_running: whole.specs_running.half(),
+            request_bytes: whole.request_bytes.half(),
+            head_bytes: whole.head_bytes.half(),
+            response_bytes: whole.response_bytes.half(),
+            calls: whole.calls.half(),
+            streams: whole.streams.half(),
+            read_window: Arc::default(),
+            ..Gateway::clone(whole)
+        };
+        Arc::clone(shares.entry(tenants).or_insert_with(|| Arc::new(half())))
+    }
+
+    /// Counts a response until the client has received it. Above the limit, removes its body. The
+    /// probe of a load balancer keeps its status.
+    fn limit_public(&self, mut response: Response<Body>, is_probe: bool) -> Response<Body> {
+        if response.body().is_end_stream() {
+            return response;
+        }
+        let Some(permit) = self.public_responses.try_acquire(1).map(Arc::new) else {
+            return if is_probe { response.map(|_| Body::empty()) } else { without_body(response) };
+        };
+        // `map_frame` hides the length.
+        if let Some(length) = response.body().size_hint().exact() {
+            response.headers_mut().insert(CONTENT_LENGTH, length.into());
+        }
+        let count = move |bytes| Bytes::from_owner(Counted { bytes, _permit: permit.clone() });
+        response.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&count))))
+    }
+}
+
+/// Removes the body, so that flow control cannot delay the response. A success becomes status 429.
+fn without_body(response: Response<Body>) -> Response<Body> {
+    let (mut parts, _) = response.into_parts();
+    parts.headers.remove(CONTENT_LENGTH);
+    parts.headers.remove(CONTENT_TYPE);
+    if parts.status.is_success() {
+        parts.status = StatusCode::TOO_MANY_REQUESTS;
+        parts.headers.insert(RETRY_AFTER, limits::RETRY_AFTER.as_secs().into());
+    }
+    Response::from_parts(parts, Body::empty())
+}
+
+/// Bytes that keep a permit. The HTTP/2 connection buffers them after the end of their body.
+struct Counted {
+    bytes: Bytes,
+    _permit: Arc<Permit>,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}

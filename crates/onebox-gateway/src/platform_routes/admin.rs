@@ -1,0 +1,39 @@
+//! The routes below `/onebox/v1/admin/`: checks the caller, and passes the parameters to the node.
+//!
+//! A command needs a JSON body, which a page of another origin cannot send without a permission.
+
+use http::{Method, StatusCode};
+
+use crate::backend::admin_request::AdminRequest;
+use crate::protocols::json::{self, RoutedRequest, parse_json};
+use crate::request::permissions::check_admin;
+use crate::request::problem::Problem;
+use crate::request::targets::ADMIN_PATH;
+use crate::state::gateway::{Content, Gateway, Reply};
+
+pub(crate) async fn handle(
+    gateway: &Gateway,
+    mut request: RoutedRequest<'_>,
+) -> Result<Reply, Box<Problem>> {
+    check_admin(&gateway.authenticate(&request.parts.headers)?)?;
+    let headers = gateway.parse_headers(&request.parts.headers)?;
+    headers.reject_consistency(ADMIN_PATH)?;
+    let is_command = request.parts.method == Method::POST;
+    let parameters = if is_command {
+        json::reject_query(&request)?;
+        let deadline = request.started + headers.timeout;
+        let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
+        parse_json(&body).map_err(Problem::bad_request)?
+    } else {
+        let query = json::parse_query(request.parts.uri.query().unwrap_or_default())?;
+        query.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    };
+    let name = request.route.variables.pop().unwrap_or_default().1.into_owned();
+    let (caller, tenant) = (headers.caller.name, headers.tenant);
+    let permit = gateway.acquire_call()?;
+    let response =
+        gateway.backend.admin(AdminRequest { name, is_command, caller, tenant, parameters });
+    let bytes = response.await.map_err(|refusal| Problem::from_refusal(refusal, None))?;
+    let reply = gateway.local_reply(ADMIN_PATH, Ok(Content { status: StatusCode::OK, bytes }));
+    Ok(reply.with_call_permit(permit, !is_command))
+}

@@ -1,0 +1,129 @@
+//! The basic routes of the platform: health, the creation of tenants, and the outcome of a request.
+
+use http::StatusCode;
+use onebox_service::BadRequest;
+use onebox_service::identifiers::check_tenant_name;
+use serde::Deserialize;
+
+use crate::backend::{Health, RequestOutcome};
+use crate::bounds::limits::REQUEST_ID_CHARS_MAX;
+use crate::protocols::json::{self, RoutedRequest, parse_json};
+use crate::request::permissions::check_admin;
+use crate::request::problem::{Problem, json_string};
+use crate::state::gateway::{Content, Gateway, LOCAL_ID_PREFIX, Reply, time_until};
+
+/// The response to `GET /health/live`: the process is running.
+pub(crate) fn live() -> Content {
+    Content { status: StatusCode::OK, bytes: b"{\"live\":true}".to_vec() }
+}
+
+/// The response to `GET /health/ready`: whether the node accepts requests, and the reason.
+pub(crate) fn ready(health: &Health) -> Content {
+    let status = if health.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let mut bytes = format!("{{\"ready\":{},\"reason\":", health.ready).into_bytes();
+    bytes.extend_from_slice(&json_string(&health.reason));
+    bytes.push(b'}');
+    Content { status, bytes }
+}
+
+/// Handles `POST /onebox/v1/tenants`. It ignores the idempotency key: a retry returns
+/// ALREADY_EXISTS.
+pub(crate) async fn create_tenant(
+    gateway: &Gateway,
+    mut request: RoutedRequest<'_>,
+) -> Result<Reply, Box<Problem>> {
+    let template = request.route.template;
+    let headers = gateway.parse_headers(&request.parts.headers)?;
+    check_admin(&gateway.authenticate(&request.parts.headers)?)?;
+    headers.reject_consistency(template)?;
+    json::reject_query(&request)?;
+    let deadline = request.started + headers.timeout;
+    let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
+    let NewTenant { name, partition } =
+        parse_new_tenant(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
+    drop(body);
+    let permit = gateway.acquire_call()?;
+    let timeout = time_until(deadline)?;
+    let answer =
+        gateway.backend.create_tenant(headers.caller, name.clone(), partition, timeout).await;
+    let reply = gateway.node_reply(template, answer, |_| {
+        let mut bytes = b"{\"name\":".to_vec();
+        bytes.extend_from_slice(&json_string(&name));
+        bytes.push(b'}');
+        Ok(Content { status: StatusCode::CREATED, bytes })
+    });
+    Ok(reply.with_call_permit(permit, false))
+}
+
+/// Handles `GET /onebox/v1/requests/{id}`.
+pub(crate) async fn request_outcome(
+    gateway: &Gateway,
+    request: RoutedRequest<'_>,
+) -> Result<Reply, Box<Problem>> {
+    let template = request.route.template;
+    let headers = gateway.parse_headers(&request.parts.headers)?;
+    headers.reject_consistency(template)?;
+    json::reject_query(&request)?;
+    let id = request.route.variables.first().map_or("", |(_, value)| value.as_ref());
+    if id.len() > REQUEST_ID_CHARS_MAX {
+        return Err(Problem::invalid(format!(
+            "path variable id: a request id has at most {REQUEST_ID_CHARS_MAX} characters"
+        )));
+    }
+    let permit = gateway.acquire_call()?;
+    let outcome = if id.starts_with(LOCAL_ID_PREFIX) {
+        RequestOutcome::NoEffect
+    } else {
+        let timeout = time_until(request.started + headers.timeout)?;
+        let outcome =
+            gateway.backend.outcome(headers.tenant, headers.caller, id.to_owned(), timeout).await;
+        outcome.map_err(|refusal| Problem::from_refusal(refusal, None))?
+    };
+    let content = outcome_json(gateway, id, &outcome)?;
+    let position = gateway.backend.position_of(id);
+    let reply = Reply { position, ..gateway.local_reply(template, Ok(content)) };
+    Ok(reply.with_call_permit(permit, true))
+}
+
+fn outcome_json(
+    gateway: &Gateway,
+    id: &str,
+    outcome: &RequestOutcome,
+) -> Result<Content, Box<Problem>> {
+    let name = match outcome {
+        RequestOutcome::TookEffect { .. } => "TOOK_EFFECT",
+        RequestOutcome::NoEffect => "NO_EFFECT",
+        RequestOutcome::Pending => "PENDING",
+        RequestOutcome::Forgotten => "FORGOTTEN",
+    };
+    let mut bytes = b"{\"requestId\":".to_vec();
+    bytes.extend_from_slice(&json_string(id));
+    bytes.extend_from_slice(format!(",\"outcome\":\"{name}\"").as_bytes());
+    if let RequestOutcome::TookEffect { method: Some(method), response } = outcome {
+        bytes.extend_from_slice(b",\"method\":");
+        bytes.extend_from_slice(&json_string(gateway.schema.info(*method).name));
+        bytes.extend_from_slice(b",\"response\":");
+        bytes.extend_from_slice(&json::response_json(gateway, *method, response)?.bytes);
+    }
+    bytes.push(b'}');
+    Ok(Content { status: StatusCode::OK, bytes })
+}
+
+/// The body of `POST /onebox/v1/tenants`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewTenant {
+    name: String,
+    /// The number of the partition, from 0. By default, a hash of the name selects the partition.
+    partition: Option<u32>,
+}
+
+fn parse_new_tenant(body: &[u8]) -> Result<NewTenant, BadRequest> {
+    let tenant: NewTenant = parse_json(body)?;
+    check_tenant_name(&tenant.name).map_err(|problem| BadRequest {
+        problem,
+        field: "name".to_owned(),
+        at: None,
+    })?;
+    Ok(tenant)
+}

@@ -1,0 +1,243 @@
+//! The routes of named subscriptions: administrators manage them, and workers pull their events.
+//!
+//! A webhook makes the node send requests into its own network. Only an administrator of all
+//! tenants may therefore create one.
+
+use std::time::{Duration, SystemTime};
+
+use http::Uri;
+use onebox_service::Code;
+use onebox_service::delivery::{
+    Acquire, DeliveryCommand, DeliveryResponse, EventsPage, Operation, Subscription,
+    SubscriptionAction, is_idle_store_due,
+};
+use onebox_service::identifiers::check_tenant_name;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::backend::EventsQuery;
+use crate::bounds::limits::{
+    EVENTS_DEFAULT, EVENTS_MAX, EVENTS_PAGE_BYTES, EVENTS_WAIT_SECONDS_MAX, LEASE_SECONDS_MAX,
+    WEBHOOK_URL_BYTES_MAX,
+};
+use crate::platform_routes::events;
+use crate::platform_routes::tenant_request::{Permission, TenantRequest};
+use crate::protocols::json::RoutedRequest;
+use crate::request::problem::Problem;
+use crate::request::targets::SubscriptionRoute;
+use crate::state::gateway::{Gateway, Reply};
+
+/// The interval at which a pull checks a subscription that is leased or paused.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields, default, rename_all = "camelCase")]
+struct NewSubscription {
+    types: Vec<String>,
+    start: Option<String>,
+    url: Option<String>,
+    park_after: u32,
+}
+
+/// The body of a request that sets a position.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Seek {
+    pub(crate) to: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Pull {
+    limit: usize,
+    /// Seconds to wait for events.
+    wait: u64,
+    /// Seconds until the events are delivered again.
+    lease: u64,
+}
+
+impl Default for Pull {
+    fn default() -> Pull {
+        Pull { limit: EVENTS_DEFAULT, wait: 0, lease: 30 }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Ack {
+    ack: String,
+}
+
+pub(crate) async fn handle(
+    gateway: &Gateway,
+    request: RoutedRequest<'_>,
+    route: SubscriptionRoute,
+) -> Result<Reply, Box<Problem>> {
+    let is_worker = matches!(route, SubscriptionRoute::Pull | SubscriptionRoute::Ack);
+    let permission = if is_worker { Permission::Role(events::ROLE) } else { Permission::Admin };
+    let request = TenantRequest::read(gateway, request, permission).await?;
+    let action = match route {
+        SubscriptionRoute::List => {
+            let all = request.execute(DeliveryCommand::new("", Operation::List(()))).await?;
+            let all: Vec<Value> = all.subscriptions.iter().map(describe).collect();
+            return Ok(request.reply(json!({ "subscriptions": all }).to_string()));
+        }
+        SubscriptionRoute::Pull => {
+            let page = pull(&request).await?;
+            return Ok(request.reply(page));
+        }
+        SubscriptionRoute::Ack => {
+            acknowledge(&request).await?;
+            return Ok(request.reply("{}"));
+        }
+        SubscriptionRoute::Create => SubscriptionAction::Create(new_subscription(&request).await?),
+        SubscriptionRoute::Get => SubscriptionAction::Get(()),
+        SubscriptionRoute::Delete => SubscriptionAction::Delete(()),
+        SubscriptionRoute::Pause => SubscriptionAction::SetPaused(true),
+        SubscriptionRoute::Resume => SubscriptionAction::SetPaused(false),
+        SubscriptionRoute::Resend => SubscriptionAction::Resend(()),
+        SubscriptionRoute::Seek => {
+            SubscriptionAction::Seek(request.find_position(request.json::<Seek>()?.to).await?)
+        }
+    };
+    let (row, response) = execute(&request, action).await?;
+    let mut described = describe(&row);
+    if route == SubscriptionRoute::Create && !row.secret.is_empty() {
+        described["secret"] = json!(row.secret);
+    }
+    if route == SubscriptionRoute::Get {
+        let parked = response.parked.iter().map(|event| {
+            json!({ "id": event.id, "sequence": event.sequence.to_string(), "error": event.error })
+        });
+        described["parkedEvents"] = parked.collect();
+    }
+    Ok(request.reply(described.to_string()))
+}
+
+/// Executes an action. Returns the subscription, and the rest of the response.
+async fn execute(
+    request: &TenantRequest<'_>,
+    action: SubscriptionAction,
+) -> Result<(Subscription, DeliveryResponse), Box<Problem>> {
+    check_tenant_name(&request.name)
+        .map_err(|problem| Problem::invalid(problem.replace("tenant", "subscription")))?;
+    let mut response =
+        request.execute(DeliveryCommand::subscription(&request.name, action)).await?;
+    Ok((response.subscriptions.pop().unwrap_or_default(), response))
+}
+
+fn describe(row: &Subscription) -> Value {
+    json!({
+        "name": row.name,
+        "types": row.types,
+        "url": row.url,
+        "parkAfter": row.park_after,
+        "position": row.position,
+        "isPaused": row.is_paused,
+        "error": row.error,
+        "parked": row.parked,
+    })
+}
+
+async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, Box<Problem>> {
+    let NewSubscription { types, start, url, park_after } = request.json()?;
+    let types = events::full_names(request.gateway, &types)?;
+    match &url {
+        Some(url) if !is_webhook_url(url) => {
+            return Err(Problem::invalid(format!(
+                "field url: use a URL like https://example.com/hook, with at most \
+                 {WEBHOOK_URL_BYTES_MAX} bytes and without a user or a password"
+            )));
+        }
+        None if park_after > 0 => {
+            return Err(Problem::invalid("field parkAfter: only webhooks park events; add a url"));
+        }
+        Some(_) | None => {}
+    }
+    let position = request.find_position(start.unwrap_or_else(|| "now".to_owned())).await?;
+    let url = url.unwrap_or_default();
+    Ok(Subscription { types, url, park_after, position, ..Subscription::default() })
+}
+
+fn is_webhook_url(url: &str) -> bool {
+    let Ok(uri) = url.parse::<Uri>() else { return false };
+    url.len() <= WEBHOOK_URL_BYTES_MAX
+        && matches!(uri.scheme_str(), Some("http" | "https"))
+        && uri.authority().is_some_and(|authority| !authority.as_str().contains('@'))
+}
+
+fn check_range(what: &str, number: u64, min: u64, max: u64) -> Result<(), Box<Problem>> {
+    if (min..=max).contains(&number) {
+        return Ok(());
+    }
+    Err(Problem::invalid(format!("{what} is {number}; it must be from {min} to {max}")))
+}
+
+/// Returns the JSON of the next events, with the token that acknowledges them.
+async fn pull(request: &TenantRequest<'_>) -> Result<Vec<u8>, Box<Problem>> {
+    let pull: Pull = request.json()?;
+    check_range("limit", pull.limit as u64, 1, EVENTS_MAX as u64)?;
+    check_range("wait", pull.wait, 0, EVENTS_WAIT_SECONDS_MAX)?;
+    check_range("lease", pull.lease, 1, LEASE_SECONDS_MAX)?;
+    let until = Instant::now() + Duration::from_secs(pull.wait);
+    loop {
+        match lease_events(request, &pull, until).await {
+            Ok(Some((page, epoch))) => {
+                return Ok(events::page_json(&page, &format!("\"ack\":\"{epoch:x}\"")));
+            }
+            Err(problem) if problem.refusal.code != Code::Aborted => return Err(problem),
+            Ok(None) | Err(_) if Instant::now() >= until => return Ok(b"{\"events\":[]}".to_vec()),
+            Ok(None) | Err(_) => tokio::time::sleep(LEASE_CHECK_INTERVAL).await,
+        }
+    }
+}
+
+/// Reads the next events, and then takes the lease. Returns the events and the lease's epoch.
+async fn lease_events(
+    request: &TenantRequest<'_>,
+    pull: &Pull,
+    until: Instant,
+) -> Result<Option<(EventsPage, u64)>, Box<Problem>> {
+    let (row, _) = execute(request, SubscriptionAction::Get(())).await?;
+    if !row.url.is_empty() {
+        let message = format!("{:?} is a webhook; create a subscription without a url", row.name);
+        return Err(Problem::new(Code::FailedPrecondition, message));
+    }
+    // This clock only saves work. The leader decides about the lease by log time.
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+    if row.is_paused || row.leased_until > now {
+        return Ok(None);
+    }
+    let query = EventsQuery {
+        after: Some(row.position.clone()),
+        types: row.types,
+        limit: pull.limit,
+        bytes: EVENTS_PAGE_BYTES,
+        wait: until.saturating_duration_since(Instant::now()),
+    };
+    let page = events::read(request.gateway, &request.headers.tenant, query).await?;
+    let is_empty = page.events.is_empty();
+    // An epoch is the log time at which it began.
+    let is_due = is_idle_store_due(now.saturating_sub(row.epoch), page.passed_or_many());
+    if is_empty && page.is_at_end && !is_due {
+        return Ok(None);
+    }
+    let micros = if is_empty { 0 } else { pull.lease * 1_000_000 };
+    let acquire =
+        Acquire { epoch: row.epoch, position: row.position, micros, pulled: page.next.clone() };
+    let (Subscription { epoch, .. }, _) =
+        execute(request, SubscriptionAction::Acquire(acquire)).await?;
+    if is_empty {
+        // The next pull need not search the same part of the log again.
+        return execute(request, SubscriptionAction::Acknowledge(epoch)).await.map(|_| None);
+    }
+    Ok(Some((page, epoch)))
+}
+
+async fn acknowledge(request: &TenantRequest<'_>) -> Result<(), Box<Problem>> {
+    let Ack { ack } = request.json()?;
+    let epoch = u64::from_str_radix(&ack, 16)
+        .map_err(|_| Problem::invalid("field ack: use the value that a pull returned"))?;
+    execute(request, SubscriptionAction::Acknowledge(epoch)).await.map(drop)
+}

@@ -1,0 +1,12 @@
+//! Parses and checks the parts of a request: its route, its headers, its body, its origin and the
+//! roles of its caller. A `Problem` is the error of all these steps.
+//!
+//! This layer has no state that requests share, and does not call the node.
+
+pub(crate) mod body;
+pub(crate) mod headers;
+pub(crate) mod local;
+pub(crate) mod permissions;
+pub(crate) mod problem;
+pub(crate) mod routes;
+pub(crate) mod targets;

@@ -1,0 +1,252 @@
+//! Parses the request headers of onebox. HTTP headers and gRPC metadata have the same names.
+
+use std::time::Duration;
+
+use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use onebox_service::Caller;
+use onebox_service::identifiers::check_tenant_name;
+
+use crate::backend::Consistency;
+use crate::backend::trace_context::TraceContext;
+use crate::bounds::limits::{GatewaySettings, KEY_CHARS_MAX, SHOWN_BYTES_MAX, TOKEN_CHARS_MAX};
+use crate::request::problem::Problem;
+
+/// The media type of the requests and responses between services.
+pub const PROTOBUF: &str = "application/protobuf";
+
+const TENANT_DEFAULT: &str = "default";
+
+/// A request header.
+struct RequestHeader {
+    name: HeaderName,
+    /// The name as written in error messages.
+    display_name: &'static str,
+}
+
+static IDEMPOTENCY_KEY: RequestHeader = RequestHeader {
+    name: HeaderName::from_static("idempotency-key"),
+    display_name: "Idempotency-Key",
+};
+static TENANT: RequestHeader =
+    RequestHeader { name: HeaderName::from_static("onebox-tenant"), display_name: "Onebox-Tenant" };
+static READ: RequestHeader =
+    RequestHeader { name: HeaderName::from_static("onebox-read"), display_name: "Onebox-Read" };
+static AT_LEAST: RequestHeader = RequestHeader {
+    name: HeaderName::from_static("onebox-at-least"),
+    display_name: "Onebox-At-Least",
+};
+static TIMEOUT: RequestHeader = RequestHeader {
+    name: HeaderName::from_static("onebox-timeout"),
+    display_name: "Onebox-Timeout",
+};
+static GRPC_TIMEOUT: RequestHeader =
+    RequestHeader { name: HeaderName::from_static("grpc-timeout"), display_name: "grpc-timeout" };
+
+/// The id of the request, in every response.
+pub(crate) static REQUEST_ID: HeaderName = HeaderName::from_static("onebox-request-id");
+/// The position token, in every response.
+pub(crate) static POSITION: HeaderName = HeaderName::from_static("onebox-position");
+/// `true` if this is the stored response to an earlier request with the same idempotency key.
+pub(crate) static REPEATED: HeaderName = HeaderName::from_static("onebox-repeated");
+
+/// The parsed headers of a request.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct RequestHeaders {
+    pub(crate) tenant: String,
+    pub(crate) key: Option<String>,
+    /// The consistency of a read, and the name of the header that requested it.
+    pub(crate) consistency: Option<(Consistency, &'static str)>,
+    pub(crate) timeout: Duration,
+    /// The sender, as its token states.
+    pub(crate) caller: Caller,
+    pub(crate) trace: Option<TraceContext>,
+}
+
+impl RequestHeaders {
+    /// Parses the headers of a request in either protocol.
+    ///
+    /// # Errors
+    /// The name of the invalid header, and the values it accepts.
+    pub(crate) fn parse(
+        headers: &HeaderMap,
+        settings: &GatewaySettings,
+    ) -> Result<RequestHeaders, Box<Problem>> {
+        let tenant = match value_of(headers, &TENANT)? {
+            None => TENANT_DEFAULT.to_owned(),
+            Some(name) => {
+                check_tenant_name(name).map_err(|problem| invalid(&TENANT, &problem))?;
+                name.to_owned()
+            }
+        };
+        let key = match value_of(headers, &IDEMPOTENCY_KEY)? {
+            None => None,
+            Some(key) if (1..=KEY_CHARS_MAX).contains(&key.len()) => Some(key.to_owned()),
+            Some(key) => {
+                let problem = format!(
+                    "the key has {} characters; it must have 1 to {KEY_CHARS_MAX}",
+                    key.len()
+                );
+                return Err(invalid(&IDEMPOTENCY_KEY, &problem));
+            }
+        };
+        let consistency = match (value_of(headers, &READ)?, value_of(headers, &AT_LEAST)?) {
+            (None, None) => None,
+            (Some(read), None) => Some((parse_consistency(read)?, READ.display_name)),
+            (None, Some(token)) => Some((parse_position(&AT_LEAST, token)?, AT_LEAST.display_name)),
+            (Some(_), Some(_)) => {
+                return Err(invalid(
+                    &AT_LEAST,
+                    "Onebox-Read is also present; send only one of them",
+                ));
+            }
+        };
+        let timeout = parse_timeout(headers, settings)?;
+        let trace = TraceContext::of(headers);
+        Ok(RequestHeaders { tenant, key, consistency, timeout, caller: Caller::default(), trace })
+    }
+
+    /// Rejects a consistency header on an operation that does not read the service's state.
+    pub(crate) fn reject_consistency(&self, operation: &str) -> Result<(), Box<Problem>> {
+        match self.consistency {
+            None => Ok(()),
+            Some((_, header)) => Err(Problem::invalid(format!(
+                "header {header}: it applies to reads only, and {operation} is not a read; remove \
+                 the header"
+            ))),
+        }
+    }
+}
+
+fn parse_consistency(text: &str) -> Result<Consistency, Box<Problem>> {
+    match (text, text.strip_prefix("at-least ")) {
+        ("linearizable", _) => Ok(Consistency::Linearizable),
+        ("stale", _) => Ok(Consistency::Stale),
+        (_, Some(token)) => parse_position(&READ, token),
+        (_, None) => Err(invalid(
+            &READ,
+            &format!(
+                "{:?} is not one of: linearizable, stale, at-least POSITION, where POSITION is \
+                 the Onebox-Position of an earlier response",
+                shown(text)
+            ),
+        )),
+    }
+}
+
+fn parse_position(header: &RequestHeader, token: &str) -> Result<Consistency, Box<Problem>> {
+    if token.is_empty() || token.len() > TOKEN_CHARS_MAX {
+        return Err(invalid(
+            header,
+            "the position is not valid; send the Onebox-Position of an earlier response",
+        ));
+    }
+    Ok(Consistency::AtLeast(token.to_owned()))
+}
+
+/// Returns the beginning of a text of a client, for an error. A response must not be larger than
+/// its request.
+pub(crate) fn shown(text: &str) -> &str {
+    &text[..text.floor_char_boundary(SHOWN_BYTES_MAX)]
+}
+
+/// Returns the token in the header `Authorization: Bearer TOKEN`. Two such headers are invalid.
+pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let value = values.next()?.to_str().ok().filter(|_| values.next().is_none());
+    let value = value.unwrap_or("invalid");
+    let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
+    Some(if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { value })
+}
+
+/// Converts text that the gateway or the node created to a header value.
+pub(crate) fn header_value(text: String) -> HeaderValue {
+    HeaderValue::from_maybe_shared(bytes::Bytes::from(text))
+        .expect("request ids, positions and method names are visible ASCII")
+}
+
+/// Returns the value of a header. Rejects repeated headers and values that are not printable ASCII.
+fn value_of<'h>(
+    headers: &'h HeaderMap,
+    header: &RequestHeader,
+) -> Result<Option<&'h str>, Box<Problem>> {
+    let mut values = headers.get_all(&header.name).iter();
+    let Some(value) = values.next() else { return Ok(None) };
+    if values.next().is_some() {
+        return Err(invalid(header, "the request has this header more than once; send it once"));
+    }
+    match value.to_str() {
+        Ok(text) if text.bytes().all(|byte| (0x20..0x7f).contains(&byte)) => Ok(Some(text)),
+        Ok(_) | Err(_) => Err(invalid(header, "the value must be printable ASCII")),
+    }
+}
+
+fn invalid(header: &RequestHeader, problem: &str) -> Box<Problem> {
+    Problem::invalid(format!("header {}: {problem}", header.display_name))
+}
+
+/// Returns the timeout of a request. `Onebox-Timeout` beyond the maximum is an error.
+/// `grpc-timeout` is reduced to the maximum, because gRPC clients often send long default timeouts.
+fn parse_timeout(
+    headers: &HeaderMap,
+    settings: &GatewaySettings,
+) -> Result<Duration, Box<Problem>> {
+    let max = settings.timeout_max();
+    let onebox_timeout = match value_of(headers, &TIMEOUT)? {
+        None => None,
+        Some(text) => match parse_duration(text) {
+            Some(timeout) if !timeout.is_zero() && timeout <= max => Some(timeout),
+            Some(_) | None => {
+                let problem = format!(
+                    "{:?} is not a duration from 1ms to {}ms, such as 500ms or 2s",
+                    shown(text),
+                    max.as_millis()
+                );
+                return Err(invalid(&TIMEOUT, &problem));
+            }
+        },
+    };
+    let grpc_timeout = match value_of(headers, &GRPC_TIMEOUT)? {
+        None => None,
+        Some(text) => match parse_grpc_duration(text) {
+            Some(timeout) => Some(timeout.min(max)),
+            None => {
+                return Err(invalid(
+                    &GRPC_TIMEOUT,
+                    &format!(
+                        "{:?} is not 1 to 8 digits and one of the units H M S m u n",
+                        shown(text)
+                    ),
+                ));
+            }
+        },
+    };
+    let shorter = onebox_timeout.into_iter().chain(grpc_timeout).min();
+    Ok(shorter.unwrap_or(settings.timeout_default()))
+}
+
+fn parse_duration(text: &str) -> Option<Duration> {
+    match text.strip_suffix("ms") {
+        Some(digits) => parse_count(digits).map(Duration::from_millis),
+        None => parse_count(text.strip_suffix('s')?).map(Duration::from_secs),
+    }
+}
+
+fn parse_grpc_duration(text: &str) -> Option<Duration> {
+    let digits = text.get(..text.len().checked_sub(1)?)?;
+    let count = parse_count(digits)?;
+    match text.as_bytes()[digits.len()] {
+        b'H' => Some(Duration::from_secs(count * 3600)),
+        b'M' => Some(Duration::from_secs(count * 60)),
+        b'S' => Some(Duration::from_secs(count)),
+        b'm' => Some(Duration::from_millis(count)),
+        b'u' => Some(Duration::from_micros(count)),
+        b'n' => Some(Duration::from_nanos(count)),
+        _ => None,
+    }
+}
+
+/// Parses 1 to 8 digits, the limit of `grpc-timeout`. The multiplications above cannot overflow.
+fn parse_count(digits: &str) -> Option<u64> {
+    let valid = (1..=8).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit());
+    valid.then(|| digits.parse().ok())?
+}

@@ -1,0 +1,8 @@
+//! The state that all requests share. `Gateway` has the backend, the routes, the counters and the
+//! metrics, and every handler receives it.
+
+pub(crate) mod call_traces;
+pub(crate) mod gateway;
+pub(crate) mod index;
+pub(crate) mod live_queries;
+pub(crate) mod metrics;

@@ -1,0 +1,309 @@
+//! The state that all requests share, and the operations on it that handlers have in common: parses
+//! headers, counts calls as in flight, calls the node, and builds replies.
+//!
+//! Invariant: requests and bytes in flight are bounded, and a response counts until the client has
+//! received it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use http::header::HeaderMap;
+use http::{StatusCode, Uri};
+use onebox_service::{Code, MethodId, Schema, Service};
+use tokio::time::Instant;
+
+use crate::backend::spec_runner::SpecRunner;
+use crate::backend::{Access, Answer, Backend, Call, Consistency};
+use crate::bounds::delivery::{ResponseGuard, UnsentResponses};
+use crate::bounds::limiter::{Limiter, Permit};
+use crate::bounds::limits::{
+    FIELD_OVERHEAD_BYTES, GatewaySettings, HEADS_IN_FLIGHT_BYTES_MAX, SPECS_RUNNING_MAX,
+    STREAMS_MAX,
+};
+use crate::bounds::origins::LOCAL;
+use crate::bounds::window::Window;
+use crate::request::headers::{self, RequestHeaders, header_value};
+use crate::request::local;
+use crate::request::problem::Problem;
+use crate::request::routes::Routes;
+use crate::state::index::index;
+use crate::state::live_queries::LiveQueries;
+use crate::state::metrics::Metrics;
+
+/// The prefix of the ids that the gateway assigns to requests that do not reach the node.
+pub(crate) const LOCAL_ID_PREFIX: &str = "local-";
+
+/// The shared state of all requests. `Shares` creates copies with other limiters.
+#[derive(Clone)]
+pub(crate) struct Gateway {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) service: Arc<dyn Service>,
+    pub(crate) schema: &'static Schema,
+    pub(crate) stream_window: Arc<Window>,
+    /// The window of streamed reads. A client can make a read wait, so tenants do not share it.
+    pub(crate) read_window: Arc<Window>,
+    pub(crate) settings: GatewaySettings,
+    pub(crate) routes: Arc<Routes>,
+    /// Runs the specs that clients send. `None` if the node does not accept specs.
+    pub(crate) specs: Option<Arc<dyn SpecRunner>>,
+    pub(crate) specs_running: Arc<Limiter>,
+    /// The body of `GET /`.
+    pub(crate) index: Arc<[u8]>,
+    pub(crate) request_bytes: Arc<Limiter>,
+    pub(crate) head_bytes: Arc<Limiter>,
+    pub(crate) response_bytes: Arc<Limiter>,
+    pub(crate) calls: Arc<Limiter>,
+    /// The streams of events and of live queries.
+    pub(crate) streams: Arc<Limiter>,
+    pub(crate) live_queries: Arc<LiveQueries>,
+    pub(crate) local_ids: Arc<AtomicU64>,
+    pub(crate) metrics: Metrics,
+}
+
+/// A response, independent of the protocol.
+pub(crate) struct Reply {
+    /// The name of the method, or the template of the route, for the log.
+    pub(crate) operation: &'static str,
+    pub(crate) request_id: String,
+    pub(crate) position: String,
+    pub(crate) repeated: bool,
+    pub(crate) outcome: Result<Content, Box<Problem>>,
+    /// Counts the call as in flight. `None` if there was no call.
+    pub(crate) call_permit: Option<Permit>,
+    /// True if the gateway may replace the reply by an overload error when too many response bytes
+    /// are in flight. False for the reply to a write, because the write took effect.
+    pub(crate) replaceable: bool,
+}
+
+impl Reply {
+    /// Keeps the call in flight until the client has received the reply.
+    pub(crate) fn with_call_permit(self, permit: Permit, read_only: bool) -> Reply {
+        Reply { call_permit: Some(permit), replaceable: read_only, ..self }
+    }
+}
+
+/// The body of a successful response: JSON, or a protobuf message for gRPC.
+pub(crate) struct Content {
+    pub(crate) status: StatusCode,
+    pub(crate) bytes: Vec<u8>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Protocol {
+    Grpc,
+    Json,
+}
+
+impl Gateway {
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        settings: GatewaySettings,
+        metrics: Metrics,
+    ) -> Gateway {
+        let service = backend.service().clone();
+        let schema = service.schema();
+        let specs = backend.specs();
+        Gateway {
+            routes: Routes::new(schema, specs.is_some()).into(),
+            index: index(schema, specs.is_some(), &backend.pages()).into(),
+            specs,
+            specs_running: Limiter::new(SPECS_RUNNING_MAX),
+            request_bytes: Limiter::new(settings.bodies_in_flight_bytes_max),
+            head_bytes: Limiter::new(HEADS_IN_FLIGHT_BYTES_MAX),
+            response_bytes: Limiter::new(settings.responses_in_flight_bytes_max),
+            calls: Limiter::new(settings.calls_in_flight_max),
+            streams: Limiter::new(STREAMS_MAX),
+            live_queries: Arc::default(),
+            local_ids: AtomicU64::new(1).into(),
+            backend,
+            service,
+            schema,
+            stream_window: Arc::default(),
+            read_window: Arc::default(),
+            settings,
+            metrics,
+        }
+    }
+
+    /// Checks the origin of a request, and counts its head as in flight.
+    pub(crate) fn admit(&self, uri: &Uri, headers: &HeaderMap) -> Result<Permit, Box<Problem>> {
+        if self.settings.cors_origins == LOCAL {
+            local::check(uri, headers)?;
+        }
+        if uri.path().starts_with("/health/") {
+            // Load balancers must be able to ask also when too many requests are in flight.
+            return Ok(self.head_bytes.empty_permit());
+        }
+        let fields = headers.iter().map(|(name, value)| name.as_str().len() + value.len());
+        let target = uri.path().len() + uri.query().map_or(0, str::len);
+        let bytes = fields.sum::<usize>() + target + (headers.len() + 4) * FIELD_OVERHEAD_BYTES;
+        self.head_bytes.try_acquire(bytes).ok_or_else(|| Problem::overloaded("request headers"))
+    }
+
+    /// Parses the headers of a request, and determines its caller and its tenant.
+    pub(crate) fn parse_headers(
+        &self,
+        headers: &HeaderMap,
+    ) -> Result<RequestHeaders, Box<Problem>> {
+        self.parse_headers_and_tenants(headers).map(|(parsed, _)| parsed)
+    }
+
+    /// Like [`parse_headers`](Self::parse_headers). Also returns [`Access::tenants`].
+    pub(crate) fn parse_headers_and_tenants(
+        &self,
+        headers: &HeaderMap,
+    ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
+        let Access { caller, tenants } = self.authenticate(headers)?;
+        let mut parsed = RequestHeaders::parse(headers, &self.settings)?;
+        parsed.caller = caller;
+        match &tenants[..] {
+            [] => {}
+            [only] if !headers.contains_key("onebox-tenant") => parsed.tenant.clone_from(only),
+            allowed if allowed.contains(&parsed.tenant) => {}
+            _ => return Err(forbidden_tenant(&parsed.tenant)),
+        }
+        Ok((parsed, tenants))
+    }
+
+    /// Determines the caller of a request.
+    pub(crate) fn authenticate(&self, headers: &HeaderMap) -> Result<Access, Box<Problem>> {
+        let access = self.backend.authenticate(headers::bearer_token(headers));
+        access.map_err(|refusal| Problem::from_refusal(refusal, None))
+    }
+
+    /// Returns a reply to a request that did not reach the node.
+    pub(crate) fn local_reply(
+        &self,
+        operation: &'static str,
+        outcome: Result<Content, Box<Problem>>,
+    ) -> Reply {
+        Reply {
+            operation,
+            request_id: self.next_local_id(),
+            position: self.backend.position(),
+            repeated: false,
+            outcome,
+            call_permit: None,
+            replaceable: false,
+        }
+    }
+
+    /// Returns a reply with the node's answer. `render` converts the response to the protocol of
+    /// the client.
+    pub(crate) fn node_reply(
+        &self,
+        operation: &'static str,
+        answer: Answer,
+        render: impl FnOnce(Vec<u8>) -> Result<Content, Box<Problem>>,
+    ) -> Reply {
+        let outcome = match answer.outcome {
+            Ok(response) => render(response),
+            Err(refusal) => Err(Problem::from_refusal(refusal, answer.retry_after)),
+        };
+        let Answer { request_id, position, repeated, .. } = answer;
+        Reply {
+            operation,
+            request_id,
+            position,
+            repeated,
+            outcome,
+            call_permit: None,
+            replaceable: false,
+        }
+    }
+
+    /// Counts a call as in flight, or rejects the call as overload. Handlers call this method after
+    /// they have read the whole request, so that a few slow clients cannot block all others. Other
+    /// limits bound the requests that are still being read.
+    pub(crate) fn acquire_call(&self) -> Result<Permit, Box<Problem>> {
+        if self.response_bytes.is_exhausted() {
+            return Err(Problem::overloaded("response bytes"));
+        }
+        self.calls.try_acquire(1).ok_or_else(|| Problem::overloaded("requests"))
+    }
+
+    /// Returns a permit for response bytes, which counts none yet.
+    pub(crate) fn empty_response_permit(&self) -> Permit {
+        self.response_bytes.empty_permit()
+    }
+
+    /// Counts the bytes of a reply as in flight. If too many bytes are in flight, replaces a
+    /// `replaceable` reply by an overload error.
+    pub(crate) fn guard_response(
+        &self,
+        reply: &mut Reply,
+        unsent: Option<Arc<UnsentResponses>>,
+    ) -> ResponseGuard {
+        let length = reply.outcome.as_ref().map_or(0, |content| content.bytes.len());
+        let mut bytes = self.response_bytes.empty_permit();
+        if !bytes.try_grow(length) {
+            if reply.replaceable {
+                reply.outcome = Err(Problem::overloaded("response bytes"));
+            } else {
+                bytes.grow_past_limit(length);
+            }
+        }
+        ResponseGuard { _call: reply.call_permit.take(), bytes_permit: bytes, unsent }
+    }
+
+    /// Passes a call to the node.
+    pub(crate) async fn call(
+        &self,
+        method: MethodId,
+        headers: RequestHeaders,
+        deadline: Instant,
+        body: Vec<u8>,
+    ) -> Result<Answer, Box<Problem>> {
+        self.schema
+            .info(method)
+            .check_caller(&headers.caller)
+            .map_err(|refusal| Problem::from_refusal(refusal, None))?;
+        let deadline = time_until(deadline)?;
+        // Repeating a read is harmless, so the node need not store its idempotency key.
+        let key = headers.key.filter(|_| !self.schema.info(method).read_only);
+        let consistency =
+            headers.consistency.map_or(Consistency::Linearizable, |(consistency, _)| consistency);
+        let RequestHeaders { tenant, caller, trace, .. } = headers;
+        let call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
+        Ok(self.backend.call(call).await)
+    }
+
+    /// Adds the standard headers to a response of the gRPC health or reflection service.
+    pub(crate) fn set_standard_headers(&self, headers: &mut HeaderMap) {
+        set_standard_headers(headers, self.next_local_id(), self.backend.position());
+    }
+
+    pub(crate) fn next_local_id(&self) -> String {
+        format!("{LOCAL_ID_PREFIX}{}", self.local_ids.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// Returns the error for a tenant that the token does not name.
+pub(crate) fn forbidden_tenant(tenant: &str) -> Box<Problem> {
+    let message = format!("the token is not valid for the tenant {tenant:?}");
+    Problem::new(Code::PermissionDenied, message)
+}
+
+/// Returns the time until the deadline, or an error if it has passed.
+pub(crate) fn time_until(deadline: Instant) -> Result<Duration, Box<Problem>> {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    if remaining.is_zero() {
+        return Err(Problem::new(
+            Code::DeadlineExceeded,
+            "the deadline passed before the request was executed; the request had no effect",
+        ));
+    }
+    Ok(remaining)
+}
+
+/// Sets the two headers that every response carries.
+pub(crate) fn set_standard_headers(headers: &mut HeaderMap, request_id: String, position: String) {
+    for (name, text) in [(&headers::REQUEST_ID, request_id), (&headers::POSITION, position)] {
+        let mut value = header_value(text);
+        // These values hardly ever repeat. HTTP/2 keeps sensitive values out of its compression
+        // table, where they would evict the headers that do repeat.
+        value.set_sensitive(true);
+        headers.insert(name.clone(), value);
+    }
+}

@@ -1,0 +1,64 @@
+//! The live queries that run now, each with its last result. All clients that send the same request
+//! share one query.
+
+use std::collections::HashMap;
+use std::hash::RandomState;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use onebox_service::MethodId;
+use tokio::sync::{Semaphore, watch};
+
+use crate::bounds::limiter::Permit;
+
+/// A request that several clients can send.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Query {
+    pub(crate) tenant: String,
+    pub(crate) method: MethodId,
+    pub(crate) body: Vec<u8>,
+}
+
+/// The message with a result. All clients share its bytes.
+#[derive(Clone)]
+pub(crate) struct Message {
+    pub(crate) text: Bytes,
+    pub(crate) _permit: Arc<Permit>,
+}
+
+/// The last result of a query. `None` before the first run.
+pub(crate) type Latest = Option<Message>;
+
+/// The queries that run now. Their clients are the receivers.
+pub(crate) struct LiveQueries {
+    queries: Mutex<HashMap<Query, watch::Sender<Latest>>>,
+    /// Held during a run. Ordinary requests thus always find a free reader.
+    pub(crate) running: Semaphore,
+    pub(crate) hasher: RandomState,
+}
+
+impl Default for LiveQueries {
+    fn default() -> LiveQueries {
+        LiveQueries {
+            queries: Mutex::default(),
+            running: Semaphore::new(1),
+            hasher: RandomState::new(),
+        }
+    }
+}
+
+impl LiveQueries {
+    /// Removes a query without clients, and returns true in this case.
+    pub(crate) fn remove_if_unused(&self, query: &Query) -> bool {
+        let mut queries = self.lock();
+        let is_unused = queries.get(query).is_none_or(|sender| sender.receiver_count() == 0);
+        if is_unused {
+            queries.remove(query);
+        }
+        is_unused
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, HashMap<Query, watch::Sender<Latest>>> {
+        self.queries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

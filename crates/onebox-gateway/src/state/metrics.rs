@@ -1,0 +1,83 @@
+//! The metrics of the gateway.
+
+use std::time::Duration;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::{Registry, Unit};
+
+/// Upper bounds of the latency buckets in seconds: from a read in memory to a retry after a
+/// failover.
+const LATENCY_BUCKETS: [f64; 14] = [
+    0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.125, 0.25, 0.5, 2.5, 10.0,
+];
+
+/// The metrics of the gateway. Clones share their values.
+#[derive(Debug, Clone)]
+pub struct Metrics {
+    requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
+    streamed_calls: Family<RequestLabels, Counter>,
+    pub(crate) connections: Gauge,
+    pub(crate) connections_refused: Counter,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct RequestLabels {
+    method: &'static str,
+    code: &'static str,
+}
+
+impl Default for Metrics {
+    fn default() -> Metrics {
+        Metrics {
+            requests: Family::new_with_constructor(latency_histogram),
+            streamed_calls: Family::default(),
+            connections: Gauge::default(),
+            connections_refused: Counter::default(),
+        }
+    }
+}
+
+/// Returns an empty histogram of durations in seconds.
+pub fn latency_histogram() -> Histogram {
+    Histogram::new(LATENCY_BUCKETS)
+}
+
+impl Metrics {
+    /// Counts a request. `method` is the name of a method, or the template of a route.
+    pub(crate) fn count_request(&self, method: &'static str, code: &'static str, took: Duration) {
+        let labels = RequestLabels { method, code };
+        self.requests.get_or_create(&labels).observe(took.as_secs_f64());
+    }
+
+    /// Counts calls of a stream that have the same method and code.
+    pub(crate) fn count_streamed_calls(
+        &self,
+        method: &'static str,
+        code: &'static str,
+        count: usize,
+    ) {
+        self.streamed_calls.get_or_create(&RequestLabels { method, code }).inc_by(count as u64);
+    }
+
+    pub(crate) fn registry(&self) -> Registry {
+        let mut registry = Registry::with_prefix("onebox");
+        registry.register_with_unit(
+            "request_duration",
+            "Time from the arrival of a request to its response",
+            Unit::Seconds,
+            self.requests.clone(),
+        );
+        registry.register("streamed_calls", "Calls on streams", self.streamed_calls.clone());
+        registry.register("connections", "Open client connections", self.connections.clone());
+        registry.register(
+            "connections_refused",
+            "Client connections refused because of gateway.connections_max",
+            self.connections_refused.clone(),
+        );
+        registry
+    }
+}
