@@ -5,80 +5,41 @@
 //! simulator replaces only their environment: network, disks, clocks, processes and callers.
 //! [`run`] executes a seed and returns a [`Report`].
 //!
-//! Reading order: [`workload`], [`faults`], [`capabilities`], `plan`, `simulation`, `checker` and
-//! `invariants`.
+//! The modules are layers. A module imports only the modules before it:
+//!
+//! 1. [`random`]: the streams of random numbers.
+//! 2. [`workload`]: the interface through which a service provides requests and checks.
+//! 3. `plan`: the settings, [`capabilities`] and [`faults`] that a seed draws.
+//! 4. [`register`]: a small service with its workload, which tests onebox itself.
+//! 5. `report`: the verdict, the [`trace`] and the counts of a run.
+//! 6. `world`: machines, disks, the network, the object store and gateways.
+//! 7. `invariants`: the checks, and the models that they need.
+//! 8. `simulation`: the loop over the events, the injection of faults, and the operator.
+//! 9. [`shrink`] reduces the faults of a failed run. [`formation`] is a separate, small simulation.
 
-mod archive;
-mod backups;
-pub mod capabilities;
-mod checker;
-mod compaction;
-mod connections;
-mod cuts;
-mod degraded;
-mod deliveries;
-mod disaster;
-pub mod endless;
-mod erasures;
-mod event_feed;
-pub mod faults;
-mod folder;
 pub mod formation;
-mod functions;
-mod gateway;
-mod history;
-mod inject;
 mod invariants;
-mod keyring;
-mod leaders;
-#[doc(hidden)]
-pub mod legacy;
-pub mod linearizability;
-mod lone_replica;
-mod machine;
-mod memory_quorum;
-mod migrations;
-mod mirror;
-mod moves;
-mod network;
-mod object_store;
-mod operations;
-mod operator;
-pub mod panics;
-mod partition;
-mod phases;
 mod plan;
-mod prepared_calls;
-mod processes;
 pub mod random;
-mod rebuild;
-mod recovery;
-mod reference;
 pub mod register;
-mod releases;
-mod restore;
-mod second_service;
-mod second_site;
+mod report;
 pub mod shrink;
 mod simulation;
-pub mod specs;
-mod subscriber;
-mod tally;
-mod tenants;
-pub mod timeline_view;
-pub mod trace;
-pub mod trace_page;
-mod traffic;
-mod turn_effects;
 pub mod workload;
+mod world;
 
-pub use archive::{ArchiveCounts, ArchivePath};
-pub use capabilities::{Capability, Mix};
-pub use faults::{FAULTS, Fault, Injection};
-pub use invariants::{FailedInvariant, Verdict};
-pub use migrations::MigrationCounts;
+pub use plan::capabilities::{Capability, Mix};
+pub use plan::faults::{FAULTS, Fault, Injection};
 pub use plan::{Options, PARTITIONS_MAX};
+pub use plan::{capabilities, faults};
 pub use random::Random;
-pub use simulation::{Report, run};
-pub use tally::Counts;
+pub use report::archive_paths::{ArchiveCounts, ArchivePath};
+pub use report::tally::Counts;
+pub use report::verdict::{FailedInvariant, Verdict};
+pub use report::{MigrationCounts, Report};
+pub use report::{panics, timeline_view, trace, trace_page};
+pub use simulation::run::run;
+#[doc(hidden)]
+pub use workload::legacy;
 pub use workload::{Call, CallResult, Operation, SentMessage, Workload};
+pub use workload::{endless, linearizability, specs};

@@ -1,17 +1,20 @@
 //! The plan of a run, drawn from its seed in advance: the number of machines, the settings
 //! (including extreme values) and the faults.
+//!
+//! The folder has the two lists from which a plan is drawn: `capabilities` and `faults`.
+
+pub mod capabilities;
+pub mod faults;
 
 use onebox_replica::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
 use onebox_store::NodeId;
 use onebox_store::log::LogOptions;
 
-use crate::capabilities::{Capability, Mix};
-use crate::faults::{self, FAULTS, Fault, Injection, OF_STORE, SPECIAL};
-use crate::migrations;
+use crate::plan::capabilities::{Capability, Mix};
+use crate::plan::faults::{FAULTS, Fault, Injection, OF_STORE, SPECIAL};
 use crate::random::Random;
-use crate::simulation::previous_build;
-use crate::workload::Workload;
+use crate::workload::{Workload, migration_of, previous_build};
 
 const KIB: usize = 1024;
 const SECOND: u64 = 1_000_000;
@@ -283,7 +286,7 @@ impl Plan {
 fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
     let mut mix = Mix::draw(options);
     let is_allowed = |capability| options.with.has(capability) || !options.without.has(capability);
-    let has_migration = migrations::of(&*workload.service()).is_some();
+    let has_migration = migration_of(&*workload.service()).is_some();
     let may_migrate = options.with.has(Capability::Migration)
         || (is_allowed(Capability::Migration) && is_allowed(Capability::Upgrade));
     let upgrades = if has_migration { may_migrate } else { mix.has(Capability::Upgrade) };

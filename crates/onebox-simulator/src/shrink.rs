@@ -4,9 +4,10 @@
 //! The faults are drawn before the run, each with its own random numbers, so removing some faults
 //! does not change the remaining ones.
 
-use crate::invariants::Verdict;
 use crate::plan::{Options, Plan};
-use crate::simulation::{Report, run};
+use crate::report::Report;
+use crate::report::verdict::Verdict;
+use crate::simulation::run::run;
 use crate::workload::Workload;
 
 /// The result of shrinking.

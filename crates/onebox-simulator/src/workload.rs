@@ -1,15 +1,31 @@
 //! The interface through which a service provides random requests and its own invariants.
 //!
 //! The simulator checks the invariants of onebox for every service.
+//!
+//! The folder has the tools for writing a workload: a checker of `linearizability`, features that
+//! are `endless`, and a workload made of `specs`.
+
+pub mod endless;
+#[doc(hidden)]
+pub mod legacy;
+pub mod linearizability;
+pub mod specs;
 
 use std::sync::Arc;
 
 use onebox_replica::Consistency;
+use onebox_service::migration::Migration;
+use onebox_service::older_build::OlderBuild;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Code, Method, MethodId, Outcome, Reader, Refusal, Sendable, Service, Time};
+use onebox_service::{
+    Code, Method, MethodId, Outcome, Reader, Refusal, Schema, Sendable, Service, Time, function,
+};
 use prost::Message;
 
 use crate::random::Random;
+
+/// The names of the callers of each tenant.
+pub(crate) const CALLERS: [&str; 2] = ["", "ada"];
 
 /// The names of the tenants that every run has. The second one is created during the run. Each
 /// tenant has its own workload.
@@ -53,7 +69,7 @@ pub trait Workload {
     }
 
     /// Returns a call whose feature runs for ever: it calls
-    /// [`never_return`](crate::endless::never_return). `None` if the service has no such feature.
+    /// [`never_return`](crate::workload::endless::never_return). `None` if the service has no such feature.
     fn endless_call(&mut self, _random: &mut Random) -> Option<Call> {
         None
     }
@@ -112,7 +128,7 @@ pub trait Workload {
         self.explains(operations)
     }
 
-    crate::legacy::workload_methods!();
+    crate::workload::legacy::workload_methods!();
 }
 
 /// A message to another service, for [`Workload::respond`].
@@ -209,4 +225,27 @@ pub enum CallResult {
     Refused(Refusal),
     /// The call may have taken effect, or may still take effect.
     Unknown,
+}
+
+/// Returns the previous build of a workload. A service with a migration needs none, because it
+/// contains the code of the previous version.
+pub(crate) fn previous_build(workload: &dyn Workload) -> Option<Arc<dyn Service>> {
+    workload.previous_build().or_else(|| {
+        let service = workload.service();
+        let version = migration_of(&*service)?.version - 1;
+        Some(Arc::new(OlderBuild { service, version }))
+    })
+}
+
+/// Returns the migration to the newest version of a build.
+pub(crate) fn migration_of(service: &dyn Service) -> Option<Migration> {
+    let (oldest, newest) = service.versions().into_inner();
+    Migration::after(service.schema(), oldest).filter(|migration| migration.version == newest)
+}
+
+/// Returns the methods of a module of the workload.
+pub(crate) fn methods_of(schema: &Schema, code: &[u8]) -> Vec<MethodId> {
+    let program = function::runtime(schema).and_then(|runtime| runtime.compile(code));
+    let methods = program.and_then(|program| function::methods_of(schema, &*program));
+    methods.unwrap_or_else(|why| panic!("cannot use a module of the workload: {why}"))
 }

@@ -5,8 +5,9 @@ use onebox_service::{
 };
 use prost::Message;
 
-use super::{REGISTERS, TIMERS, Value, Written};
+use super::{REGISTERS, TIMERS, Value};
 use crate::random::Random;
+use crate::register::cells::Written;
 use crate::workload::{Call, TENANTS};
 
 /// Sends messages.

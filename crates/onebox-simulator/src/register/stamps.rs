@@ -10,7 +10,8 @@ use onebox_service::function::{
 use onebox_service::{Event, MethodId};
 use prost::Message;
 
-use super::{REGISTERS, TIMERS, Value, Written};
+use super::{REGISTERS, TIMERS, Value};
+use crate::register::cells::Written;
 
 pub(super) const STAMP: MethodId = MethodId(9);
 pub(super) const MODULES: [&[u8]; 2] = [b"first", b"second"];

@@ -9,7 +9,7 @@ use onebox_service::service::TableInfo;
 use onebox_service::{Convert, Lifetime, NewRows, Read, Row, Rows, Table};
 use prost::Message;
 
-use super::{BY_VALUE, Cell};
+use crate::register::cells::{BY_VALUE, Cell};
 
 pub(super) const CONVERTED_IN: u32 = 3;
 pub(super) const REBUILT_IN: u32 = 4;

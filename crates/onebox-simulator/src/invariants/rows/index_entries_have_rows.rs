@@ -1,0 +1,28 @@
+//! Each entry of an index refers to a row, and no row has two entries in one index.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use onebox_service::{Keyspace, Schema, TenantId, keyspace};
+
+use crate::report::verdict::Violation;
+
+/// Checks the tables of a tenant, unless an injected fault of the disk prevents it.
+pub(crate) fn check(schema: &Schema, state: &dyn Keyspace, id: TenantId) -> Result<(), Violation> {
+    for table in schema.tables.iter().filter(|table| !table.is_canvas) {
+        let (mut rows, mut entries, mut wrong) = (BTreeSet::new(), BTreeSet::new(), None);
+        let [from, to] = [table.id, table.id + 1].map(|table| keyspace::key(id, table, 0, &()));
+        let _ = state.scan(&from, &to, &mut |key, value| {
+            let parts = keyspace::split(key).expect("the key is within a table");
+            if parts.index == 0 {
+                rows.insert(parts.fields.to_vec());
+            } else if !rows.contains(value) || !entries.insert((parts.index, value.to_vec())) {
+                wrong = Some(format!("{} of {id} has the stale entry {key:?}", table.name));
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        });
+        wrong.map_or(Ok(()), |message| Err(("index entries have rows", message)))?;
+    }
+    Ok(())
+}

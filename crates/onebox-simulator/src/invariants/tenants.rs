@@ -1,0 +1,212 @@
+//! The model of the tenants, with their workloads and the operations of their clients.
+//!
+//! The folder has the `history` of each tenant through the logs of all partitions, and the
+//! invariants that the history checks: about idempotency keys, timers, messages and webhooks.
+
+pub(crate) mod history;
+pub(crate) mod keys_live_their_time;
+pub(crate) mod messages_execute_once;
+pub(crate) mod timers_fire_once;
+pub(crate) mod webhooks_get_all_events;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use onebox_client::home_partition;
+use onebox_service::message::Receipt;
+use onebox_service::timer::AnyRequest;
+use onebox_service::{Address, MethodId, TenantId};
+
+use crate::invariants::tenants::history::History;
+use crate::plan::Plan;
+use crate::random::Random;
+use crate::workload::{CallResult, Operation, SentMessage, TENANTS, Workload};
+
+/// Returns a new workload.
+pub(crate) type NewWorkload<'w> = dyn FnMut() -> Box<dyn Workload> + 'w;
+
+/// The position of the second one of [`TENANTS`].
+pub(crate) const OTHER: usize = 1;
+/// The short-lived tenants that serve requests at the same time.
+pub(crate) const SHORT_LIVED_MAX: usize = 2;
+
+/// The purpose of a tenant in a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It never moves, and has no quota. Its writes prove that its partition serves.
+    Resident,
+    /// The second one of [`TENANTS`].
+    Other,
+    /// The operator erases it.
+    ShortLived,
+    /// It is one of hundreds, and has few requests.
+    Crowd,
+}
+
+pub(crate) struct Tenants {
+    /// Begins with [`TENANTS`].
+    pub(crate) all: Vec<Tenant>,
+    by_name: BTreeMap<String, usize>,
+    /// The resident of each partition.
+    pub(crate) residents: Vec<usize>,
+    pub(crate) operations: Vec<Operation>,
+    /// Operations that were repeated before they had a result, by their position.
+    pub(crate) given_up: BTreeSet<usize>,
+    /// Operations on a state that a disaster has taken away.
+    pub(crate) lost: BTreeSet<usize>,
+    /// Microseconds for which the cluster keeps an idempotency key.
+    pub(crate) key_retention: u64,
+    partitions: u32,
+}
+
+pub(crate) struct Tenant {
+    pub(crate) name: String,
+    pub(crate) role: Role,
+    pub(crate) workload: Box<dyn Workload>,
+    /// The calls of the workload that do not come from the log, with their times.
+    pub(crate) journal: Vec<(u64, Told)>,
+    /// The modules that the workload knows as active.
+    pub(crate) modules: BTreeMap<MethodId, usize>,
+    pub(crate) history: History,
+    /// The operator has decided to erase the tenant.
+    pub(crate) is_doomed: bool,
+    /// The number of idempotency keys so far. All tenants use the same keys.
+    pub(crate) keys_used: u64,
+    /// The events of the services that the workload stands in for, by service.
+    pub(crate) sources: BTreeMap<String, Vec<AnyRequest>>,
+    /// The receipts of these services, by outbox and number.
+    pub(crate) receipts: BTreeMap<(Address, u64), Receipt>,
+    /// The events that the receiver of the webhook has accepted.
+    pub(crate) accepted: BTreeSet<u64>,
+    /// The partition that creates the tenant, if it is not the home partition.
+    pub(crate) placement: Option<u32>,
+    pub(crate) next_creation_at: u64,
+}
+
+/// A call of a workload. A new workload gets the same state from the same calls.
+pub(crate) enum Told {
+    NextCall(usize, Random),
+    Completed(usize),
+    Respond((Address, u64), SentMessage, Random),
+}
+
+impl Tenant {
+    /// Returns true if clients may send requests.
+    pub(crate) fn is_serving(&self) -> bool {
+        !self.history.ids.is_empty() && !self.is_doomed
+    }
+
+    /// Continues with a new workload, which knows nothing from `lost_at` on.
+    pub(crate) fn retell(&mut self, lost_at: u64, operations: &[Operation]) {
+        // The workload must not draw the unique values of earlier calls again.
+        self.journal.retain(|(at, told)| *at < lost_at || matches!(told, Told::NextCall(..)));
+        let mut receipts = std::mem::take(&mut self.receipts);
+        for (_, told) in &self.journal {
+            match told {
+                Told::NextCall(client, random) => {
+                    drop(self.workload.next_call(*client, &mut random.clone()));
+                }
+                Told::Completed(operation) => match &operations[*operation] {
+                    Operation { call, result: Some((_, CallResult::Done(response))), .. } => {
+                        self.workload.completed(call, Ok(response));
+                    }
+                    Operation { call, result: Some((_, CallResult::Refused(refusal))), .. } => {
+                        self.workload.completed(call, Err(refusal));
+                    }
+                    Operation { result: Some((_, CallResult::Unknown)) | None, .. } => {}
+                },
+                Told::Respond(number, message, random) => {
+                    drop(self.workload.respond(message, &mut random.clone()));
+                    self.receipts.extend(receipts.remove_entry(number));
+                }
+            }
+        }
+    }
+}
+
+impl Tenants {
+    /// Returns [`TENANTS`], and a resident for each further partition.
+    pub(crate) fn new(plan: &Plan, new_workload: &mut NewWorkload<'_>) -> Tenants {
+        let (all, by_name, residents, operations, given_up, lost) = Default::default();
+        let (key_retention, partitions) =
+            (plan.limits.idempotency_retention, plan.partitions as u32);
+        let mut tenants = Tenants {
+            all,
+            by_name,
+            residents,
+            operations,
+            given_up,
+            lost,
+            key_retention,
+            partitions,
+        };
+        tenants.add(TENANTS[0].to_owned(), Role::Resident, new_workload());
+        tenants.add(TENANTS[OTHER].to_owned(), Role::Other, new_workload());
+        tenants.forget_histories();
+        for partition in 0..plan.partitions {
+            let mut names = (0..).map(|number| format!("resident-{number}"));
+            let resident = match partition == tenants.home_of(TENANTS[0]) {
+                true => 0,
+                false => {
+                    let name = names.find(|name| tenants.home_of(name) == partition);
+                    tenants.add(name.expect("the names never end"), Role::Resident, new_workload())
+                }
+            };
+            tenants.residents.push(resident);
+        }
+        tenants
+    }
+
+    pub(crate) fn add(&mut self, name: String, role: Role, workload: Box<dyn Workload>) -> usize {
+        self.by_name.insert(name.clone(), self.all.len());
+        self.all.push(Tenant {
+            name,
+            role,
+            workload,
+            journal: Vec::new(),
+            modules: BTreeMap::new(),
+            history: History::default(),
+            is_doomed: false,
+            keys_used: 0,
+            sources: BTreeMap::new(),
+            receipts: BTreeMap::new(),
+            accepted: BTreeSet::new(),
+            placement: None,
+            next_creation_at: 0,
+        });
+        self.all.len() - 1
+    }
+
+    /// Returns to the time before the first entry.
+    pub(crate) fn forget_histories(&mut self) {
+        self.all.iter_mut().for_each(|tenant| tenant.history = History::default());
+        let first = (self.home_of(TENANTS[0]), TenantId::DEFAULT);
+        (self.all[0].history.ids, self.all[0].history.served) = (vec![first], Some(first));
+    }
+
+    pub(crate) fn named(&self, name: &str) -> Option<usize> {
+        self.by_name.get(name).copied()
+    }
+
+    pub(crate) fn home_of(&self, name: &str) -> usize {
+        home_partition(name, self.partitions) as usize
+    }
+
+    /// Returns the serving tenants with a role.
+    pub(crate) fn serving(&self, role: Role) -> Vec<usize> {
+        let is_selected = |it: &usize| self.all[*it].role == role && self.all[*it].is_serving();
+        (0..self.all.len()).filter(is_selected).collect()
+    }
+
+    /// Draws the tenant of an operation. It may not exist yet.
+    pub(crate) fn draw(&self, random: &mut Random) -> usize {
+        let further = TENANTS.len() + self.residents.len() - 1..self.all.len();
+        let mut newest = further.clone().rev().filter(|it| self.all[*it].role == Role::ShortLived);
+        let resident = random.choose(&self.residents);
+        match random.below(8) {
+            0 | 1 => OTHER,
+            2 if !further.is_empty() => further.start + random.index(further.len()),
+            3 | 4 => newest.nth(random.index(SHORT_LIVED_MAX + 1)).unwrap_or(resident),
+            _ => resident,
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! An idempotency key has one outcome during its retention, in whichever partition its tenant is.
+//! Afterwards, a request with the key executes again.
+
+use std::collections::BTreeMap;
+
+use onebox_replica::entry::{Private, Record, RecordKind};
+use onebox_service::Time;
+use onebox_store::LogIndex;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::invariants::tenants::history::Commit;
+use crate::report::verdict::Violation;
+
+const INVARIANT: &str = "idempotency keys live as long as promised";
+
+/// The outcomes of each key of a tenant in the committed logs, the oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct KeyUses(BTreeMap<String, Vec<KeyUse>>);
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KeyUse {
+    pub(crate) commit: Commit,
+    /// The hash of the response. `None` for a refusal.
+    pub(crate) response: Option<u64>,
+    expires: Time,
+}
+
+impl KeyUses {
+    /// Checks a committed record.
+    pub(crate) fn add(
+        &mut self,
+        commit: Commit,
+        retention: u64,
+        record: &Record<'_>,
+        private: &Private<'_>,
+    ) -> Result<(), Violation> {
+        let key = private.idempotency_key;
+        if key.is_empty() {
+            return Ok(());
+        }
+        let uses = self.0.entry(key.to_owned()).or_default();
+        if let Some(last) = uses.last().filter(|last| last.expires > commit.time) {
+            let message = format!("the key {key:?} is used in {:?} and {commit:?}", last.commit);
+            return Err(("requests take effect once", message));
+        }
+        let response = (record.kind == RecordKind::Call).then(|| xxh3_64(private.response));
+        uses.push(KeyUse { commit, response, expires: commit.time.plus_micros(retention) });
+        Ok(())
+    }
+
+    pub(crate) fn of(&self, key: &str) -> &[KeyUse] {
+        self.0.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns true if an earlier use explains the response, and the entry at `reuse` used the key
+    /// again after that use had expired.
+    pub(crate) fn was_reused_after(
+        &self,
+        (key, began): (&str, Time),
+        response: &[u8],
+        reuse: (usize, LogIndex),
+    ) -> bool {
+        let Ok(first) = self.explain((key, began), Some(response)) else { return false };
+        let mut commits = self.of(key).iter().map(|it| it.commit);
+        commits.any(|it| (it.partition, it.index) == reuse && it.time >= first.expires)
+    }
+
+    /// Returns the use that explains a response, or a refusal by the service. The tenant had
+    /// reached the log time `began` when the client sent the key.
+    pub(crate) fn explain(
+        &self,
+        (key, began): (&str, Time),
+        response: Option<&[u8]>,
+    ) -> Result<KeyUse, Violation> {
+        let (uses, response) = (self.of(key), response.map(xxh3_64));
+        let fits = |it: &&KeyUse| it.response == response && it.expires > began;
+        uses.iter().find(fits).copied().ok_or_else(|| {
+            (
+                INVARIANT,
+                format!("{key:?} has the outcome {response:?} at {began:?}, after {uses:?}"),
+            )
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! Checks the notices of replicas to their operator, and adds them to the trace.
+
+use onebox_replica::replica::LEADER_MEMORY_FAILS;
+use onebox_replica::{LEADER_DECIDES_WRONGLY, Notice};
+use onebox_service::{FaultKind, buggify};
+use onebox_store::Term;
+
+use crate::plan::faults::Fault;
+use crate::report::trace::TraceEventKind;
+use crate::simulation::Simulation;
+use crate::simulation::event::Event;
+use crate::world::machine::ReplicaId;
+
+impl Simulation {
+    /// Processes a replica's notice to its operator.
+    pub(crate) fn notice(&mut self, replica: ReplicaId, notice: Notice) {
+        let ReplicaId { machine, partition } = replica;
+        let location = self.location(replica);
+        match notice {
+            Notice::BecameLeader { term, at } => {
+                let event = TraceEventKind::BecameLeader(Term(term), at);
+                self.trace.add(self.now, location, event);
+                let id = self.machines[machine].id();
+                if let Err((invariant, message)) =
+                    self.partitions[partition].checker.leaders.add(term, id)
+                {
+                    return self.violated(invariant, message);
+                }
+                self.announce_leader(replica);
+                if self.now < self.leaders_fail_until && !self.omits(Fault::FailingLeaders) {
+                    let operations = self.machines[machine].random.below(12);
+                    self.machines[machine].lose_power_after(operations);
+                }
+            }
+            Notice::MembershipChanged { at, members } => {
+                let note = TraceEventKind::Note(format!("members at entry {at}: {members:?}"));
+                self.trace.add(self.now, location, note);
+                let known = &mut self.partitions[partition];
+                if at > known.members.0 {
+                    known.checker.memberships.add(at, &members);
+                    known.checker.positions.set_membership(members.clone());
+                    known.members = (at, members);
+                }
+            }
+            // An injected memory failure (`buggify`) causes one divergence if it is in a follower.
+            Notice::Diverged { .. }
+                if buggify::happened(LEADER_MEMORY_FAILS)
+                    || (buggify::happened("memory fails") && !self.has_diverged) =>
+            {
+                self.has_diverged = true;
+                self.trace.add(self.now, location, TraceEventKind::Note(format!("{notice:?}")));
+            }
+            Notice::Diverged { at, what } => {
+                let message = format!("machine {machine} diverged at entry {at}: {what}");
+                self.violated("replicas agree", message);
+            }
+            Notice::EntryDisputed { at, method, what }
+                if !buggify::happened(LEADER_DECIDES_WRONGLY) =>
+            {
+                let message = format!("machine {machine} ran {method} of entry {at} again: {what}");
+                self.violated("features are deterministic", message);
+            }
+            Notice::LogScrubFailed(fault)
+                if fault.kind == FaultKind::Corruption && !self.machines[machine].corrupted =>
+            {
+                self.violated("corruption has a cause", fault.to_string());
+            }
+            Notice::SnapshotCorrupt(fault) if !self.may_have_wrong_rows() => {
+                self.violated("corruption has a cause", fault.to_string());
+            }
+            Notice::InvalidPeerMessage { from, what } => {
+                self.violated("peer messages are valid", format!("from {from}: {what}"))
+            }
+            Notice::HistoryBlockInvalid { from, fault }
+                if !buggify::happened("a peer sends a wrong block") =>
+            {
+                self.violated("peer messages are valid", format!("from {from}: {fault}"))
+            }
+            // A fill is so short that other faults hardly ever interrupt it.
+            Notice::IndexFill { next_tenant: Some(_), .. } if self.injects(Fault::PowerLoss) => {
+                self.trace.add(self.now, location, TraceEventKind::Note(format!("{notice:?}")));
+                let when = self.now + self.random.below(self.plan.tick);
+                self.at(when, Event::PowerLoss(machine, self.machines[machine].incarnation));
+            }
+            Notice::ServicePanicked { method, what } => {
+                self.violated("the service has no bugs", format!("{method}: {what}"))
+            }
+            other => self.trace.add(self.now, location, TraceEventKind::Note(format!("{other:?}"))),
+        }
+    }
+
+    /// Returns true if a fault may have changed rows on a disk or in memory.
+    pub(crate) fn may_have_wrong_rows(&self) -> bool {
+        self.fault_counts.contains_key(&Fault::CorruptCheckpoint)
+            || self.fault_counts.contains_key(&Fault::CorruptCluster)
+            || buggify::happened("memory fails")
+            || buggify::happened(LEADER_MEMORY_FAILS)
+    }
+}

@@ -1,0 +1,53 @@
+//! Selects the tenants of a published state whose rows are checked.
+
+use onebox_service::migration::progress::{PartitionProgress, Stage};
+use onebox_store::state::View;
+
+use crate::invariants::rows::workload_accepts_rows::check_tenant;
+use crate::invariants::rows::{bytes_are_counted, index_entries_have_rows};
+use crate::report::verdict::Violation;
+use crate::simulation::Simulation;
+
+/// The tenants that the check of a state during a run selects, on average.
+const SAMPLED_TENANTS: u64 = 4;
+
+impl Simulation {
+    /// Checks some tenants of a published state, or all of them.
+    pub(crate) fn check_state(
+        &mut self,
+        partition: usize,
+        view: &View,
+        is_complete: bool,
+    ) -> Result<(), Violation> {
+        let checker = &self.partitions[partition].checker;
+        let one_in = if is_complete { 1 } else { 1 + checker.ids.len() as u64 / SAMPLED_TENANTS };
+        let is_late = !is_complete && checker.is_after_leap(view.position().time);
+        let is_final = is_complete && !self.is_unfinished;
+        let is_migrating = !PartitionProgress::read(view).is_ok_and(|it| it.stage() == Stage::Idle);
+        for (id, tenant) in checker.ids.iter().map(|(id, tenant)| (*id, &self.tenants.all[*tenant]))
+        {
+            if tenant.is_doomed || !self.random.one_in(one_in) {
+                continue;
+            }
+            let found = onebox_replica::tenant(view, &tenant.name);
+            if found != Ok(Some(id)) {
+                if is_final && tenant.history.served == Some((partition, id)) && found.is_ok() {
+                    return Err(("tenants stay", format!("{} has the id {found:?}", tenant.name)));
+                }
+                continue;
+            }
+            bytes_are_counted::check(view, id)?;
+            match is_migrating {
+                true => self.tally.skip("the check of a state's indexes", "a migration runs"),
+                false => index_entries_have_rows::check(self.service.schema(), view, id)?,
+            }
+            match is_late {
+                true => {
+                    self.tally.skip("the workload's check of a state", "log time has just leapt")
+                }
+                false => check_tenant(view, (id, tenant), self.plan.limits.query_budget)?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,307 @@
+//! Runs the turns of replicas, and performs their effects: log frames, jobs, queries and messages.
+
+use onebox_replica::{Durability, Input, Job, JobDone, Query};
+use onebox_service::attempt::Reply;
+use onebox_service::execute::{self, Context};
+use onebox_service::{Code, Failure};
+use onebox_store::Disk;
+
+use crate::plan::capabilities::Capability;
+use crate::plan::faults::Fault;
+use crate::report::panics::catch;
+use crate::report::verdict::Violation;
+use crate::simulation::Simulation;
+use crate::simulation::event::Event;
+use crate::workload::endless::take_endless_call;
+use crate::world::machine::{ReplicaId, RunningReplica};
+use crate::world::turn_effects::TurnEffects;
+
+/// Ticks between two reports of the free disk space to the replicas.
+const DISK_FREE_TICKS: u64 = 4;
+
+/// Ticks between two searches of a dispatcher for new work.
+const DISPATCHER_TICKS: u64 = 4;
+
+/// Microseconds between two checks whether a disk still hangs.
+const DISK_HANG_INTERVAL: u64 = 10_000;
+
+impl Simulation {
+    /// Adds an input to a replica and schedules its turn.
+    pub(crate) fn give(&mut self, replica: ReplicaId, input: Input) {
+        let incarnation = self.machines[replica.machine].incarnation;
+        let Some(running) = self.machines[replica.machine].running_mut(replica.partition) else {
+            return;
+        };
+        running.inbox.push(input);
+        if self.plan.turn_delay == 0 && !std::mem::replace(&mut running.turn_scheduled, true) {
+            self.turn(replica, incarnation);
+        } else {
+            self.schedule_turn(replica);
+        }
+    }
+
+    pub(crate) fn schedule_turn(&mut self, replica: ReplicaId) {
+        let incarnation = self.machines[replica.machine].incarnation;
+        let Some(running) = self.machines[replica.machine].running_mut(replica.partition) else {
+            return;
+        };
+        if !std::mem::replace(&mut running.turn_scheduled, true) {
+            self.at(self.now + self.plan.turn_delay, Event::Turn(replica, incarnation));
+        }
+    }
+
+    pub(crate) fn tick(&mut self, machine: usize, incarnation: u64) {
+        if !self.is_running(machine, incarnation) {
+            return;
+        }
+        if let Some(until) = self.paused_until(machine) {
+            return self.at(until, Event::Tick(machine, incarnation));
+        }
+        let ticking = &mut self.machines[machine];
+        let process = ticking.process.as_mut().expect("the process is running");
+        process.ticks += 1;
+        let polls = process.ticks.is_multiple_of(DISPATCHER_TICKS);
+        let reports_free = process.ticks.is_multiple_of(DISK_FREE_TICKS);
+        let free = if reports_free { ticking.disk.free_bytes().ok() } else { None };
+        for running in &mut process.replicas {
+            running.inbox.push(Input::Tick);
+            running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
+        }
+        self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
+        for replica in self.replicas_of(machine) {
+            self.request_entries(replica);
+            if self.plan.has(Capability::Moves) {
+                self.poll_mover(replica);
+            }
+            if polls {
+                self.poll_dispatcher(replica);
+            }
+            let running = self.machines[machine].running(replica.partition);
+            if running.is_some_and(|running| !running.turn_scheduled) {
+                // Run the turn immediately, because no other inputs are expected.
+                self.turn(replica, incarnation);
+            }
+        }
+    }
+
+    pub(crate) fn turn(&mut self, replica: ReplicaId, incarnation: u64) {
+        let ReplicaId { machine, partition } = replica;
+        if !self.is_running(machine, incarnation) {
+            return;
+        }
+        if let Some(until) = self.paused_until(machine) {
+            return self.at(until, Event::Turn(replica, incarnation));
+        }
+        if self.machines[machine]
+            .running(partition)
+            .is_some_and(|running| running.endless_turn.is_some())
+        {
+            return;
+        }
+        let now = self.now;
+        let mut effects = self.effects.take().expect("turns do not nest");
+        match catch(|| self.machines[machine].turn(partition, now, &mut effects)) {
+            Err(message) => self.violated("nothing panics", message),
+            Ok(Err((invariant, message))) => self.violated(invariant, message),
+            Ok(Ok(again)) => {
+                if let Some(call) = take_endless_call() {
+                    // These entries are committed, and the dispatcher sees them.
+                    let checked = self.check_applied(replica, &mut effects);
+                    self.require(checked);
+                    effects.clear();
+                    self.effects = Some(effects);
+                    return self.begin_endless_turn(replica, call);
+                }
+                self.perform(replica, &mut effects);
+                if again {
+                    self.schedule_turn(replica);
+                }
+            }
+        }
+        effects.clear();
+        self.effects = Some(effects);
+    }
+
+    /// Performs the effects of a turn.
+    fn perform(&mut self, replica: ReplicaId, effects: &mut TurnEffects) {
+        let ReplicaId { machine, partition } = replica;
+        if self.plan.durability == Durability::Memory
+            && let Err((invariant, message)) = self.check_memory_quorum(replica, effects)
+        {
+            return self.violated(invariant, message);
+        }
+        if self.now < self.leaders_fail_until && !self.omits(Fault::FailingLeaders) {
+            self.fail_new_leader(replica);
+        }
+        if effects.has_only_messages() {
+            self.running_mut(replica).drained = false;
+            return effects
+                .messages
+                .drain(..)
+                .for_each(|message| self.send_to_peer(replica, message));
+        }
+        let incarnation = self.machines[machine].incarnation;
+        if let Some(frame) = effects.frame.take() {
+            if let Err((invariant, message)) =
+                self.partitions[partition].checker.entries_logged(&frame.batch.entries)
+            {
+                return self.violated(invariant, message);
+            }
+            let when = self.now + self.draw_disk_delay(machine, self.plan.sync_delay);
+            self.running_mut(replica).begin_frame(frame);
+            self.at(when, Event::Persist(replica, incarnation));
+        }
+        if let Err((invariant, message)) = self.check_applied(replica, effects) {
+            return self.violated(invariant, message);
+        }
+        for message in effects.messages.drain(..) {
+            self.send_to_peer(replica, message);
+        }
+        if let Some(view) = effects.view.take()
+            && self.random.one_in(512)
+            && let Err((invariant, message)) = self.check_state(partition, &view, false)
+        {
+            return self.violated(invariant, message);
+        }
+        for (token, reply, position) in effects.replies.drain(..) {
+            self.reply(replica, token, reply, position);
+        }
+        for (token, status) in effects.statuses.drain(..) {
+            self.status_reported(replica, token, &status);
+        }
+        for query in effects.queries.drain(..) {
+            let (token, position) = (query.token, query.view.position().index);
+            let reply = self.execute_query(query);
+            self.reply(replica, token, reply, position);
+        }
+        for job in effects.jobs.drain(..) {
+            let when = self.now
+                + self.draw_disk_delay(machine, self.plan.job_delay)
+                + self.draw_store_delay(&job);
+            let running = self.running_mut(replica);
+            running.jobs_started += 1;
+            let number = running.jobs_started;
+            running.jobs.insert(number, job);
+            self.at(when, Event::RunJob(replica, incarnation, number));
+        }
+        for notice in effects.notices.drain(..) {
+            self.notice(replica, notice);
+        }
+        if let Some(stop) = effects.stop.take() {
+            return self.stopped(replica, Some(stop));
+        }
+        // The process ends when all its replicas have drained. Until then each of them continues to
+        // serve its peers.
+        let Some(process) = self.machines[machine].process.as_mut() else { return };
+        process.replicas[partition].drained = effects.drained;
+        if effects.drained && process.replicas.iter().all(|running| running.drained) {
+            self.stopped(replica, None);
+        }
+    }
+
+    fn check_applied(
+        &mut self,
+        replica: ReplicaId,
+        effects: &mut TurnEffects,
+    ) -> Result<(), Violation> {
+        let (machine, checker) = (replica.machine, &mut self.partitions[replica.partition].checker);
+        effects.applied.drain(..).try_for_each(|entry| {
+            let (index, term) = (entry.index.0, entry.term.0);
+            self.trace.add_to_hash([self.now, machine as u64, index, term, entry.chain as u64]);
+            checker.positions.add(self.machines[machine].id(), entry.index);
+            checker.entry_applied((machine, self.now), entry, &mut self.tenants)
+        })
+    }
+
+    /// Returns the replica that has just taken a turn.
+    fn running_mut(&mut self, ReplicaId { machine, partition }: ReplicaId) -> &mut RunningReplica {
+        self.machines[machine].running_mut(partition).expect("only a running replica takes turns")
+    }
+
+    fn draw_disk_delay(&mut self, machine: usize, (least, random): (u64, u64)) -> u64 {
+        let machine = &mut self.machines[machine];
+        let delay = least + machine.random.below(random + 1);
+        if machine.disk_slow_until > self.now { delay * 20 + 5_000 } else { delay }
+    }
+
+    /// Writes the pending log frame of a replica. The operating system does so even while the
+    /// process is paused.
+    pub(crate) fn persist(&mut self, replica: ReplicaId, incarnation: u64) {
+        let machine = replica.machine;
+        if !self.is_running(machine, incarnation) {
+            return;
+        }
+        if self.machines[machine].disk_hangs_until > self.now {
+            return self.at(self.now + DISK_HANG_INTERVAL, Event::Persist(replica, incarnation));
+        }
+        let persisted = self.machines[machine].persist(replica.partition);
+        if self.machines[machine].has_lost_power() {
+            return self.power_loss(machine);
+        }
+        if let Some(input) = persisted {
+            self.give(replica, input);
+        }
+    }
+
+    pub(crate) fn run_job(&mut self, replica: ReplicaId, incarnation: u64, number: u64) {
+        let machine = replica.machine;
+        if !self.is_running(machine, incarnation) {
+            return;
+        }
+        if let Some(until) = self.paused_until(machine) {
+            return self.at(until, Event::RunJob(replica, incarnation, number));
+        }
+        if self.machines[machine].disk_hangs_until > self.now {
+            let when = self.now + DISK_HANG_INTERVAL;
+            return self.at(when, Event::RunJob(replica, incarnation, number));
+        }
+        let now = self.now;
+        let trim = match self.running_mut(replica).jobs[&number] {
+            Job::TrimHistory(trim) => Some(trim),
+            _ => None,
+        };
+        let done = catch(|| self.machines[machine].run_job(now, replica.partition, number));
+        // Prefetch has a thread of its own, and no replica waits for it.
+        drop(take_endless_call());
+        if self.machines[machine].has_lost_power() {
+            return self.power_loss(machine);
+        }
+        let checked = done.map_err(|message| ("nothing panics", message)).and_then(|done| {
+            match (&done, trim) {
+                (JobDone::Archive(_), _) => self.check_uploads(replica.partition)?,
+                (JobDone::TrimHistory(Ok(())), Some(trim)) => self.check_trim(replica, trim)?,
+                _ => {}
+            }
+            Ok(done)
+        });
+        match checked {
+            Err((invariant, message)) => self.violated(invariant, message),
+            Ok(done) => self.give(replica, Input::JobDone(done)),
+        }
+    }
+
+    fn execute_query(&mut self, query: Query) -> Reply {
+        let Query { tenant, method, body, view, .. } = query;
+        let tenant = match onebox_replica::tenant(&view, &tenant) {
+            Ok(Some(tenant)) => tenant,
+            Ok(None) => {
+                let absent = onebox_replica::absent_tenant(&view, &tenant);
+                return absent.map_or(Reply::Retry("a row could not be read"), Reply::Refused);
+            }
+            Err(fault) => return Reply::refused(Code::Unavailable, fault.to_string()),
+        };
+        let context = Context {
+            tenant,
+            now: view.position().time,
+            seed: 0,
+            budget: self.plan.limits.query_budget,
+            caller: &onebox_service::ANONYMOUS,
+        };
+        match execute::query(&*self.service, method, &body, &view, &context) {
+            Ok(response) => Reply::Done { response, repeated: false },
+            Err(Failure::Refused(refusal)) => Reply::Refused(refusal),
+            Err(Failure::Fault(_)) => Reply::Retry("a row could not be read"),
+            Err(Failure::Bug(what)) => Reply::refused(Code::Internal, what),
+        }
+    }
+}

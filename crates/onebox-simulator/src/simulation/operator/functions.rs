@@ -1,0 +1,94 @@
+//! The operator's part in functions: pushes the modules of the workload, and activates and rolls
+//! back random ones. Some commands arrive late, or twice.
+
+use onebox_replica::Input;
+use onebox_service::attempt::Reply;
+use onebox_service::function::ModuleId;
+use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
+use prost::Message;
+
+use crate::plan::capabilities::Capability;
+use crate::plan::faults::Fault;
+use crate::report::trace::TraceEventKind;
+use crate::simulation::event::Event;
+use crate::simulation::{Phase, Simulation};
+use crate::workload::methods_of;
+use crate::world::callers::PendingCaller;
+use crate::world::machine::ReplicaId;
+
+/// Microseconds by which a late command is delayed at most.
+const DELAY_MAX: u64 = 2_000_000;
+
+impl Simulation {
+    /// Queries the registry. The operator acts on the response.
+    pub(crate) fn operate_functions(&mut self, partition: usize) {
+        if self.phase == Phase::Faults
+            && self.plan.has(Capability::Functions)
+            && let Some(leader) = self.leader(partition)
+        {
+            self.command_functions(leader, Box::default());
+        }
+    }
+
+    fn command_functions(&mut self, to: ReplicaId, command: Box<FunctionCommand>) {
+        let revision = self.partitions[to.partition].checker.functions.revision;
+        let caller = PendingCaller::Functions { acts: command.verb() == Verb::List, revision };
+        if let Some(token) = self.register(to, caller) {
+            self.give(to, Input::Function(token, command));
+        }
+    }
+
+    pub(crate) fn functions_reported(
+        &mut self,
+        leader: ReplicaId,
+        reply: &Reply,
+        acts: bool,
+        revision: u64,
+    ) {
+        let Reply::Done { response, .. } = reply else { return };
+        let registry = Registry::decode(&response[..]).expect("the response is valid");
+        let checker = &self.partitions[leader.partition].checker;
+        if let Err((invariant, message)) = checker.functions.check_reported(&registry, revision) {
+            return self.violated(invariant, message);
+        }
+        if !acts {
+            return;
+        }
+        for command in self.next_function_commands(&registry) {
+            // Schedules the command, because the replica is still in the turn of this reply.
+            self.at(self.now, Event::Function(leader, Box::new(command.clone())));
+            if self.random.one_in(4) {
+                let late = self.now + self.random.below(DELAY_MAX);
+                self.at(late, Event::Function(leader, Box::new(command)));
+            }
+        }
+    }
+
+    fn next_function_commands(&mut self, registry: &Registry) -> Vec<FunctionCommand> {
+        let (schema, modules) = (self.service.schema(), self.tenants.all[0].workload.modules());
+        let is_stored = |id| registry.modules.iter().any(|module| module.id() == id);
+        let store = |code: &&[u8]| {
+            let methods = methods_of(schema, code).into_iter();
+            let methods = methods.map(|method| schema.info(method).name.to_owned());
+            FunctionCommand::store("simulated", methods.collect(), code.to_vec())
+        };
+        let missing = modules.iter().filter(|code| !is_stored(ModuleId::of(code)));
+        let mut commands = Vec::from_iter(missing.map(store));
+        let verb = if self.random.one_in(4) { Verb::Deactivate } else { Verb::Activate };
+        let id = ModuleId::of(self.random.choose(&modules));
+        commands.push(FunctionCommand::change(verb, id, registry.revision));
+        commands
+    }
+
+    pub(crate) fn send_function_command(&mut self, to: ReplicaId, command: Box<FunctionCommand>) {
+        let (verb, id, revision) = (command.verb(), command.module.id(), command.revision);
+        let note = format!("operator sends {verb:?} of module {id} at revision {revision}");
+        self.trace.add(self.now, self.location(to), TraceEventKind::Note(note));
+        // A command is so short that other faults hardly ever interrupt it.
+        if self.injects(Fault::PowerLoss) && self.random.one_in(32) {
+            let (when, machine) = (self.random.below(2 * self.plan.tick), to.machine);
+            self.at(self.now + when, Event::PowerLoss(machine, self.machines[machine].incarnation));
+        }
+        self.command_functions(to, command);
+    }
+}
