@@ -3,7 +3,7 @@
 //! Machines run the production code. The heap of events alone decides what happens next, and the
 //! seed decides its contents.
 //!
-//! This file has the state of a run, [`Simulation`]. All files of the folder add methods to it, and
+//! This file has the state of a run, [`Simulation`]. The files of the folder add methods to it, and
 //! these methods call each other in every direction, because each event can cause any other. The
 //! subfolders group the methods by subject, and import types only from the subfolders before them:
 //!

@@ -1,5 +1,43 @@
 //! The invariants about the rows of one tenant in the state of a replica.
+//!
+//! To add one, write a file with a function `check`, and add the function to [`INVARIANTS`]. The
+//! simulation checks some tenants of some states during a run, and all tenants at its end.
 
-pub(crate) mod bytes_are_counted;
-pub(crate) mod index_entries_have_rows;
-pub(crate) mod workload_accepts_rows;
+mod bytes_are_counted;
+mod index_entries_have_rows;
+mod workload_accepts_rows;
+
+use onebox_service::{Budget, Schema, TenantId};
+use onebox_store::state::View;
+
+use crate::invariants::tenants::Tenant;
+use crate::report::tally::Tally;
+use crate::report::verdict::Violation;
+
+/// An invariant passes if an injected fault of the disk prevents it from reading the rows.
+type Invariant = fn(&TenantRows<'_>) -> Result<(), Violation>;
+
+/// Append a new invariant: an injected read error hits the first invariant that reads the disk.
+const INVARIANTS: &[Invariant] =
+    &[bytes_are_counted::check, index_entries_have_rows::check, workload_accepts_rows::check];
+
+/// The rows of one tenant in a published state, and the conditions of the run at that moment.
+pub(crate) struct TenantRows<'r> {
+    /// The state of the whole partition.
+    pub(crate) view: &'r View,
+    pub(crate) id: TenantId,
+    /// The model of the tenant.
+    pub(crate) tenant: &'r Tenant,
+    pub(crate) schema: &'r Schema,
+    pub(crate) query_budget: Budget,
+    pub(crate) is_migrating: bool,
+    /// Log time has just leapt, so timers may be overdue.
+    pub(crate) is_late: bool,
+    /// Counts the checks that are omitted.
+    pub(crate) tally: &'r Tally,
+}
+
+/// Checks all invariants, and returns the first violation.
+pub(crate) fn check(rows: &TenantRows<'_>) -> Result<(), Violation> {
+    INVARIANTS.iter().try_for_each(|invariant| invariant(rows))
+}

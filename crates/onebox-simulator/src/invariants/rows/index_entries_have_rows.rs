@@ -3,12 +3,18 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use onebox_service::{Keyspace, Schema, TenantId, keyspace};
+use onebox_service::{Keyspace, keyspace};
 
+use super::TenantRows;
 use crate::report::verdict::Violation;
 
 /// Checks the tables of a tenant, unless an injected fault of the disk prevents it.
-pub(crate) fn check(schema: &Schema, state: &dyn Keyspace, id: TenantId) -> Result<(), Violation> {
+pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
+    let TenantRows { view: state, id, schema, is_migrating, tally, .. } = *checked;
+    if is_migrating {
+        tally.skip("the check of a state's indexes", "a migration runs");
+        return Ok(());
+    }
     for table in schema.tables.iter().filter(|table| !table.is_canvas) {
         let (mut rows, mut entries, mut wrong) = (BTreeSet::new(), BTreeSet::new(), None);
         let [from, to] = [table.id, table.id + 1].map(|table| keyspace::key(id, table, 0, &()));

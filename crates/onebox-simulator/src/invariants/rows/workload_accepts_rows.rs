@@ -1,17 +1,17 @@
 //! The rows of a tenant pass the checks of its workload.
 
 use onebox_service::execute::{self, Context};
-use onebox_service::{Budget, Failure, Reader, TenantId};
-use onebox_store::state::View;
+use onebox_service::{Budget, Failure, Reader};
 
-use crate::invariants::tenants::Tenant;
+use super::TenantRows;
 use crate::report::verdict::Violation;
 
-pub(crate) fn check_tenant(
-    view: &View,
-    (id, tenant): (TenantId, &Tenant),
-    budget: Budget,
-) -> Result<(), Violation> {
+pub(super) fn check(rows: &TenantRows<'_>) -> Result<(), Violation> {
+    let TenantRows { view, id, tenant, query_budget: budget, is_late, tally, .. } = *rows;
+    if is_late {
+        tally.skip("the workload's check of a state", "log time has just leapt");
+        return Ok(());
+    }
     let budget =
         Budget { rows_read_max: u32::MAX, scan_steps_max: u32::MAX, bytes_max: u32::MAX, ..budget };
     let (now, caller) = (view.position().time, &onebox_service::ANONYMOUS);

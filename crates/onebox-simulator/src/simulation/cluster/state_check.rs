@@ -3,8 +3,7 @@
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_store::state::View;
 
-use crate::invariants::rows::workload_accepts_rows::check_tenant;
-use crate::invariants::rows::{bytes_are_counted, index_entries_have_rows};
+use crate::invariants::rows::{self, TenantRows};
 use crate::report::verdict::Violation;
 use crate::simulation::Simulation;
 
@@ -36,17 +35,16 @@ impl Simulation {
                 }
                 continue;
             }
-            bytes_are_counted::check(view, id)?;
-            match is_migrating {
-                true => self.tally.skip("the check of a state's indexes", "a migration runs"),
-                false => index_entries_have_rows::check(self.service.schema(), view, id)?,
-            }
-            match is_late {
-                true => {
-                    self.tally.skip("the workload's check of a state", "log time has just leapt")
-                }
-                false => check_tenant(view, (id, tenant), self.plan.limits.query_budget)?,
-            }
+            rows::check(&TenantRows {
+                view,
+                id,
+                tenant,
+                schema: self.service.schema(),
+                query_budget: self.plan.limits.query_budget,
+                is_migrating,
+                is_late,
+                tally: &self.tally,
+            })?;
         }
         Ok(())
     }
