@@ -69,7 +69,7 @@ pub trait Workload {
     }
 
     /// Returns a call whose feature runs for ever: it calls
-    /// [`never_return`](crate::workload::endless::never_return). `None` if the service has no such feature.
+    /// [`never_return`](endless::never_return). `None` if the service has no such feature.
     fn endless_call(&mut self, _random: &mut Random) -> Option<Call> {
         None
     }

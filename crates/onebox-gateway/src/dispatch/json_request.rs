@@ -7,7 +7,7 @@ use onebox_service::Code;
 use tokio::time::Instant;
 
 use crate::calls::{call_stream, json_call};
-use crate::platform_routes::{basic, events, messages, specs, subscriptions, traces};
+use crate::platform_routes::{admin, basic, events, messages, specs, subscriptions, traces, usage};
 use crate::protocols::json::RoutedRequest;
 use crate::request::body::RequestBody;
 use crate::request::headers::shown;
@@ -43,10 +43,8 @@ pub(crate) async fn handle(
             Ok(gateway.local_reply(template, Ok(basic::ready(&gateway.backend.health()))))
         }
         Target::CreateTenant => basic::create_tenant(gateway, request).await,
-        Target::Usage => Box::pin(crate::platform_routes::usage::report(gateway, request)).await,
-        Target::ChangeQuota => {
-            Box::pin(crate::platform_routes::usage::change_quota(gateway, request)).await
-        }
+        Target::Usage => Box::pin(usage::report(gateway, request)).await,
+        Target::ChangeQuota => Box::pin(usage::change_quota(gateway, request)).await,
         Target::RequestOutcome => basic::request_outcome(gateway, request).await,
         Target::Events => events::page(gateway, request).await,
         Target::Calls => {
@@ -57,7 +55,7 @@ pub(crate) async fn handle(
             Box::pin(subscriptions::handle(gateway, request, route)).await
         }
         Target::Message(route) => Box::pin(messages::handle(gateway, request, route)).await,
-        Target::Admin => Box::pin(crate::platform_routes::admin::handle(gateway, request)).await,
+        Target::Admin => Box::pin(admin::handle(gateway, request)).await,
         Target::Spec(method) => specs::handle_http(gateway, request, method).await,
     };
     let operation = match target {

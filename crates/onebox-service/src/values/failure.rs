@@ -39,7 +39,7 @@ fn failure_of(payload: Box<dyn Any + Send>) -> Failure {
     }
 }
 
-/// The panic payload that ends a request early. [`execute`](crate::runtime::execute) catches it.
+/// The panic payload that ends a request early. [`execute`](crate::execute) catches it.
 pub(crate) enum Abort {
     Refused(Refusal),
     Fault(Fault),

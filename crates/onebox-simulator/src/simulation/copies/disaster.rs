@@ -16,6 +16,7 @@ use onebox_store::LogIndex;
 
 use self::copies::Copy;
 use self::rewind::Kept;
+use crate::invariants::partition::Partition;
 use crate::invariants::tenants::NewWorkload;
 use crate::plan::Plan;
 use crate::plan::capabilities::Capability;
@@ -91,11 +92,9 @@ impl Simulation {
         let logs = copies.iter_mut().zip(&self.partitions);
         let compared = logs.map(|(copy, partition)| copy.compare(&partition.checker.log));
         let compared = compared.collect::<Result<Vec<_>, _>>().map_err(failed)?;
-        let is_replaced =
-            |((last, later), partition): (
-                &(LogIndex, Vec<_>),
-                &crate::invariants::partition::Partition,
-            )| { !later.is_empty() && *last < partition.checker.entries.last() };
+        let is_replaced = |((last, later), partition): (&(LogIndex, Vec<_>), &Partition)| {
+            !later.is_empty() && *last < partition.checker.entries.last()
+        };
         if compared.iter().zip(&self.partitions).any(is_replaced)
             && (self.partitions.len() > 1 || self.second_service.is_some())
         {

@@ -12,6 +12,7 @@ use onebox_store::{LogIndex, NodeId};
 
 use self::database::Database;
 use self::source::{Cluster, Expected};
+use crate::invariants::partition::Partition;
 use crate::plan::capabilities::Capability;
 use crate::random::Random;
 use crate::report::verdict::Violation;
@@ -222,7 +223,7 @@ impl Simulation {
     pub(crate) fn check_mirrors(&self) -> Result<(), Violation> {
         let Some(Mirrors { database, processes, .. }) = &self.mirrors else { return Ok(()) };
         let positions = database.positions();
-        let has_reached = |(number, partition): (u32, &crate::invariants::partition::Partition)| {
+        let has_reached = |(number, partition): (u32, &Partition)| {
             positions
                 .get(&number)
                 .is_some_and(|it| it.timeline == self.timeline && it.entry >= partition.goal)
