@@ -1,16 +1,24 @@
-//! The subcommands of a service's binary, except `serve`. Each has a module with its name.
+//! The command line of a service's binary.
 //!
-//! A subcommand prints its result to standard output. `binary.rs` prints the error that it returns.
+//! The verbs are in four folders: `serve`, `develop`, `operate` and `data`. A verb is one file with
+//! a struct `Args` and a function `run`. To add a verb, write that file, and add it to the enum
+//! `Verb` of its folder. The doc comments of `Args` are the help texts.
+//!
+//! A verb prints its result to standard output. `binary.rs` prints the error that it returns.
 
 mod admin_api;
 pub(crate) mod binary;
-pub(crate) mod completions;
-pub(crate) mod data;
+mod completions;
+mod context;
+mod data;
 pub(crate) mod develop;
 mod http_client;
-pub(crate) mod legacy;
-pub(crate) mod operate;
-pub(crate) mod process;
-pub(crate) mod serve;
+mod legacy;
+mod operate;
+mod process;
+mod serve;
 pub(crate) mod services;
-pub(crate) mod terminal;
+mod target;
+mod terminal;
+mod values;
+mod verbs;

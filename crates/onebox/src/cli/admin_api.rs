@@ -1,36 +1,67 @@
 //! Sends the request of a subcommand to a JSON route of the platform.
 
-use clap::{Arg, ArgMatches};
+use bytes::Bytes;
 use http::Method;
-use onebox_node::Settings;
 use serde_json::Value;
+use tokio::runtime::Runtime;
 
-use super::develop::call::{client_of, connection_arguments};
-use super::http_client::HttpRequest;
+use super::context::Context;
+use super::http_client::{HttpClient, HttpRequest};
+use super::process::runtime;
+use super::target::TenantTarget;
 
-/// Returns the options for the node, the tenant and the token. They apply to subcommands, too.
-pub(super) fn arguments() -> [Arg; 3] {
-    connection_arguments().map(|argument| argument.global(true))
+/// A blocking client of the HTTP API, for one tenant and one token.
+pub(super) struct AdminApi {
+    runtime: Runtime,
+    client: HttpClient,
+    tenant: Option<String>,
+    token: Option<String>,
 }
 
-/// Sends a request, and returns the JSON of its response.
-pub(super) fn send(
-    settings: &Settings,
-    arguments: &ArgMatches,
-    method: Method,
-    path: String,
-    body: Option<Value>,
-) -> Result<Value, String> {
-    let given = |name: &str| arguments.get_one::<String>(name).cloned();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
-    let body = body.map(|body| body.to_string()).unwrap_or_default().into();
-    let request =
-        HttpRequest { method, path, body, tenant: given("tenant"), token: given("token") };
-    let client = client_of(settings, arguments)?;
-    let response = runtime.block_on(client.send(&request, None, &mut 0))?;
-    serde_json::from_slice(&response.body)
-        .map_err(|error| format!("the response of the node is not JSON: {error}"))
+impl AdminApi {
+    pub(super) fn new(context: &Context<'_>, target: &TenantTarget) -> Result<AdminApi, String> {
+        let api = AdminApi::with_client(target.node.client(context)?, target.node.token.clone())?;
+        Ok(AdminApi { tenant: target.tenant.clone(), ..api })
+    }
+
+    pub(super) fn with_client(
+        client: HttpClient,
+        token: Option<String>,
+    ) -> Result<AdminApi, String> {
+        Ok(AdminApi { runtime: runtime()?, client, tenant: None, token })
+    }
+
+    pub(super) fn get(&self, path: &str) -> Result<Value, String> {
+        self.send(Method::GET, path, None)
+    }
+
+    pub(super) fn post(&self, path: &str, body: Value) -> Result<Value, String> {
+        self.send(Method::POST, path, Some(body))
+    }
+
+    /// Sends a request, and returns the JSON of its response.
+    pub(super) fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<Value, String> {
+        let body = body.map(|body| body.to_string()).unwrap_or_default().into();
+        let request = HttpRequest { method, body, ..HttpRequest::get(path.to_owned()) };
+        serde_json::from_slice(&self.exchange(request, None)?)
+            .map_err(|error| format!("the response of the node is not JSON: {error}"))
+    }
+
+    /// Sends a request with an idempotency key or without one, and returns the body of its response.
+    pub(super) fn exchange(
+        &self,
+        request: HttpRequest,
+        key: Option<&str>,
+    ) -> Result<Bytes, String> {
+        let request =
+            HttpRequest { tenant: self.tenant.clone(), token: self.token.clone(), ..request };
+        Ok(self.runtime.block_on(self.client.send(&request, key, &mut 0))?.body)
+    }
 }
 
 pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {

@@ -1,12 +1,54 @@
 //! The verbs that copy, read or restore the data of a cluster.
 
-pub(crate) mod archive;
-pub(crate) mod backup;
-pub(crate) mod events;
+pub(super) mod archive;
+pub(super) mod backup;
+mod events;
 #[cfg(feature = "sqlite")]
-pub(crate) mod export;
-pub(crate) mod log;
+pub(super) mod export;
+mod log;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
-pub(crate) mod mirror;
+mod mirror;
+pub(super) mod restore;
 #[cfg(not(feature = "sqlite"))]
-pub(crate) mod without_sqlite;
+pub(super) mod without_sqlite;
+
+use std::process::ExitCode;
+
+use crate::cli::context::Context;
+
+#[derive(clap::Subcommand)]
+pub(super) enum Verb {
+    Backup(backup::Args),
+    Restore(restore::Args),
+    Archive(archive::Args),
+    Events(events::Args),
+    Log(log::Args),
+    #[cfg(feature = "sqlite")]
+    Export(export::Args),
+    #[cfg(not(feature = "sqlite"))]
+    #[command(hide = true)]
+    Export(without_sqlite::Args),
+    #[cfg(any(feature = "postgres", feature = "sqlite"))]
+    Mirror(mirror::Args),
+    #[cfg(not(any(feature = "postgres", feature = "sqlite")))]
+    #[command(hide = true)]
+    Mirror(without_sqlite::Args),
+}
+
+pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String> {
+    match verb {
+        Verb::Backup(arguments) => backup::run(context, arguments),
+        Verb::Restore(arguments) => restore::run(context, arguments),
+        Verb::Archive(arguments) => archive::run(context, arguments),
+        Verb::Events(arguments) => events::run(context, arguments),
+        Verb::Log(arguments) => log::run(context, arguments),
+        #[cfg(feature = "sqlite")]
+        Verb::Export(arguments) => export::run(context, arguments),
+        #[cfg(not(feature = "sqlite"))]
+        Verb::Export(_) => without_sqlite::run("export"),
+        #[cfg(any(feature = "postgres", feature = "sqlite"))]
+        Verb::Mirror(arguments) => mirror::run(context, arguments),
+        #[cfg(not(any(feature = "postgres", feature = "sqlite")))]
+        Verb::Mirror(_) => without_sqlite::run("mirror"),
+    }
+}

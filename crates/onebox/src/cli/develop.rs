@@ -1,13 +1,55 @@
 //! The verbs for writing and testing a service.
 
-pub(crate) mod call;
-pub(crate) mod client;
+pub(super) mod call;
+mod client;
 pub(crate) mod demo;
 #[cfg(feature = "sqlite")]
-pub(crate) mod explore;
-pub(crate) mod function;
-pub(crate) mod replay;
-pub(crate) mod schema;
-pub(crate) mod simulate;
-pub(crate) mod spec;
-pub(crate) mod stress;
+mod explore;
+mod function;
+mod replay;
+mod schema;
+mod simulate;
+mod spec;
+mod stress;
+
+use std::process::ExitCode;
+
+use crate::cli::context::Context;
+#[cfg(not(feature = "sqlite"))]
+use crate::cli::data::without_sqlite;
+
+#[derive(clap::Subcommand)]
+pub(super) enum Verb {
+    Demo(demo::Args),
+    Call(call::Args),
+    Schema(schema::Args),
+    Spec(spec::Args),
+    #[cfg(feature = "sqlite")]
+    Explore(explore::Args),
+    #[cfg(not(feature = "sqlite"))]
+    #[command(hide = true)]
+    Explore(without_sqlite::Args),
+    Simulate(Box<simulate::Args>),
+    Stress(stress::Args),
+    Replay(replay::Args),
+    Function(function::Args),
+    Client(client::Args),
+}
+
+pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String> {
+    match verb {
+        Verb::Demo(arguments) => demo::run(context, arguments),
+        Verb::Call(arguments) => call::run(context, arguments),
+        Verb::Schema(arguments) => schema::run(context, arguments),
+        Verb::Spec(arguments) => spec::run(context, arguments),
+        #[cfg(feature = "sqlite")]
+        Verb::Explore(arguments) => explore::run(context, arguments),
+        #[cfg(not(feature = "sqlite"))]
+        Verb::Explore(_) => without_sqlite::run("explore"),
+        Verb::Simulate(arguments) => simulate::run(context, arguments),
+        Verb::Stress(arguments) => stress::run(context, arguments),
+        Verb::Replay(arguments) => replay::run(context, arguments),
+        Verb::Function(arguments) => function::run(context, arguments),
+        Verb::Client(arguments) => client::run(context, arguments),
+    }
+}

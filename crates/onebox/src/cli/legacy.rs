@@ -1,87 +1,67 @@
-//! The former subcommands and flags, which `--help` hides, and the conversion of format 1.
+//! The former subcommands of `cluster`, which `--help` hides, and the conversion of format 1.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
-pub(crate) use onebox_node::legacy::read_settings;
 use onebox_node::legacy::{self, Conversion, Progress};
 use onebox_service::Service;
-use onebox_simulator::legacy::RENAMED_FAULTS;
 
+use crate::cli::context::Context;
 use crate::cli::terminal::{grouped, print};
 
 /// The interval between two reports of the progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Adds the former subcommands and flags, and `cluster convert`, to the command line of a service.
-pub(crate) fn extend(command: Command) -> Command {
-    let data = Arg::new("data").long("data").value_parser(value_parser!(PathBuf));
-    command
-        .mut_subcommand("serve", |serve| serve.mut_arg("peers", |peers| peers.alias("join")))
-        .mut_subcommand("simulate", |simulate| {
-            simulate
-                .mut_arg("registers", |registers| registers.alias("toy"))
-                .mut_arg("faults", |faults| faults.value_parser(rename_faults))
-        })
-        .mut_subcommand("cluster", |cluster| {
-            let data = data.hide(true).conflicts_with_all(["at", "force"]);
-            cluster
-                .mut_subcommand("init", |init| init.arg(data))
-                .subcommands([convert_command(), export_command()])
-        })
-}
-
-fn rename_faults(list: &str) -> Result<String, String> {
-    let rename = |name| RENAMED_FAULTS.iter().find(|it| it.0 == name).map_or(name, |it| it.1);
-    Ok(list.split(',').map(rename).collect::<Vec<_>>().join(","))
-}
-
-fn convert_command() -> Command {
-    let folder =
-        |name| Arg::new(name).long(name).value_parser(value_parser!(PathBuf)).required(true);
-    Command::new("convert")
-        .about("Creates a new cluster from the stopped nodes of a cluster in format 1")
-        .arg(folder("data").value_name("DIR").action(ArgAction::Append).help(
-            "Data directory of a stopped node, or a copy of it; repeat the flag for each node",
-        ))
-        .arg(folder("to").value_name("DIR").help("Empty data directory for the first new node"))
-}
-
-/// `export` needs no node of its own, so it ignores `--peer-listen`.
-fn export_command() -> Command {
+#[derive(clap::Subcommand)]
+pub(crate) enum ClusterAction {
+    /// Creates a new cluster from the stopped nodes of a cluster in format 1
+    Convert {
+        /// Data directory of a stopped node, or a copy of it; repeat the flag for each node
+        #[arg(long, value_name = "DIR", required = true)]
+        data: Vec<PathBuf>,
+        /// Empty data directory for the first new node
+        #[arg(long, value_name = "DIR")]
+        to: PathBuf,
+    },
     #[cfg(feature = "sqlite")]
-    let export = crate::cli::data::export::command()
-        .mut_arg("at", |at| at.default_value("127.0.0.1:7400"))
-        .arg(Arg::new("peer-listen").long("peer-listen"));
+    #[command(hide = true, mut_arg("at", super::target::of_local_cluster))]
+    Export {
+        #[command(flatten)]
+        arguments: Box<super::data::export::Args>,
+        /// Has no effect, because `export` needs no node of its own
+        #[arg(long)]
+        peer_listen: Option<String>,
+    },
     #[cfg(not(feature = "sqlite"))]
-    let export = crate::cli::data::without_sqlite::command("export");
-    export.hide(true)
+    #[command(hide = true)]
+    Export(super::data::without_sqlite::Args),
 }
 
-/// Runs a subcommand of `cluster` that [`extend`] has added. Returns `None` for all others.
 pub(crate) fn run_cluster(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Option<Result<ExitCode, String>> {
-    match arguments.subcommand()? {
-        ("convert", arguments) => Some(convert(service, settings, arguments)),
-        ("init", arguments) if arguments.contains_id("data") => Some(init(settings, arguments)),
+    context: &Context<'_>,
+    action: &ClusterAction,
+) -> Result<ExitCode, String> {
+    match action {
+        ClusterAction::Convert { data, to } => {
+            convert(&context.service, context.settings()?, data, to)
+        }
         #[cfg(feature = "sqlite")]
-        ("export", arguments) => Some(crate::cli::data::export::run(service, settings, arguments)),
+        ClusterAction::Export { arguments, .. } => super::data::export::run(context, arguments),
         #[cfg(not(feature = "sqlite"))]
-        ("export", _) => Some(crate::cli::data::without_sqlite::run("export")),
-        _ => None,
+        ClusterAction::Export(_) => super::data::without_sqlite::run("export"),
     }
 }
 
-fn init(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String> {
-    let data = arguments.get_one::<PathBuf>("data").expect("the caller has checked it").clone();
-    let partitions = arguments.get_one("partitions").copied().unwrap_or(settings.partitions);
+/// Runs `cluster init --data`, which creates the cluster in the directory of a stopped node.
+pub(crate) fn init(
+    settings: &Settings,
+    data: PathBuf,
+    partitions: Option<u32>,
+) -> Result<ExitCode, String> {
+    let partitions = partitions.unwrap_or(settings.partitions);
     let settings = Settings { data, partitions, ..settings.clone() };
     let (cluster, partitions) = legacy::create_cluster(&settings)?;
     let (data, plural) = (settings.data.display(), if partitions == 1 { "" } else { "s" });
@@ -95,14 +75,12 @@ fn init(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String>
 fn convert(
     service: &Arc<dyn Service>,
     settings: &Settings,
-    arguments: &ArgMatches,
+    from: &[PathBuf],
+    to: &Path,
 ) -> Result<ExitCode, String> {
-    let from: Vec<PathBuf> =
-        arguments.get_many("data").expect("clap requires it").cloned().collect();
-    let to = arguments.get_one::<PathBuf>("to").expect("clap requires it");
     // A closed pipe must not end the conversion.
     let progress = &mut throttled(|text| drop(print(&format!("{text}\n"))));
-    let conversion = Conversion::open(&from, progress)?;
+    let conversion = Conversion::open(from, progress)?;
     for voter in conversion.check()? {
         print(&format!(
             "node {voter} has no directory here; the others have all its writes, unless they were \

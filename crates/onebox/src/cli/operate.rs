@@ -1,11 +1,47 @@
 //! The verbs that show or change a running cluster.
 
-pub(crate) mod cluster;
-pub(crate) mod keyring;
-pub(crate) mod keys;
-pub(crate) mod messages;
-pub(crate) mod migrate;
-pub(crate) mod subscription;
-pub(crate) mod tenant;
-pub(crate) mod timers;
-pub(crate) mod trace;
+mod cluster;
+mod keyring;
+mod keys;
+mod messages;
+mod migrate;
+pub(super) mod pause;
+mod subscription;
+mod tenant;
+mod timers;
+mod trace;
+
+use std::process::ExitCode;
+
+use crate::cli::context::Context;
+
+#[derive(clap::Subcommand)]
+pub(super) enum Verb {
+    Cluster(cluster::Args),
+    Tenant(tenant::Args),
+    Keys(keys::Args),
+    Keyring(keyring::Args),
+    Migrate(migrate::Args),
+    Subscription(subscription::Args),
+    Messages(messages::Args),
+    Timers(timers::Args),
+    Trace(trace::Args),
+    Pause(pause::Pause),
+    Resume(pause::Resume),
+}
+
+pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String> {
+    match verb {
+        Verb::Cluster(arguments) => cluster::run(context, arguments),
+        Verb::Tenant(arguments) => tenant::run(context, arguments),
+        Verb::Keys(arguments) => keys::run(context, arguments),
+        Verb::Keyring(arguments) => keyring::run(context, arguments),
+        Verb::Migrate(arguments) => migrate::run(context, arguments),
+        Verb::Subscription(arguments) => subscription::run(context, arguments),
+        Verb::Messages(arguments) => messages::run(context, arguments),
+        Verb::Timers(arguments) => timers::run(context, arguments),
+        Verb::Trace(arguments) => trace::run(context, arguments),
+        Verb::Pause(arguments) => pause::pause(context, arguments),
+        Verb::Resume(arguments) => pause::resume(context, arguments),
+    }
+}

@@ -5,16 +5,19 @@ pub(crate) mod joint_backup;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{ArgMatches, Command};
-use onebox_node::{Exit, Settings, SharedPort, StartError};
+use clap::{Command, FromArgMatches, Subcommand};
+use onebox_node::{Exit, SharedPort, StartError};
 use onebox_service::Schema;
 use tokio::sync::{mpsc, watch};
 
 use crate::api::functions::{self, Compilation};
-use crate::cli::binary::{self, Binary, exit_code};
-use crate::cli::completions;
-use crate::cli::develop::{call, demo};
-use crate::cli::process::logging;
+use crate::cli::binary::Binary;
+use crate::cli::context::{of_service, read_settings};
+use crate::cli::develop::demo;
+use crate::cli::process::{exit_code, logging, signals, this_program};
+use crate::cli::serve::ending;
+use crate::cli::serve::node::NodeFlags;
+use crate::cli::{completions, verbs};
 use crate::{Scenario, web};
 
 /// Several services in one process. Each one has a log and a cluster of its own.
@@ -28,6 +31,16 @@ pub struct Services {
     name: &'static str,
     services: Vec<Binary>,
     scenario: Option<Arc<dyn Scenario>>,
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Runs a node of all services
+    Serve(NodeFlags),
+    #[command(flatten)]
+    Joint(joint_backup::Verb),
+    Demo(demo::services::Args),
+    Completions(completions::Args),
 }
 
 impl Services {
@@ -53,48 +66,55 @@ impl Services {
     /// Parses the command line. `serve`, `backup`, `restore`, `pause` and `resume` apply to all
     /// services, and `NAME COMMAND` runs a command of one service.
     pub fn run(mut self) -> ExitCode {
-        crate::cli::process::this_program::restore_name();
-        let names = self.services.iter().map(|binary| binary.service.schema().name);
+        this_program::restore_name();
+        let matches = self.command().get_matches();
+        let (name, arguments) = matches.subcommand().expect("clap requires a subcommand");
+        let position = self.names().position(|service| service == name);
+        if let Some(position) = position {
+            return self.services.swap_remove(position).run_verb(None, Some(position), arguments);
+        }
+        let verb = Verb::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        exit_code(self.name, self.run_verb(&verb))
+    }
+
+    fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.services.iter().map(|binary| binary.service.schema().name)
+    }
+
+    fn command(&self) -> Command {
+        let all = Verb::augment_subcommands(Command::new(self.name));
         // A service with the name of one of these verbs keeps that name.
-        let mut joint = Vec::from(joint_backup::commands());
-        joint.retain(|verb| names.clone().all(|name| name != verb.get_name()));
-        let command = Command::new(self.name)
+        let is_offered = |verb: &&Command| {
+            self.names().all(|name| name != verb.get_name())
+                && (verb.get_name() != "demo" || self.scenario.is_some())
+        };
+        Command::new(self.name)
             .about("Runs, tests and operates several services")
-            .version(binary::version())
+            .version(verbs::version())
             .subcommand_required(true)
             .arg_required_else_help(true)
-            .subcommand(binary::serve_command().about("Runs a node of all services"))
-            .subcommands(joint)
-            .subcommands(self.scenario.is_some().then(demo::services::command))
-            .subcommand(completions::command())
-            .subcommands(names.map(|name| binary::command(name).arg(call::service_argument(name))));
-        let matches = command.clone().get_matches();
-        match matches.subcommand().expect("clap requires a subcommand") {
-            ("serve", arguments) => exit_code(self.name, self.serve(arguments)),
-            ("completions", arguments) => {
-                exit_code(self.name, completions::run(command, arguments))
+            .subcommands(all.get_subcommands().filter(is_offered).cloned())
+            .subcommands(self.names().map(verbs::command))
+    }
+
+    fn run_verb(self, verb: &Verb) -> Result<ExitCode, String> {
+        match verb {
+            Verb::Serve(flags) => self.serve(flags),
+            Verb::Joint(verb) => {
+                let services = Vec::from_iter(self.services.iter().map(|it| &it.service));
+                joint_backup::run(self.name, &services, &read_settings(None)?, verb)
             }
-            ("demo", arguments) if let Some(scenario) = self.scenario.clone() => {
+            Verb::Demo(arguments) => {
                 let schemas = self.services.iter().map(|binary| binary.service.schema()).collect();
-                exit_code(self.name, demo::services::run(self.name, schemas, scenario, arguments))
+                let scenario = self.scenario.expect("the verb exists only with a scenario");
+                demo::services::run(self.name, schemas, scenario, arguments)
             }
-            (name, arguments) => {
-                let is_meant = |binary: &Binary| binary.service.schema().name == name;
-                let Some(position) = self.services.iter().position(is_meant) else {
-                    let services = Vec::from_iter(self.services.iter().map(|it| &it.service));
-                    let run = |it| joint_backup::run(self.name, &services, &it, (name, arguments));
-                    return exit_code(self.name, binary::read_settings(None).and_then(run));
-                };
-                let binary = self.services.swap_remove(position);
-                binary::run(binary, None, arguments, &|settings| {
-                    of_service(settings, name, position)
-                })
-            }
+            Verb::Completions(arguments) => completions::run(self.command(), arguments),
         }
     }
 
-    fn serve(self, arguments: &ArgMatches) -> Result<ExitCode, String> {
-        let mut settings = binary::read_settings(Some(arguments))?;
+    fn serve(self, flags: &NodeFlags) -> Result<ExitCode, String> {
+        let mut settings = flags.settings()?;
         logging::start(&settings)?;
         functions::configure(&settings, Compilation::Background);
         let schemas: Vec<&Schema> =
@@ -131,9 +151,8 @@ impl Services {
         }
         drop((stopping, ended));
         let end = runtime.block_on(async {
-            let at_end_of_input = arguments.get_flag("stop-at-end-of-input");
             let first = tokio::select! {
-                () = crate::cli::process::signals::stop_requested(at_end_of_input) => None,
+                () = signals::stop_requested(flags.stop_at_end_of_input) => None,
                 end = ends.recv() => end,
             };
             // The services stop together.
@@ -154,7 +173,7 @@ impl Services {
                 return Err("a node panicked; the log has the location".to_owned());
             }
         }
-        Ok(binary::end(end))
+        Ok(ending::end(end))
     }
 }
 
@@ -171,57 +190,4 @@ fn severity(end: &Result<Exit, StartError>) -> u8 {
 /// Completes when the sender is dropped.
 async fn until_dropped(mut receiver: watch::Receiver<()>) {
     while receiver.changed().await.is_ok() {}
-}
-
-/// Returns the settings of one service: a folder of its own, and peer ports that follow those of
-/// the services before it.
-pub(crate) fn of_service(
-    settings: Settings,
-    name: &str,
-    position: usize,
-) -> Result<Settings, String> {
-    let shift = |address: &str| shift_port(address, position);
-    let peers = settings.peers().map(shift).collect::<Result<Vec<_>, _>>()?.join(",");
-    Ok(Settings {
-        data: settings.data.join(name),
-        peer_listen: shift(&settings.peer_listen)?,
-        peer_address: shift(&settings.peer_address)?,
-        peers,
-        ..settings
-    })
-}
-
-/// Returns the peer address of the service at a position, from that of the first one.
-pub(crate) fn shift_port(address: &str, position: usize) -> Result<String, String> {
-    if address.is_empty() {
-        return Ok(String::new());
-    }
-    let parsed = address.rsplit_once(':').and_then(|(host, port)| {
-        let port = port.parse::<u16>().ok()?;
-        // Port 0 selects any free port.
-        let own = if port == 0 { 0 } else { port.checked_add(u16::try_from(position).ok()?)? };
-        Some(format!("{host}:{own}"))
-    });
-    parsed.ok_or_else(|| format!("{address:?} is not a host and a port, like 10.0.0.7:7400"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_service_has_a_folder_and_peer_ports_of_its_own() {
-        let settings = Settings {
-            data: "data".into(),
-            peer_listen: "10.0.0.1:7400".to_owned(),
-            peers: "10.0.0.1:7400, [::1]:7500".to_owned(),
-            ..Settings::default()
-        };
-        let second = of_service(settings.clone(), "ledger", 1).expect("the addresses are valid");
-        assert_eq!(second.data.to_str(), Some("data/ledger"));
-        assert_eq!(second.peer_listen, "10.0.0.1:7401");
-        assert_eq!(second.peers, "10.0.0.1:7401,[::1]:7501");
-        let wrong = Settings { peers: "somewhere".to_owned(), ..settings };
-        assert!(of_service(wrong, "ledger", 1).is_err());
-    }
 }

@@ -1,121 +1,132 @@
 //! `archive list` and `archive verify`, and the parts of `restore` and `export` that read archives.
 
-pub(crate) mod compaction;
+mod compaction;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_node::archive::{
-    self, ArchiveRestore, ClusterArchive, Progress, RestoreOptions, Target, TimelineId,
+    self, ArchiveRestore, ClusterArchive, Progress, RestoreOptions, TimelineId,
 };
 use onebox_node::backup::RestoredService;
-use onebox_service::{Fault, Schema, Service, Timestamp};
+use onebox_service::{Fault, Timestamp};
 use tempfile::TempDir;
 
 use super::backup::Report;
+use crate::cli::context::Context;
 use crate::cli::terminal::{grouped, print};
+use crate::cli::values;
 
-pub(crate) fn command() -> Command {
-    let list = Command::new("list").about("Describes the timelines of an archive").arg(from());
-    let verify = Command::new("verify")
-        .about("Reads the whole archive, applies its events, and compares the digests")
-        .args([from(), timeline(), scratch()])
-        .arg(
-            Arg::new("since")
-                .long("since")
-                .value_name("TIME")
-                .value_parser(|text: &str| {
-                    text.parse::<Timestamp>().map_err(|error| error.to_string())
-                })
-                .help("Begins with the last checkpoint before a time like 2026-11-27T18:30:00Z"),
-        );
-    Command::new("archive")
-        .about("Inspects and compacts the archive of the log")
-        .subcommand_required(true)
-        .subcommands([list, verify])
-        .subcommands(compaction::commands())
+/// Inspects and compacts the archive of the log
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
 }
 
-pub(crate) fn from() -> Arg {
-    Arg::new("from")
-        .long("from")
-        .value_name("URL")
-        .help("The archive [default: the setting archive]")
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Describes the timelines of an archive
+    List {
+        #[command(flatten)]
+        from: Location,
+    },
+    Verify(Verify),
+    #[command(flatten)]
+    Compaction(compaction::Action),
 }
 
-pub(crate) fn timeline() -> Arg {
-    Arg::new("timeline")
-        .long("timeline")
-        .value_name("ID")
-        .value_parser(|text: &str| u32::from_str_radix(text, 16).map(TimelineId))
-        .help("Selects a timeline, if the archive has several")
+/// Reads the whole archive, applies its events, and compares the digests
+#[derive(clap::Args)]
+struct Verify {
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    scratch: Scratch,
+    /// Begins with the last checkpoint before a time like 2026-11-27T18:30:00Z
+    #[arg(long, value_name = "TIME", value_parser = timestamp)]
+    since: Option<Timestamp>,
 }
 
-/// Returns the flag that names a moment.
-pub(crate) fn target(flag: &'static str) -> Arg {
-    Arg::new("target").long(flag).value_name("TIME|ID").value_parser(Target::parse).help(
-        "The last write to include: a time like 2026-11-27T18:30:00Z, a position token or the id of \
-         an event [default: the end of the archive]",
-    )
+fn timestamp(text: &str) -> Result<Timestamp, String> {
+    text.parse::<Timestamp>().map_err(|error| error.to_string())
 }
 
-pub(crate) fn scratch() -> Arg {
-    Arg::new("scratch")
-        .long("scratch")
-        .value_name("DIR")
-        .value_parser(value_parser!(PathBuf))
-        .help("Directory with room for a temporary copy of the rows [default: TMPDIR]")
+#[derive(clap::Args)]
+struct Location {
+    /// The archive [default: the setting archive]
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
 }
 
-/// Creates a temporary directory below `--scratch`.
-pub(crate) fn scratch_folder(arguments: &ArgMatches) -> Result<TempDir, String> {
-    let parent = arguments.get_one("scratch").cloned().unwrap_or_else(std::env::temp_dir);
-    TempDir::with_prefix_in("onebox-", &parent)
-        .map_err(|error| format!("cannot write to {}: {error}; set --scratch", parent.display()))
-}
-
-pub(crate) fn url<'a>(
-    settings: &'a Settings,
-    arguments: &'a ArgMatches,
-) -> Result<&'a str, String> {
-    match arguments.get_one::<String>("from").unwrap_or(&settings.archive).as_str() {
-        "" => Err("no archive is named; use --from URL, or the setting archive".to_owned()),
-        url => Ok(url),
+impl Location {
+    fn url<'a>(&'a self, settings: &'a Settings) -> Result<&'a str, String> {
+        match self.from.as_ref().unwrap_or(&settings.archive).as_str() {
+            "" => Err("no archive is named; use --from URL, or the setting archive".to_owned()),
+            url => Ok(url),
+        }
     }
 }
 
-/// Opens the archive that `--from`, `--timeline` and the target name.
-pub(crate) fn open(
-    schema: &Schema,
-    settings: &Settings,
-    arguments: &ArgMatches,
-    target: Target,
-) -> Result<ClusterArchive, String> {
-    let timeline = arguments.get_one("timeline").copied().or(target.timeline());
-    ClusterArchive::open(schema, url(settings, arguments)?, timeline)
+#[derive(clap::Args)]
+pub(crate) struct Source {
+    #[command(flatten)]
+    location: Location,
+    /// Selects a timeline, if the archive has several
+    #[arg(long, value_name = "ID", value_parser = values::timeline)]
+    timeline: Option<TimelineId>,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    match arguments.subcommand().expect("clap requires a subcommand") {
-        ("verify", arguments) => verify(service, settings, arguments)?,
-        other @ ("compact" | "drop-originals" | "generate", _) => {
-            return compaction::run(service, settings, other);
-        }
-        (_, arguments) => {
-            for timeline in ClusterArchive::open_all(service.schema(), url(settings, arguments)?)? {
-                let text = timeline.and_then(|found| describe(found).map_err(|f| f.to_string()));
-                print(&text.unwrap_or_else(|error| format!("{error}\n")))?;
-            }
-        }
+impl Source {
+    /// Opens the archive. `implied` is the timeline of another argument, such as a position.
+    pub(crate) fn open(
+        &self,
+        context: &Context<'_>,
+        implied: Option<TimelineId>,
+    ) -> Result<ClusterArchive, String> {
+        let url = self.location.url(context.settings()?)?;
+        ClusterArchive::open(context.schema(), url, self.timeline.or(implied))
+    }
+
+    #[cfg(feature = "sqlite")]
+    pub(super) fn is_given(&self) -> bool {
+        self.location.from.is_some() || self.timeline.is_some()
+    }
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Scratch {
+    /// Directory with room for a temporary copy of the rows [default: TMPDIR]
+    #[arg(long, value_name = "DIR")]
+    scratch: Option<PathBuf>,
+}
+
+impl Scratch {
+    /// Creates a temporary directory below `--scratch`.
+    pub(crate) fn create(&self) -> Result<TempDir, String> {
+        let parent = self.scratch.clone().unwrap_or_else(std::env::temp_dir);
+        TempDir::with_prefix_in("onebox-", &parent).map_err(|error| {
+            format!("cannot write to {}: {error}; set --scratch", parent.display())
+        })
+    }
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    match &arguments.action {
+        Action::List { from } => list(context, from)?,
+        Action::Verify(arguments) => verify(context, arguments)?,
+        Action::Compaction(action) => return compaction::run(context, action),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn list(context: &Context<'_>, from: &Location) -> Result<(), String> {
+    for timeline in ClusterArchive::open_all(context.schema(), from.url(context.settings()?)?)? {
+        let text = timeline.and_then(|found| describe(found).map_err(|f| f.to_string()));
+        print(&text.unwrap_or_else(|error| format!("{error}\n")))?;
+    }
+    Ok(())
 }
 
 fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
@@ -151,15 +162,12 @@ fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
     Ok(text)
 }
 
-fn verify(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<(), String> {
-    let from = open(service.schema(), settings, arguments, Target::End)?;
+fn verify(context: &Context<'_>, arguments: &Verify) -> Result<(), String> {
+    let (service, settings) = (&context.service, context.settings()?);
+    let from = arguments.source.open(context, None)?;
     let (timeline, scratch, mut report) =
-        (from.timeline, scratch_folder(arguments)?, progress(&from));
-    let since = arguments.get_one("since").copied().and_then(Timestamp::to_log_time);
+        (from.timeline, arguments.scratch.create()?, progress(&from));
+    let since = arguments.since.and_then(Timestamp::to_log_time);
     let partitions = archive::verify(service, settings, from, scratch.path(), since, &mut report)?;
     print(&format!("timeline {timeline} is correct\n"))?;
     for (partition, verified) in partitions.iter().enumerate() {
@@ -175,20 +183,7 @@ fn verify(
     Ok(())
 }
 
-/// Restores a moment into a directory, and prints the last entry of each partition.
-pub(crate) fn restore(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-    data: &Path,
-    options: RestoreOptions,
-) -> Result<(), String> {
-    let from = open(service.schema(), settings, arguments, options.target)?;
-    let (settings, data) = (settings.clone(), data.to_owned());
-    restore_all(&[RestoredService { service, settings, from, data }], options)
-}
-
-/// Like [`restore`], for the services of one process.
+/// Restores a moment of the services of one process, and prints the last entry of each partition.
 pub(crate) fn restore_all(
     services: &[ArchiveRestore<'_>],
     options: RestoreOptions,

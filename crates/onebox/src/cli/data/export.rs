@@ -5,72 +5,53 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_node::Settings;
 use onebox_node::archive::{RestoreOptions, Target};
-use onebox_node::backup::{self, Inconsistency};
+use onebox_node::backup::{self, Inconsistency, RestoredService};
 use onebox_node::mirror::LogIndex;
 use onebox_service::Service;
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
 
 use super::archive;
-use super::backup::{Report, address, at, describe_progress};
+use super::backup::{Report, describe_progress};
+use crate::cli::context::Context;
+use crate::cli::target;
 use crate::cli::terminal::{grouped, print};
 use crate::sql::sqlite;
 
-/// With one of these flags, the rows come from the archive.
-const ARCHIVE_FLAGS: [&str; 3] = ["target", "from", "timeline"];
-
-pub(crate) fn command() -> Command {
-    Command::new("export")
-        .about("Writes the current or former rows of a tenant to SQLite or Parquet")
-        .arg(
-            Arg::new("out")
-                .long("out")
-                .value_name("FILE")
-                .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The database, or a new directory for --parquet; FILE.data is temporary"),
-        )
-        .arg(
-            Arg::new("tenant")
-                .long("tenant")
-                .value_name("NAME")
-                .default_value("default")
-                .help("Tenant whose rows are written"),
-        )
-        .args([
-            Arg::new("parquet")
-                .long("parquet")
-                .action(ArgAction::SetTrue)
-                .help("Writes one Parquet file for each table"),
-            Arg::new("all-tenants")
-                .long("all-tenants")
-                .action(ArgAction::SetTrue)
-                .requires("parquet")
-                .conflicts_with("tenant")
-                .help("Writes the rows of all tenants"),
-        ])
-        .arg(at().conflicts_with_all(ARCHIVE_FLAGS))
-        .args([
-            archive::target("until").help("Reads this moment from the archive, see `restore --at`"),
-            archive::from(),
-            archive::timeline(),
-        ])
+/// Writes the current or former rows of a tenant to SQLite or Parquet
+#[derive(clap::Args)]
+#[command(mut_arg("at", |at| at.conflicts_with_all(["until", "from", "timeline"])))]
+pub(crate) struct Args {
+    /// The database, or a new directory for --parquet; FILE.data is temporary
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// Tenant whose rows are written
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    tenant: String,
+    /// Writes one Parquet file for each table
+    #[arg(long)]
+    parquet: bool,
+    /// Writes the rows of all tenants
+    #[arg(long, requires = "parquet", conflicts_with = "tenant")]
+    all_tenants: bool,
+    #[command(flatten)]
+    target: target::Target,
+    /// Reads this moment from the archive, see `restore --at`
+    #[arg(long, value_name = "TIME|ID", value_parser = Target::parse)]
+    until: Option<Target>,
+    #[command(flatten)]
+    source: archive::Source,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let out = arguments.get_one::<PathBuf>("out").expect("clap requires it");
-    let tenant = arguments.get_one::<String>("tenant").expect("it has a default");
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
+    let Args { out, tenant, .. } = arguments;
     // Without its last slash, a directory is not the parent of the temporary one.
     let out = &out.components().collect::<PathBuf>();
     let data = &PathBuf::from(format!("{}.data", out.display()));
-    let is_parquet = arguments.get_flag("parquet");
+    let is_parquet = arguments.parquet;
     if is_parquet && !cfg!(feature = "parquet") {
         return Err("--parquet needs the feature \"parquet\" of onebox in Cargo.toml".to_owned());
     }
@@ -84,17 +65,20 @@ pub(crate) fn run(
             data.display()
         ));
     }
-    let copied = if ARCHIVE_FLAGS.iter().any(|flag| arguments.contains_id(flag)) {
-        let target = arguments.get_one("target").copied().unwrap_or(Target::End);
+    let copied = if arguments.until.is_some() || arguments.source.is_given() {
+        let target = arguments.until.unwrap_or(Target::End);
         let options = RestoreOptions {
             target,
             events_only: false,
             is_for_reading: true,
             inconsistency: Inconsistency::Avoided,
         };
-        archive::restore(service, settings, arguments, data, options).map(|()| Vec::new())
+        let from = arguments.source.open(context, target.timeline())?;
+        let (settings, data) = (settings.clone(), data.clone());
+        archive::restore_all(&[RestoredService { service, settings, from, data }], options)
+            .map(|()| Vec::new())
     } else {
-        let (at, mut report) = (address(settings, arguments)?, Report::begin());
+        let (at, mut report) = (arguments.target.admin_address(settings)?, Report::begin());
         backup::copy_rows(service, settings, &at, data, &mut |progress| {
             report.print(|| describe_progress(progress));
         })
@@ -102,7 +86,7 @@ pub(crate) fn run(
     let written = copied.and_then(|ends| {
         #[cfg(feature = "parquet")]
         if is_parquet {
-            let tenant = (!arguments.get_flag("all-tenants")).then_some(&tenant[..]);
+            let tenant = (!arguments.all_tenants).then_some(&tenant[..]);
             return write_parquet(service, settings, tenant, (data, out));
         }
         write(service, settings, tenant, (data, out), &ends)

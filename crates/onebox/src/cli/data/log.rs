@@ -2,65 +2,41 @@
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::sync::Arc;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use onebox_node::Settings;
 use onebox_node::request_log::{self, LoggedRequest, Part};
 use onebox_service::{Service, TenantId};
 use onebox_spec::{Catalogue, text};
 use serde_json::{Value, json};
 
-use super::backup::{address, at};
+use crate::cli::context::Context;
+use crate::cli::target::Target;
 use crate::web::describe::json_of;
 
-pub(crate) fn command() -> Command {
-    Command::new("log")
-        .about("Prints the requests that changed something, with their events")
-        .arg(
-            Arg::new("follow")
-                .long("follow")
-                .action(ArgAction::SetTrue)
-                .help("Prints new requests as they come in"),
-        )
-        .arg(
-            Arg::new("from")
-                .long("from")
-                .value_name("ENTRY")
-                .value_parser(value_parser!(u64))
-                .help("First log entry to print [default: 1, and with --follow the next new one]"),
-        )
-        .arg(
-            Arg::new("partition")
-                .long("partition")
-                .value_name("N")
-                .default_value("0")
-                .value_parser(value_parser!(u32))
-                .help("Partition of the cluster"),
-        )
-        .arg(
-            Arg::new("json")
-                .long("json")
-                .action(ArgAction::SetTrue)
-                .help("Prints each request as a JSON object on one line"),
-        )
-        .arg(at())
+/// Prints the requests that changed something, with their events
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Prints new requests as they come in
+    #[arg(long)]
+    follow: bool,
+    /// First log entry to print [default: 1, and with --follow the next new one]
+    #[arg(long, value_name = "ENTRY")]
+    from: Option<u64>,
+    /// Partition of the cluster
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    partition: u32,
+    /// Prints each request as a JSON object on one line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: Target,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let at = address(settings, arguments)?;
-    let from = arguments.get_one::<u64>("from").copied();
-    let part = match arguments.get_flag("follow") {
-        true => Part::Follow(from),
-        false => Part::From(from.unwrap_or(1)),
-    };
-    let partition = *arguments.get_one::<u32>("partition").expect("it has a default");
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
+    let Args { follow, from, partition, json: as_json, .. } = *arguments;
+    let at = arguments.target.admin_address(settings)?;
+    let part = if follow { Part::Follow(from) } else { Part::From(from.unwrap_or(1)) };
     let catalogue = &Catalogue::new(service.schema());
-    let as_json = arguments.get_flag("json");
     let mut is_closed = false;
     let read = request_log::read(service.schema(), settings, &at, partition, part, &mut |logged| {
         let line = match as_json {

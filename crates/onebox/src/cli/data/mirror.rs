@@ -6,55 +6,44 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
 use onebox_node::{Settings, admin, mirror};
-use onebox_service::Service;
 use onebox_spec::Catalogue;
 
-use super::backup::{address, at};
-use crate::cli::process::logging;
+use crate::cli::context::Context;
 use crate::cli::process::signals::stop_signal;
+use crate::cli::process::{logging, runtime};
+use crate::cli::target::Target;
 use crate::sql::mirror::statements::SqlDatabase;
 
-pub(crate) fn command() -> Command {
-    Command::new("mirror")
-        .about("Keeps the tables of a running node or cluster in PostgreSQL or SQLite")
-        .args([
-            Arg::new("to")
-                .long("to")
-                .value_name("URL|FILE")
-                .required(true)
-                .help("postgres://USER@HOST/DATABASE with the password in PGPASSWORD, or a file"),
-            at().value_delimiter(',').help(
-                "Data directory of a node on this machine, or peer addresses separated by commas \
-                 [default: the setting data]",
-            ),
-            Arg::new("data")
-                .long("data")
-                .value_name("DIR")
-                .default_value("mirror-data")
-                .value_parser(value_parser!(PathBuf))
-                .help("Directory for the mirror's own copy of the rows"),
-            Arg::new("schema")
-                .long("schema")
-                .value_name("NAME")
-                .help("Schema in PostgreSQL [default: the name of the service]"),
-        ])
+/// Keeps the tables of a running node or cluster in PostgreSQL or SQLite
+#[derive(clap::Args)]
+#[command(mut_arg("at", |at| at.value_delimiter(',').help(
+    "Data directory of a node on this machine, or peer addresses separated by commas [default: the \
+     setting data]"
+)))]
+pub(crate) struct Args {
+    /// postgres://USER@HOST/DATABASE with the password in PGPASSWORD, or a file
+    #[arg(long, value_name = "URL|FILE")]
+    to: String,
+    #[command(flatten)]
+    target: Target,
+    /// Directory for the mirror's own copy of the rows
+    #[arg(long, value_name = "DIR", default_value = "mirror-data")]
+    data: PathBuf,
+    /// Schema in PostgreSQL [default: the name of the service]
+    #[arg(long, value_name = "NAME")]
+    schema: Option<String>,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let addresses = match arguments.get_many::<String>("at") {
-        Some(given) => given.map(|at| admin::address(at)).collect::<Result<_, _>>()?,
-        None => vec![address(settings, arguments)?],
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
+    let addresses = match &arguments.target.at[..] {
+        [] => vec![arguments.target.admin_address(settings)?],
+        given => given.iter().map(|at| admin::address(at)).collect::<Result<_, _>>()?,
     };
-    let to = arguments.get_one::<String>("to").expect("clap requires it");
-    let schema = arguments.get_one::<String>("schema").map_or(service.schema().name, |name| name);
-    let connection = crate::sql::mirror::connection(to, schema)?;
-    let data = arguments.get_one::<PathBuf>("data").expect("it has a default").clone();
+    let schema = arguments.schema.as_deref().unwrap_or(service.schema().name);
+    let connection = crate::sql::mirror::connection(&arguments.to, schema)?;
+    let data = arguments.data.clone();
     let (service, settings) = (Arc::clone(service), Settings { data, ..settings.clone() });
     logging::start(&settings)?;
     let (ended, end) = tokio::sync::oneshot::channel();
@@ -70,9 +59,4 @@ pub(crate) fn run(
             error = end => Err(error.unwrap_or_else(|_| "the mirror panicked".to_owned())),
         }
     })
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("cannot start the runtime: {error}"))
 }

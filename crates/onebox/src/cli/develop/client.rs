@@ -4,38 +4,37 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
-use onebox_service::Schema;
-
+use crate::cli::context::Context;
 use crate::cli::terminal::print;
 use crate::web::{python, typescript};
 
-pub(crate) fn command() -> Command {
-    let language = |name: &'static str, about: &'static str| {
-        Command::new(name).about(about).arg(
-            Arg::new("out")
-                .long("out")
-                .value_name("DIR")
-                .default_value(".")
-                .value_parser(value_parser!(PathBuf))
-                .help("Folder of the generated files"),
-        )
-    };
-    Command::new("client")
-        .about("Writes a typed client of the service, which retries by itself")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(language("typescript", "For browsers and Node: JavaScript with types"))
-        .subcommand(language("python", "For Python 3.10 or newer, without dependencies"))
+/// Writes a typed client of the service, which retries by itself
+#[derive(clap::Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    language: Language,
 }
 
-pub(crate) fn run(schema: &'static Schema, arguments: &ArgMatches) -> Result<ExitCode, String> {
-    let (language, arguments) = arguments.subcommand().expect("clap requires a subcommand");
-    let folder = arguments.get_one::<PathBuf>("out").expect("it has a default");
-    let files = match language {
-        "typescript" => typescript::files(schema).to_vec(),
-        "python" => python::files(schema),
-        other => unreachable!("clap accepts no subcommand {other}"),
+#[derive(clap::Subcommand)]
+enum Language {
+    /// For browsers and Node: JavaScript with types
+    Typescript(Folder),
+    /// For Python 3.10 or newer, without dependencies
+    Python(Folder),
+}
+
+#[derive(clap::Args)]
+struct Folder {
+    /// Folder of the generated files
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    out: PathBuf,
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (folder, files) = match &arguments.language {
+        Language::Typescript(Folder { out }) => (out, typescript::files(context.schema()).to_vec()),
+        Language::Python(Folder { out }) => (out, python::files(context.schema())),
     };
     let failed = |path: &PathBuf, error| format!("cannot write {}: {error}", path.display());
     fs::create_dir_all(folder).map_err(|error| failed(folder, error))?;

@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use onebox_service::{Schema, Service};
+use clap::value_parser;
+use onebox_service::Schema;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
@@ -18,9 +18,9 @@ use self::clients::{Clients, Context};
 use self::nodes::{Cleanup, Nodes};
 use self::timeline::{Outcome, Timeline};
 use crate::Load;
-use crate::cli::develop::simulate::duration;
 use crate::cli::http_client::{Codec, HttpClient};
 use crate::cli::terminal::{grouped, print};
+use crate::cli::values::duration;
 
 mod clients;
 mod nodes;
@@ -43,65 +43,46 @@ const COUNT_WAIT_MAX: Duration = Duration::from_millis(50);
 const DURATION_SECONDS_MAX: u64 = 300;
 const RATE_MAX: i64 = 1_000;
 
-/// Returns the definition of the command line.
-pub(crate) fn command() -> Command {
-    Command::new("demo")
-        .about(
-            "Runs three nodes under load, kills the leader every 5 s, and checks that nothing is \
-             lost",
-        )
-        .long_about(
-            "Runs three nodes of the service on this machine under load. Every 5 seconds, the \
-             demo kills the leader (SIGKILL) and starts it again. The terminal and a live page \
-             show the writes per second and the longest wait of a client.\n\
-             \n\
-             At the end, or at Ctrl-C, the demo sends every acknowledged write again under its \
-             idempotency key, compares the count of the clients with the service's, and compares \
-             the states of the nodes. The exit code is 1 if a write was lost or doubled, or if \
-             the states differ. The demo removes its processes and data.",
-        )
-        .arg(
-            Arg::new("duration")
-                .long("duration")
-                .value_name("TIME")
-                .value_parser(duration)
-                .default_value("60s")
-                .help("How long the load runs: 30s, 2m, at most 5m"),
-        )
-        .arg(
-            Arg::new("rate")
-                .long("rate")
-                .value_name("N")
-                .value_parser(value_parser!(u32).range(1..=RATE_MAX))
-                .default_value("500")
-                .help("Writes per second, at most 1000"),
-        )
-        .arg(
-            Arg::new("manual")
-                .long("manual")
-                .action(ArgAction::SetTrue)
-                .help("Kills no leader by itself; you cause the faults on the live page"),
-        )
+/// Runs three nodes under load, kills the leader every 5 s, and checks that nothing is lost
+#[derive(clap::Args)]
+#[command(long_about = "\
+    Runs three nodes of the service on this machine under load. Every 5 seconds, the demo kills \
+    the leader (SIGKILL) and starts it again. The terminal and a live page show the writes per \
+    second and the longest wait of a client.\n\
+    \n\
+    At the end, or at Ctrl-C, the demo sends every acknowledged write again under its idempotency \
+    key, compares the count of the clients with the service's, and compares the states of the \
+    nodes. The exit code is 1 if a write was lost or doubled, or if the states differ. The demo \
+    removes its processes and data.")]
+pub(crate) struct Args {
+    /// How long the load runs: 30s, 2m, at most 5m
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "60s")]
+    duration: Duration,
+    /// Writes per second, at most 1000
+    #[arg(long, value_name = "N", default_value_t = 500)]
+    #[arg(value_parser = value_parser!(u32).range(1..=RATE_MAX))]
+    rate: u32,
+    /// Kills no leader by itself; you cause the faults on the live page
+    #[arg(long)]
+    manual: bool,
 }
 
 /// Runs the demo.
 pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    load: Option<Box<dyn Load>>,
-    arguments: &ArgMatches,
+    context: &crate::cli::context::Context<'_>,
+    arguments: &Args,
 ) -> Result<ExitCode, String> {
-    let load = load.ok_or(
+    let load = context.load.take().ok_or(
         "this service has no load for the demo; implement onebox::Load and pass it to \
          onebox::Binary::demo_load",
     )?;
-    let duration = *arguments.get_one::<Duration>("duration").expect("it has a default");
+    let Args { duration, rate, manual } = *arguments;
     if duration.is_zero() || duration.as_secs() > DURATION_SECONDS_MAX {
         return Err("--duration must be at least 1s and at most 5m".to_owned());
     }
-    let rate = *arguments.get_one::<u32>("rate").expect("it has a default");
     let is_stopped = Arc::new(Notify::new());
-    let kill_every = (!arguments.get_flag("manual")).then_some(KILL_EVERY);
-    let demo = demo(service.schema(), load, duration, rate, kill_every, &is_stopped);
+    let kill_every = (!manual).then_some(KILL_EVERY);
+    let demo = demo(context.schema(), load, duration, rate, kill_every, &is_stopped);
     let outcome = run_until_second_signal(demo, &is_stopped)?;
     Ok(if outcome.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{Arg, ArgMatches, Command};
+use onebox_service::Spec;
 use onebox_service::spec::Then;
-use onebox_service::{Service, Spec};
 use onebox_spec::sandbox::{EVENTS_UNCHANGED, TenantRows};
 use onebox_spec::{Catalogue, Runner};
 
 use crate::api::run_specs::require_distinct;
+use crate::cli::context::Context;
 use crate::cli::develop::spec::matches;
 use crate::cli::terminal::print;
 use crate::sql::sqlite;
@@ -19,30 +19,21 @@ use crate::sql::sqlite;
 /// The maximum number of rows to print for each table. The database contains all rows.
 const ROWS_SHOWN_MAX: usize = 50;
 
-pub(crate) fn command() -> Command {
-    Command::new("explore")
-        .about(
-            "Runs one spec and writes its final state to a SQLite database, with one table per \
-             table of the schema",
-        )
-        .arg(
-            Arg::new("spec")
-                .value_name("SPEC")
-                .required(true)
-                .help("Name of the spec, or a part of it that no other name contains"),
-        )
-        .arg(
-            Arg::new("out")
-                .long("out")
-                .value_name("FILE")
-                .help("The database file [default: ./SERVICE.sqlite]"),
-        )
+/// Runs one spec and writes its final state to a SQLite database, with one table per table of the
+/// schema
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Name of the spec, or a part of it that no other name contains
+    spec: String,
+    /// The database file [default: ./SERVICE.sqlite]
+    #[arg(long, value_name = "FILE")]
+    out: Option<String>,
 }
 
-pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<ExitCode, String> {
-    let wanted = arguments.get_one::<String>("spec").map_or("", String::as_str);
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, wanted) = (&context.service, &arguments.spec);
     let own = format!("{}.sqlite", service.schema().name);
-    let file = arguments.get_one::<String>("out").map_or(&*own, String::as_str);
+    let file = arguments.out.as_deref().unwrap_or(&own);
     let mut runner = Runner::new(Arc::clone(service)).map_err(|fault| fault.to_string())?;
     let catalogue = runner.catalogue().clone();
     let spec = find_spec(&catalogue, service.specs(), wanted)?;

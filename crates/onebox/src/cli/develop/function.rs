@@ -6,20 +6,18 @@ mod init;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Arg, ArgMatches, Command, value_parser};
-use http::Method;
-use onebox_node::Settings;
+use onebox_service::Schema;
 use onebox_service::function::registry::check_size;
-use onebox_service::{Schema, Service};
 use serde_json::{Value, json};
 
-use crate::cli::admin_api::{self, items, text};
+use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::context::Context;
 use crate::cli::data::backup::Report;
+use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 
 const PATH: &str = "/onebox/v1/admin/functions";
@@ -27,56 +25,58 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The wait for the compilation on all ready nodes.
 const COMPILATION_TIME_MAX: Duration = Duration::from_secs(60);
 
-pub(crate) fn command() -> Command {
-    let remote = |name, about| Command::new(name).about(about).args(admin_api::arguments());
-    let module = || Arg::new("module").value_name("MODULE");
-    Command::new("function")
-        .about("Creates, pushes and rolls back WebAssembly functions, and runs batch functions")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(init::command())
-        .subcommand(
-            remote(
-                "push",
-                "Stores a module, waits until the nodes have compiled it, and activates it",
-            )
-            .arg(file()),
-        )
-        .subcommand(remote("list", "Lists the stored modules, and the methods that they serve"))
-        .subcommand(
-            remote("rollback", "Returns the methods of a module to their previous implementation")
-                .arg(module().help("Id or name of an active module [default: the last activated]")),
-        )
-        .subcommand(
-            remote("activate", "Activates a stored module again")
-                .arg(module().required(true).help("Id or name of the module")),
-        )
-        .subcommand(batch::command())
+/// Creates, pushes and rolls back WebAssembly functions, and runs batch functions
+#[derive(clap::Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
 }
 
-fn file() -> Arg {
-    let file = Arg::new("file").value_name("FILE").value_parser(value_parser!(PathBuf));
-    file.required(true).help("The module, for example pricing.wasm")
+#[derive(clap::Subcommand)]
+enum Action {
+    Init(init::Args),
+    /// Stores a module, waits until the nodes have compiled it, and activates it
+    Push {
+        /// The module, for example pricing.wasm
+        file: PathBuf,
+        #[command(flatten)]
+        target: TenantTarget,
+    },
+    /// Lists the stored modules, and the methods that they serve
+    List {
+        #[command(flatten)]
+        target: TenantTarget,
+    },
+    /// Returns the methods of a module to their previous implementation
+    Rollback {
+        /// Id or name of an active module [default: the last activated]
+        module: Option<String>,
+        #[command(flatten)]
+        target: TenantTarget,
+    },
+    /// Activates a stored module again
+    Activate {
+        /// Id or name of the module
+        module: String,
+        #[command(flatten)]
+        target: TenantTarget,
+    },
+    Run(batch::Args),
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let (verb, arguments) = arguments.subcommand().expect("clap requires a subcommand");
-    let cluster = Cluster { schema: service.schema(), settings, arguments };
-    if ["push", "rollback", "activate"].contains(&verb) && arguments.contains_id("tenant") {
-        return Err("a function serves all tenants; remove --tenant".to_owned());
-    }
-    match verb {
-        "init" => init::run(service.schema(), arguments),
-        "push" => cluster.push(arguments.get_one::<PathBuf>("file").expect("clap requires it")),
-        "list" => print(&describe(&cluster.list()?)),
-        "rollback" => cluster.roll_back(),
-        "activate" => cluster.activate_again(),
-        "run" => batch::run(service, settings, arguments),
-        _ => unreachable!("clap accepts no subcommand {verb}"),
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let cluster = |target: &TenantTarget| match target.tenant {
+        Some(_) => Err("a function serves all tenants; remove --tenant".to_owned()),
+        None => Ok(Cluster { schema: context.schema(), api: AdminApi::new(context, target)? }),
+    };
+    match &arguments.action {
+        Action::Init(arguments) => init::run(context.schema(), arguments),
+        Action::Push { file, target } => cluster(target)?.push(file),
+        Action::List { target } => print(&describe(&AdminApi::new(context, target)?.get(PATH)?)),
+        Action::Rollback { module, target } => cluster(target)?.roll_back(module.as_deref()),
+        Action::Activate { module, target } => cluster(target)?.activate_again(module),
+        Action::Run(arguments) => batch::run(context, arguments),
     }
     .map(|()| ExitCode::SUCCESS)
 }
@@ -89,24 +89,24 @@ pub(crate) fn read_module(file: &Path) -> Result<Vec<u8>, String> {
     Ok(code)
 }
 
-struct Cluster<'a> {
+struct Cluster {
     schema: &'static Schema,
-    settings: &'a Settings,
-    arguments: &'a ArgMatches,
+    api: AdminApi,
 }
 
-impl Cluster<'_> {
+impl Cluster {
     fn push(&self, file: &Path) -> Result<(), String> {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let code = STANDARD.encode(read_module(file)?);
-        let stored = self.post(json!({ "action": "store", "name": name, "code": code }))?;
+        let stored =
+            self.api.post(PATH, json!({ "action": "store", "name": name, "code": code }))?;
         print(&format!("stored {name} as module {}\n", text(&stored["module"])))?;
         self.activate(text(&stored["module"]))
     }
 
-    fn activate_again(&self) -> Result<(), String> {
-        let (list, wanted) = (self.list()?, self.wanted().expect("clap requires it"));
-        let ids = items(&list["modules"]).filter(|module| self.is_wanted(module));
+    fn activate_again(&self, wanted: &str) -> Result<(), String> {
+        let list = self.list()?;
+        let ids = items(&list["modules"]).filter(|module| is_called(module, wanted));
         match Vec::from_iter(ids.map(|module| text(&module["id"])))[..] {
             [] => Err(format!("no stored module has the id or name {wanted}; see `function list`")),
             [id] => self.activate(id),
@@ -122,22 +122,15 @@ impl Cluster<'_> {
         self.change("activate", id, &list)
     }
 
-    fn roll_back(&self) -> Result<(), String> {
+    fn roll_back(&self, wanted: Option<&str>) -> Result<(), String> {
         let list = self.list()?;
         let active = items(&list["modules"]).filter(|module| !module["activatedAt"].is_null());
-        match (active.filter(|module| self.is_wanted(module)).last(), self.wanted()) {
+        match (active.filter(|module| wanted.is_none_or(|it| is_called(module, it))).last(), wanted)
+        {
             (Some(module), _) => self.change("deactivate", text(&module["id"]), &list),
             (None, Some(wanted)) => Err(format!("no active module has the id or name {wanted}")),
             (None, None) => Err("no module is active".to_owned()),
         }
-    }
-
-    fn wanted(&self) -> Option<&String> {
-        self.arguments.get_one("module")
-    }
-
-    fn is_wanted(&self, module: &Value) -> bool {
-        self.wanted().is_none_or(|wanted| module["id"] == *wanted || module["name"] == *wanted)
     }
 
     /// Returns the last list of modules. A node that is not ready compiles the module later.
@@ -165,7 +158,8 @@ impl Cluster<'_> {
 
     /// Sends a command, and prints the new implementation of each method of the module.
     fn change(&self, action: &str, id: &str, seen: &Value) -> Result<(), String> {
-        self.post(json!({ "action": action, "module": id, "revisions": seen["revisions"] }))
+        self.api
+            .post(PATH, json!({ "action": action, "module": id, "revisions": seen["revisions"] }))
             .map_err(|error| {
                 let verb = if action == "activate" { action } else { "rollback" };
                 format!(
@@ -192,12 +186,12 @@ impl Cluster<'_> {
     }
 
     fn list(&self) -> Result<Value, String> {
-        admin_api::send(self.settings, self.arguments, Method::GET, PATH.to_owned(), None)
+        self.api.get(PATH)
     }
+}
 
-    fn post(&self, body: Value) -> Result<Value, String> {
-        admin_api::send(self.settings, self.arguments, Method::POST, PATH.to_owned(), Some(body))
-    }
+fn is_called(module: &Value, id_or_name: &str) -> bool {
+    module["id"] == id_or_name || module["name"] == id_or_name
 }
 
 fn find<'l>(list: &'l Value, id: &str) -> Option<&'l Value> {

@@ -5,61 +5,50 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgMatches, Command};
-use onebox_node::Settings;
 use onebox_node::archive::replay::{
     Change, Detail, Export, ReplayOptions, Report, Skip, format_id, replay,
 };
 use onebox_node::archive::{ClusterArchive, Progress};
 use onebox_service::spec::Given;
-use onebox_service::{Service, Timestamp};
+use onebox_service::{Service, Time};
 use onebox_spec::{Catalogue, export, text};
 
+use crate::cli::context::Context;
 use crate::cli::data::archive;
 use crate::cli::terminal::{grouped, print};
+use crate::cli::values;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Lines of a request, and differing fields, that an example shows.
 const EXAMPLE_LINES_MAX: usize = 8;
 
-pub(crate) fn command() -> Command {
-    let value = |name: &'static str, shown: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(shown).help(help)
-    };
-    let time = |text: &str| {
-        let time = text.parse().ok().and_then(Timestamp::to_log_time);
-        time.ok_or("expected a time like 2026-11-27T18:30:00Z")
-    };
-    Command::new("replay")
-        .about("Runs the archived requests through this build, and fails if a result differs")
-        .args([archive::from(), archive::timeline(), archive::scratch()])
-        .arg(value("tenant", "NAME", "Runs only the requests of this tenant"))
-        .arg(value("since", "TIME", "Runs only the requests from this time on").value_parser(time))
-        .arg(
-            value(
-                "export",
-                "ID",
-                "Prints a request as a spec; takes an id from the report or of an event",
-            )
-            .value_parser(Export::parse)
-            .conflicts_with("since"),
-        )
+/// Runs the archived requests through this build, and fails if a result differs
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    source: archive::Source,
+    #[command(flatten)]
+    scratch: archive::Scratch,
+    /// Runs only the requests of this tenant
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
+    /// Runs only the requests from this time on
+    #[arg(long, value_name = "TIME", value_parser = values::time)]
+    since: Option<Time>,
+    /// Prints a request as a spec; takes an id from the report or of an event
+    #[arg(long, value_name = "ID", value_parser = Export::parse, conflicts_with = "since")]
+    export: Option<Export>,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
     let options = ReplayOptions {
-        tenant: arguments.get_one("tenant").map(String::as_str),
-        since: arguments.get_one("since").copied(),
-        export: arguments.get_one("export").copied(),
+        tenant: arguments.tenant.as_deref(),
+        since: arguments.since,
+        export: arguments.export,
     };
-    let timeline = arguments.get_one("timeline").copied().or(options.export.map(Export::timeline));
-    let from =
-        ClusterArchive::open(service.schema(), archive::url(settings, arguments)?, timeline)?;
-    let (scratch, started) = (archive::scratch_folder(arguments)?, Instant::now());
+    let from = arguments.source.open(context, options.export.map(Export::timeline))?;
+    let (scratch, started) = (arguments.scratch.create()?, Instant::now());
     let mut progress = progress(&from, started);
     let report = replay(service, settings, from, scratch.path(), options, &mut progress)?;
     let (summary, catalogue) = (summary(&report, started), Catalogue::new(service.schema()));

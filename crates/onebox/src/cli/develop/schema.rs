@@ -2,17 +2,21 @@
 
 use std::fmt::Write;
 use std::process::ExitCode;
-use std::sync::Arc;
 
+use onebox_service::Schema;
 use onebox_service::service::{FieldInfo, Verb};
-use onebox_service::{Schema, Service};
 use onebox_spec::Catalogue;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
+use crate::cli::context::Context;
 use crate::cli::terminal::print;
 
-pub(crate) fn run(service: &Arc<dyn Service>) -> Result<ExitCode, String> {
-    print(&text(service.schema()))?;
+/// Prints the methods, events, refusals and tables of the service
+#[derive(clap::Args)]
+pub(crate) struct Args;
+
+pub(crate) fn run(context: &Context<'_>, _: &Args) -> Result<ExitCode, String> {
+    print(&text(context.schema()))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -9,25 +9,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use onebox_service::Service;
+use clap::value_parser;
 use onebox_service::buggify::IS_COMPILED;
 use onebox_service::migration::Kind;
 use onebox_simulator::capabilities::NEEDS;
+use onebox_simulator::legacy::RENAMED_FAULTS;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
 use onebox_simulator::{
     Capability, FAULTS, Fault, Mix, Options, PARTITIONS_MAX, Report, Verdict, Workload, panics,
-    run, shrink, trace_page,
+    shrink, trace_page,
 };
 use onebox_spec::{Catalogue, catalogue, text};
 
 use self::summary::Summary;
+use crate::cli::context::Context;
 use crate::cli::terminal::print;
+use crate::cli::values::duration;
 
-/// Makes a new workload for each tenant.
-pub(crate) type NewWorkload<'w> = dyn Fn() -> Box<dyn Workload> + Sync + 'w;
 /// Makes a new workload for each tenant of a run.
 type WorkloadOfRun<'w> = dyn Fn(&Options) -> Box<dyn Workload> + Sync + 'w;
 
@@ -37,73 +37,91 @@ const BUDGET_DEFAULT: Duration = Duration::from_secs(30);
 const FIRST_LOOK_MICROS: u64 = 10_000_000;
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
-/// The units of durations, in seconds.
-const UNITS: [(char, u64); 4] = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
-/// The longest duration. Sums of such durations in microseconds do not overflow.
-const DURATION_SECONDS_MAX: u64 = 366 * 86_400;
 
-/// Returns the definition of the command line.
-pub(crate) fn command() -> Command {
-    let value = |name: &'static str, value: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(value).help(help)
-    };
-    let number =
-        |name, placeholder, help| value(name, placeholder, help).value_parser(value_parser!(u64));
-    let time = |name, help| value(name, "D", help).value_parser(duration);
-    let flag = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
-    };
-    Command::new("simulate")
-        .about("Runs the service on a simulated cluster with faults and checks all invariants")
-        .arg(number("seed", "S", "First seed [default: from the clock]"))
-        .arg(number("seeds", "N", "Number of seeds [default: as many as 30 s allow, at most 100; 1 with --trace or --html]"))
-        .arg(time("duration", "Virtual time with faults: 90, 90s, 5m, 1h, 1d [default: 60s; 10s without --seed, --seeds and --budget]"))
-        .arg(time("budget", "Start no new seed after this wall time: 90, 90s, 5m, 1h, 1d"))
-        .arg(number("nodes", "N", "Number of nodes [default: drawn from the seed, mostly 3]"))
-        .arg(number(
-            "partitions",
-            "N",
-            "Number of partitions [default: drawn from the seed, mostly 1]",
-        ))
-        .arg(value("with", "LIST", "Capabilities of every run, separated by commas, or all [default: drawn from the seed]"))
-        .arg(value("without", "LIST", "Capabilities of no run, separated by commas, or all the others"))
-        .arg(
-            value("durability", "MODE", "memory is --with memory-quorum, and disk is --without it")
-                .value_parser(["disk", "memory"]),
-        )
-        .arg(flag("archive", "Like --with archive"))
-        .arg(flag("erasures", "Like --with erasures"))
-        .arg(flag("no-erasures", "Like --without erasures"))
-        .arg(number("rate", "N", "Requests per virtual second").default_value("60"))
-        .arg(number("jobs", "N", "Number of seeds to run in parallel").default_value("1"))
-        .arg(
-            value("twice", "PERCENT", "Percentage of seeds to run twice, to compare both runs")
-                .value_parser(value_parser!(u64).range(0..=100))
-                .default_value("0"),
-        )
-        .arg(
-            value("faults", "LIST", "all, none, or names separated by commas").default_value("all"),
-        )
-        .arg(value("keep", "LIST", "Inject only the faults of the seed with these numbers"))
-        .arg(flag(
-            "registers",
-            "Simulate the built-in register service and check its linearizability",
-        ))
-        .arg(
-            value("migration", "KIND", "Let the register service replace its tables")
-                .value_parser(["conversion", "rebuild"])
-                .requires("registers"),
-        )
-        .arg(flag("moves", "Like --registers --with moves"))
-        .arg(flag("mirror", "Like --registers --with mirror"))
-        .arg(flag("specs", "Send the requests of the service's specs instead of its workload"))
-        .arg(flag(
-            "hash",
-            "Print a hash of each run to compare builds; the summary goes to standard error",
-        ))
-        .arg(flag("trace", "Print every event of the run"))
-        .arg(flag("shrink", "Search for a small set of faults that still causes the failure"))
-        .arg(value("html", "FILE", "Write a timeline view of the last run to a file"))
+/// Runs the service on a simulated cluster with faults and checks all invariants
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// First seed [default: from the clock]
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
+    /// Number of seeds [default: as many as 30 s allow, at most 100; 1 with --trace or --html]
+    #[arg(long, value_name = "N")]
+    seeds: Option<u64>,
+    /// Virtual time with faults: 90, 90s, 5m, 1h, 1d [default: 60s; 10s without --seed, --seeds and
+    /// --budget]
+    #[arg(long, value_name = "D", value_parser = duration)]
+    duration: Option<Duration>,
+    /// Start no new seed after this wall time: 90, 90s, 5m, 1h, 1d
+    #[arg(long, value_name = "D", value_parser = duration)]
+    budget: Option<Duration>,
+    /// Number of nodes [default: drawn from the seed, mostly 3]
+    #[arg(long, value_name = "N")]
+    nodes: Option<usize>,
+    /// Number of partitions [default: drawn from the seed, mostly 1]
+    #[arg(long, value_name = "N")]
+    partitions: Option<usize>,
+    /// Capabilities of every run, separated by commas, or all [default: drawn from the seed]
+    #[arg(long, value_name = "LIST")]
+    with: Option<String>,
+    /// Capabilities of no run, separated by commas, or all the others
+    #[arg(long, value_name = "LIST")]
+    without: Option<String>,
+    /// memory is --with memory-quorum, and disk is --without it
+    #[arg(long, value_name = "MODE", value_parser = ["disk", "memory"])]
+    durability: Option<String>,
+    /// Like --with archive
+    #[arg(long)]
+    archive: bool,
+    /// Like --with erasures
+    #[arg(long)]
+    erasures: bool,
+    /// Like --without erasures
+    #[arg(long)]
+    no_erasures: bool,
+    /// Requests per virtual second
+    #[arg(long, value_name = "N", default_value_t = 60)]
+    rate: u64,
+    /// Number of seeds to run in parallel
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    jobs: u64,
+    /// Percentage of seeds to run twice, to compare both runs
+    #[arg(long, value_name = "PERCENT", default_value_t = 0)]
+    #[arg(value_parser = value_parser!(u64).range(0..=100))]
+    twice: u64,
+    /// all, none, or names separated by commas
+    #[arg(long, value_name = "LIST", default_value = "all")]
+    faults: String,
+    /// Inject only the faults of the seed with these numbers
+    #[arg(long, value_name = "LIST")]
+    keep: Option<String>,
+    /// Simulate the built-in register service and check its linearizability
+    #[arg(long, alias = "toy")]
+    registers: bool,
+    /// Let the register service replace its tables
+    #[arg(long, value_name = "KIND", value_parser = ["conversion", "rebuild"])]
+    #[arg(requires = "registers")]
+    migration: Option<String>,
+    /// Like --registers --with moves
+    #[arg(long)]
+    moves: bool,
+    /// Like --registers --with mirror
+    #[arg(long)]
+    mirror: bool,
+    /// Send the requests of the service's specs instead of its workload
+    #[arg(long)]
+    specs: bool,
+    /// Print a hash of each run to compare builds; the summary goes to standard error
+    #[arg(long)]
+    hash: bool,
+    /// Print every event of the run
+    #[arg(long)]
+    trace: bool,
+    /// Search for a small set of faults that still causes the failure
+    #[arg(long)]
+    shrink: bool,
+    /// Write a timeline view of the last run to a file
+    #[arg(long, value_name = "FILE")]
+    html: Option<String>,
 }
 
 /// Where the requests come from.
@@ -138,12 +156,8 @@ impl Job {
     }
 }
 
-/// Runs the subcommand.
-pub(crate) fn run_command(
-    service: &Arc<dyn Service>,
-    workload: Option<&NewWorkload<'_>>,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, workload) = (&context.service, context.workload);
     let name = service.schema().name;
     let mut job = parse(arguments)?;
     let source = job.source;
@@ -162,7 +176,7 @@ pub(crate) fn run_command(
             &move |_| Box::new(specs.clone())
         }
     };
-    let wants_all = arguments.get_one::<String>("with").is_some_and(|list| list == "all");
+    let wants_all = arguments.with.as_deref() == Some("all");
     while let Some(capability) = job.options.lacking(&*workload(&job.options)) {
         if !wants_all {
             return Err(format!(
@@ -175,14 +189,14 @@ pub(crate) fn run_command(
     panics::install_hook();
     let began = Instant::now();
     let summary = simulate(&job, workload, began);
-    if arguments.get_flag("hash") {
+    if arguments.hash {
         eprint!("{}", summary.text(&job, began));
         print(&summary.hashes_text())?;
     } else {
         print(&summary.text(&job, began))?;
     }
     let last = summary.failed.as_ref().or(summary.last.as_ref());
-    if arguments.get_flag("trace")
+    if arguments.trace
         && let Some((_, report)) = last
     {
         let catalogue = Catalogue::new(service.schema());
@@ -212,7 +226,7 @@ pub(crate) fn run_command(
         return Ok(ExitCode::SUCCESS);
     };
     print(&failure_text(name, &job, options, report, summary.second_hash))?;
-    if arguments.get_flag("shrink") && report.verdict != Verdict::Passed {
+    if arguments.shrink && report.verdict != Verdict::Passed {
         let shrunk = shrink::shrink(options, &mut || workload(options), SHRINK_RUNS_MAX);
         let mut out = format!(
             "\nshrunk to {} of {} faults in {} runs:\n",
@@ -251,10 +265,10 @@ fn simulate(job: &Job, workload: &WorkloadOfRun<'_>, began: Instant) -> Summary 
                         seed: job.options.seed.wrapping_add(index),
                         ..job.options.clone()
                     };
-                    let report = run(&options, &mut || workload(&options));
-                    let second_hash = job
-                        .runs_twice(options.seed)
-                        .then(|| run(&options, &mut || workload(&options)).trace_hash);
+                    let report = onebox_simulator::run(&options, &mut || workload(&options));
+                    let second_hash = job.runs_twice(options.seed).then(|| {
+                        onebox_simulator::run(&options, &mut || workload(&options)).trace_hash
+                    });
                     let mut summary = lock(&summary);
                     summary.add(options, report, second_hash);
                     summary.print_progress(began, job.seeds);
@@ -269,33 +283,32 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-fn parse(arguments: &ArgMatches) -> Result<Job, String> {
-    let number = |name: &str| arguments.get_one::<u64>(name).copied();
+fn parse(arguments: &Args) -> Result<Job, String> {
     let from_clock = || {
         std::time::SystemTime::now()
             .duration_since(std::time::UNIX_EPOCH)
             .map_or(1, |now| now.as_micros() as u64)
     };
-    let mut options = Options::of_seed(number("seed").unwrap_or_else(from_clock));
-    if let Some(duration) = arguments.get_one::<Duration>("duration") {
+    let mut options = Options::of_seed(arguments.seed.unwrap_or_else(from_clock));
+    if let Some(duration) = arguments.duration {
         options.micros = duration.as_secs() * 1_000_000;
-    } else if !["seed", "seeds", "budget"].into_iter().any(|name| arguments.contains_id(name)) {
+    } else if arguments.seed.is_none() && arguments.seeds.is_none() && arguments.budget.is_none() {
         options.micros = FIRST_LOOK_MICROS;
     }
-    options.machines = number("nodes").map(|nodes| nodes as usize);
-    options.partitions = number("partitions").map(|partitions| partitions as usize);
+    options.machines = arguments.nodes;
+    options.partitions = arguments.partitions;
     (options.with, options.without) = parse_capabilities(arguments)?;
     if options.with.has(Capability::Moves) && options.partitions == Some(1) {
         return Err("--partitions 1: moves need two partitions".to_owned());
     }
-    options.requests_per_second = number("rate").unwrap_or(60);
-    options.trace = arguments.get_flag("trace") || arguments.get_one::<String>("html").is_some();
-    match arguments.get_one::<String>("faults").map_or("all", String::as_str) {
+    options.requests_per_second = arguments.rate;
+    options.trace = arguments.trace || arguments.html.is_some();
+    match arguments.faults.as_str() {
         "all" => {}
         "none" => options.faults = Vec::new(),
         list => options.faults = list.split(',').map(fault_named).collect::<Result<_, _>>()?,
     }
-    if let Some(list) = arguments.get_one::<String>("keep") {
+    if let Some(list) = arguments.keep.as_ref() {
         let numbers = list.split(',').filter(|number| !number.is_empty()).map(str::parse);
         options.keep = Some(
             numbers
@@ -309,18 +322,19 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
     if options.partitions.is_some_and(|partitions| !(1..=PARTITIONS_MAX).contains(&partitions)) {
         return Err(format!("--partitions: expected a number from 1 to {PARTITIONS_MAX}"));
     }
-    let registers = ["registers", "moves", "mirror"].into_iter().any(|it| arguments.get_flag(it));
-    let source = match (registers, arguments.get_flag("specs")) {
+    let registers = arguments.registers || arguments.moves || arguments.mirror;
+    let source = match (registers, arguments.specs) {
         (false, false) => Source::Workload,
         (false, true) => Source::Specs,
         (true, false) => Source::Registers(
             arguments
-                .get_one::<String>("migration")
+                .migration
+                .as_ref()
                 .map(|kind| if kind == "rebuild" { Kind::Rebuild } else { Kind::Conversion }),
         ),
         (true, true) => return Err("--registers and --specs exclude each other".to_owned()),
     };
-    let seeds = number("seeds").unwrap_or(if options.trace { 1 } else { 100 });
+    let seeds = arguments.seeds.unwrap_or(if options.trace { 1 } else { 100 });
     if options.trace && seeds > 1 {
         return Err("--trace and --html show a single run: use --seeds 1".to_owned());
     }
@@ -328,36 +342,34 @@ fn parse(arguments: &ArgMatches) -> Result<Job, String> {
         options,
         source,
         seeds,
-        threads: number("jobs").unwrap_or(1).max(1),
-        twice_percent: number("twice").unwrap_or(0),
-        budget: arguments
-            .get_one::<Duration>("budget")
-            .copied()
-            .or_else(|| number("seeds").is_none().then_some(BUDGET_DEFAULT)),
+        threads: arguments.jobs.max(1),
+        twice_percent: arguments.twice,
+        budget: arguments.budget.or_else(|| arguments.seeds.is_none().then_some(BUDGET_DEFAULT)),
     })
 }
 
 /// Returns the capabilities of every run, and those that no seed draws.
-fn parse_capabilities(arguments: &ArgMatches) -> Result<(Mix, Mix), String> {
-    let text = |name: &str| arguments.get_one::<String>(name).map(String::as_str);
-    let list = |name| match text(name) {
+fn parse_capabilities<'a>(arguments: &'a Args) -> Result<(Mix, Mix), String> {
+    let list = |names: Option<&'a str>| match names {
         None | Some("all") => Ok(Mix::default()),
         Some(list) => list.split(',').map(|word| Capability::named(word).ok_or(word)).collect(),
     };
     let unknown = |word| format!("unknown capability {word:?}; expected some of {}", Mix::ALL);
-    let (mut with, mut without): (Mix, Mix) =
-        (list("with").map_err(unknown)?, list("without").map_err(unknown)?);
+    let (mut with, mut without): (Mix, Mix) = (
+        list(arguments.with.as_deref()).map_err(unknown)?,
+        list(arguments.without.as_deref()).map_err(unknown)?,
+    );
     for (capability, is_wanted, is_excluded) in [
         (
             Capability::MemoryQuorum,
-            text("durability") == Some("memory"),
-            text("durability") == Some("disk"),
+            arguments.durability.as_deref() == Some("memory"),
+            arguments.durability.as_deref() == Some("disk"),
         ),
-        (Capability::Erasures, arguments.get_flag("erasures"), arguments.get_flag("no-erasures")),
-        (Capability::Archive, arguments.get_flag("archive"), false),
-        (Capability::Moves, arguments.get_flag("moves"), false),
-        (Capability::Mirror, arguments.get_flag("mirror"), false),
-        (Capability::Migration, text("migration").is_some(), false),
+        (Capability::Erasures, arguments.erasures, arguments.no_erasures),
+        (Capability::Archive, arguments.archive, false),
+        (Capability::Moves, arguments.moves, false),
+        (Capability::Mirror, arguments.mirror, false),
+        (Capability::Migration, arguments.migration.is_some(), false),
     ] {
         with.set(capability, with.has(capability) || is_wanted);
         without.set(capability, without.has(capability) || is_excluded);
@@ -370,7 +382,7 @@ fn parse_capabilities(arguments: &ArgMatches) -> Result<(Mix, Mix), String> {
     }
     let is_possible =
         |it: &Capability| !NEEDS.iter().any(|(one, needed)| one == it && without.has(*needed));
-    match (text("with"), text("without")) {
+    match (arguments.with.as_deref(), arguments.without.as_deref()) {
         (Some("all"), Some("all")) => {
             Err("--with all and --without all exclude each other".to_owned())
         }
@@ -383,20 +395,8 @@ fn parse_capabilities(arguments: &ArgMatches) -> Result<(Mix, Mix), String> {
     }
 }
 
-/// Parses a whole number of seconds, minutes, hours or days.
-pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
-    let with_unit =
-        UNITS.iter().find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, *seconds)));
-    let (digits, unit_seconds) = with_unit.unwrap_or((text, 1));
-    let number = if digits.starts_with('+') { None } else { digits.parse::<u64>().ok() };
-    let seconds = number.and_then(|number| number.checked_mul(unit_seconds));
-    seconds
-        .filter(|seconds| (1..=DURATION_SECONDS_MAX).contains(seconds))
-        .map(Duration::from_secs)
-        .ok_or("expected a duration from 1s to 366d, for example 90, 90s, 5m, 1h or 1d")
-}
-
 fn fault_named(name: &str) -> Result<Fault, String> {
+    let name = RENAMED_FAULTS.iter().find(|it| it.0 == name).map_or(name, |it| it.1);
     Fault::named(name).ok_or_else(|| {
         let names: Vec<&str> = FAULTS.iter().map(|(_, name)| *name).collect();
         format!("unknown fault {name:?}; expected one of {}", names.join(", "))
@@ -492,10 +492,10 @@ fn replay_command(name: &str, job: &Job, options: &Options) -> String {
 fn write_page(
     name: &str,
     job: &Job,
-    arguments: &ArgMatches,
+    arguments: &Args,
     run: Option<&(Options, Report)>,
 ) -> Result<(), String> {
-    let (Some(file), Some((options, report))) = (arguments.get_one::<String>("html"), run) else {
+    let (Some(file), Some((options, report))) = (arguments.html.as_ref(), run) else {
         return Ok(());
     };
     let title = format!("{name}, seed {}", options.seed);
@@ -506,16 +506,24 @@ fn write_page(
 
 #[cfg(test)]
 mod tests {
+    use clap::{ArgMatches, Command, FromArgMatches};
     use onebox_simulator::register::RegisterWorkload;
-    use onebox_simulator::run;
 
-    use super::{Job, Summary, command, duration, failure_text, parse, replay_command};
+    use super::{Args, Job, Summary, duration, failure_text, parse, replay_command};
+
+    fn command() -> Command {
+        <Args as clap::Args>::augment_args(Command::new("simulate"))
+    }
+
+    fn parse_matches(matches: &ArgMatches) -> Result<Job, String> {
+        parse(&Args::from_arg_matches(matches).expect("clap has checked the arguments"))
+    }
 
     fn job(command_line: &str) -> Job {
         let arguments = command()
             .try_get_matches_from(command_line.split(' '))
             .expect("the command line is valid");
-        parse(&arguments).expect("the arguments are valid")
+        parse_matches(&arguments).expect("the arguments are valid")
     }
 
     #[track_caller]
@@ -590,7 +598,7 @@ mod tests {
             ("--with move", "unknown capability \"move\"; expected some of moves,archive"),
         ] {
             let arguments = command().get_matches_from(format!("simulate {line}").split(' '));
-            let error = parse(&arguments).err().expect(line);
+            let error = parse_matches(&arguments).err().expect(line);
             assert!(error.contains(expected), "{line}: {error}");
         }
     }
@@ -607,7 +615,8 @@ mod tests {
     #[test]
     fn two_different_runs_of_a_seed_are_a_failure() {
         let job = job("simulate --registers --seed 7 --duration 2s --twice 100");
-        let report = run(&job.options, &mut || Box::<RegisterWorkload>::default());
+        let report =
+            onebox_simulator::run(&job.options, &mut || Box::<RegisterWorkload>::default());
         let (first, second) = (report.trace_hash, report.trace_hash ^ 1);
         let mut summary = Summary::default();
         summary.add(job.options.clone(), report, Some(second));

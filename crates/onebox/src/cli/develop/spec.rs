@@ -13,117 +13,98 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
+use clap::value_parser;
 use onebox_service::{Service, Spec};
 use onebox_spec::{Catalogue, Modes, Runner, SpecResult, coverage, page, text};
 
 use crate::api::functions;
 use crate::api::run_specs::{cores, require_distinct, run_specs};
 use crate::api::spec_report::{self, Colours};
+use crate::cli::context::Context;
 use crate::cli::develop::function::read_module;
 use crate::cli::terminal::print;
 
-pub(crate) fn command() -> Command {
-    let flag = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
-    };
-    let value = |name: &'static str, shown: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(shown).help(help)
-    };
-    Command::new("spec")
-        .about(
-            "Runs the specs: each as written, then again with retries, restarts and other changes \
-             that must not affect the result",
-        )
-        .arg(
-            Arg::new("filter")
-                .value_name("FILTER")
-                .num_args(0..)
-                .help("Methods, or parts of the names of specs or methods [default: all specs]"),
-        )
-        .arg(flag("json", "Prints the verdicts as JSON"))
-        .arg(flag("text", "Prints the specs as text, and runs nothing"))
-        .arg(flag("markdown", "Prints the specs as Markdown pages, and runs nothing"))
-        .arg(flag(
-            "bench",
-            "Measures the specs per second; compares with SQLite, which needs --profile dist",
-        ))
-        .group(ArgGroup::new("form").args(["json", "text", "markdown", "bench"]))
-        .arg(
-            value("out", "DIR", "Writes the pages of --markdown to this directory")
-                .requires("markdown"),
-        )
-        .arg(
-            value("seconds", "N", "Duration of each measurement of --bench")
-                .default_value("5")
-                .value_parser(value_parser!(u64).range(1..=3600)),
-        )
-        .arg(value(
-            "from",
-            "FILE",
-            "Reads the specs from a text file (- for standard input) instead of the service",
-        ))
-        .arg(value(
-            "against",
-            "URL",
-            "Runs the specs on another implementation of the service, which serves onebox.spec.v1 \
-             at this URL",
-        ))
-        .arg(
-            value(
-                "function",
-                "FILE",
-                "Runs the specs with this WebAssembly module [default specs: those of its methods]",
-            )
-            .conflicts_with("against"),
-        )
-        .arg(
-            flag("trace", "Interprets the module, and prints each row and page that it touches")
-                .requires("function")
-                .conflicts_with("form"),
-        )
-        .arg(flag("plain", "Runs each spec only as written"))
-        .arg(
-            value("jobs", "N", "Number of threads [default: one per core]")
-                .value_parser(value_parser!(u16).range(1..=1024)),
-        )
+/// Runs the specs: each as written, then again with retries, restarts and other changes that must
+/// not affect the result
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Methods, or parts of the names of specs or methods [default: all specs]
+    filter: Vec<String>,
+    /// Prints the verdicts as JSON
+    #[arg(long, group = "form")]
+    json: bool,
+    /// Prints the specs as text, and runs nothing
+    #[arg(long, group = "form")]
+    text: bool,
+    /// Prints the specs as Markdown pages, and runs nothing
+    #[arg(long, group = "form")]
+    markdown: bool,
+    /// Measures the specs per second; compares with SQLite, which needs --profile dist
+    #[arg(long, group = "form")]
+    bench: bool,
+    /// Writes the pages of --markdown to this directory
+    #[arg(long, value_name = "DIR", requires = "markdown")]
+    out: Option<String>,
+    /// Duration of each measurement of --bench
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    #[arg(value_parser = value_parser!(u64).range(1..=3600))]
+    seconds: u64,
+    /// Reads the specs from a text file (- for standard input) instead of the service
+    #[arg(long, value_name = "FILE")]
+    from: Option<String>,
+    /// Runs the specs on another implementation of the service, which serves onebox.spec.v1 at this
+    /// URL
+    #[arg(long, value_name = "URL")]
+    against: Option<String>,
+    /// Runs the specs with this WebAssembly module [default specs: those of its methods]
+    #[arg(long, value_name = "FILE", conflicts_with = "against")]
+    function: Option<String>,
+    /// Interprets the module, and prints each row and page that it touches
+    #[arg(long, requires = "function", conflicts_with = "form")]
+    trace: bool,
+    /// Runs each spec only as written
+    #[arg(long)]
+    plain: bool,
+    /// Number of threads [default: one per core]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
 }
 
-pub(crate) fn run(service: &Arc<dyn Service>, arguments: &ArgMatches) -> Result<ExitCode, String> {
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let service = &context.service;
     let catalogue = Catalogue::new(service.schema());
     let mut specs = select_specs(service, &catalogue, arguments)?;
-    let service = &match arguments.get_one::<String>("function") {
+    let service = &match &arguments.function {
         Some(file) => with_function(service, file, &mut specs, arguments)?,
         None => Arc::clone(service),
     };
-    if arguments.get_flag("text") {
+    if arguments.text {
         print(&text::print_all(&catalogue, &specs))?;
         return Ok(ExitCode::SUCCESS);
     }
-    if arguments.get_flag("markdown") {
-        return pages(&catalogue, &specs, arguments.get_one::<String>("out").map(Path::new));
+    if arguments.markdown {
+        return pages(&catalogue, &specs, arguments.out.as_ref().map(Path::new));
     }
-    let jobs = arguments.get_one::<u16>("jobs").map_or_else(cores, |jobs| usize::from(*jobs));
-    if arguments.get_flag("bench") {
-        let seconds = arguments.get_one::<u64>("seconds").copied().unwrap_or(5);
-        bench::run(service, &catalogue, &specs, jobs, Duration::from_secs(seconds))?;
+    let jobs = arguments.jobs.map_or_else(cores, usize::from);
+    if arguments.bench {
+        bench::run(service, &catalogue, &specs, jobs, Duration::from_secs(arguments.seconds))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let verdicts = match arguments.get_one::<String>("against") {
+    let verdicts = match &arguments.against {
         Some(url) => remote::run(&catalogue, &specs, url)?,
-        None if arguments.get_flag("trace") => run_traced(service, &specs)?,
+        None if arguments.trace => run_traced(service, &specs)?,
         None => {
-            let modes = if arguments.get_flag("plain") { Modes::PlainOnly } else { Modes::All };
+            let modes = if arguments.plain { Modes::PlainOnly } else { Modes::All };
             run_specs(service, &specs, modes, jobs).map_err(|fault| fault.to_string())?
         }
     };
-    let report = match arguments.get_flag("json") {
+    let report = match arguments.json {
         true => spec_report::to_json(&catalogue, &specs, &verdicts),
         false => spec_report::to_text(&catalogue, &specs, &verdicts, Colours::of_stdout()),
     };
-    let are_all =
-        ["filter", "from", "against", "function"].iter().all(|name| !arguments.contains_id(name));
-    if are_all && !arguments.get_flag("json") {
+    let are_all = arguments.filter.is_empty()
+        && [&arguments.from, &arguments.against, &arguments.function].iter().all(|it| it.is_none());
+    if are_all && !arguments.json {
         for what in coverage::uncovered(&catalogue, &specs) {
             print(&format!("no spec covers {what}\n"))?;
         }
@@ -137,14 +118,13 @@ fn with_function(
     service: &Arc<dyn Service>,
     file: &str,
     specs: &mut Vec<Spec>,
-    arguments: &ArgMatches,
+    arguments: &Args,
 ) -> Result<Arc<dyn Service>, String> {
     let tracer: fn(&str) = |trace| eprintln!("{trace}");
-    let (code, tracer) =
-        (read_module(file.as_ref())?, arguments.get_flag("trace").then_some(tracer));
+    let (code, tracer) = (read_module(file.as_ref())?, arguments.trace.then_some(tracer));
     let service = functions::with_module(Arc::clone(service), &code, tracer);
     let service = service.map_err(|reason| format!("cannot use {file}: {reason}"))?;
-    if !arguments.contains_id("from") {
+    if arguments.from.is_none() {
         specs.retain(|spec| service.methods().contains(&spec.method));
     }
     if specs.is_empty() {
@@ -167,16 +147,16 @@ fn run_traced(service: &Arc<dyn Service>, specs: &[Spec]) -> Result<Vec<SpecResu
 fn select_specs(
     service: &Arc<dyn Service>,
     catalogue: &Catalogue,
-    arguments: &ArgMatches,
+    arguments: &Args,
 ) -> Result<Vec<Spec>, String> {
-    let all = match arguments.get_one::<String>("from") {
+    let all = match &arguments.from {
         None => service.specs(),
         Some(file) => {
             text::parse(catalogue, &read(file)?).map_err(|error| format!("{file}: {error}"))?
         }
     };
     require_distinct(&all)?;
-    let words: Vec<&String> = arguments.get_many::<String>("filter").unwrap_or_default().collect();
+    let words = &arguments.filter;
     let chosen =
         |spec: &Spec| words.is_empty() || words.iter().any(|word| matches(catalogue, spec, word));
     let count = all.len();
@@ -187,7 +167,7 @@ fn select_specs(
         } else {
             format!(
                 "no spec matches {}; there are {count} specs, see `spec --text`",
-                words.iter().map(|word| word.as_str()).collect::<Vec<_>>().join(" or ")
+                words.join(" or ")
             )
         });
     }

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::builder::RangedU64ValueParser;
 use onebox_node::{Settings, admin, backup};
 use onebox_service::Service;
 use onebox_simulator::Random;
@@ -24,9 +24,9 @@ use tokio::time::{Instant, interval_at, sleep, sleep_until};
 use self::connection::Connection;
 use self::statistics::{HEADER, Statistics};
 use self::tenant::Tenant;
-use super::call::connection_arguments;
-use super::simulate::NewWorkload;
+use crate::cli::context::Context;
 use crate::cli::process::signals::stop_signal;
+use crate::cli::target::{self, Target};
 use crate::cli::terminal::print;
 
 /// The time between two rows of the table.
@@ -40,55 +40,51 @@ const CLIENTS_MAX: u64 = 10_000;
 /// The largest value of `--tenants`.
 const TENANTS_MAX: u64 = 1_000;
 
-pub(crate) fn command() -> Command {
-    let number = |name: &'static str, max: u64, help: &'static str| {
-        let parser = value_parser!(u64).range(1..=max);
-        Arg::new(name).long(name).value_name("N").value_parser(parser).help(help)
-    };
-    let [at, _, token] = connection_arguments();
-    let any = u32::MAX.into();
-    Command::new("stress")
-        .about("Sends the workload of `simulate` to new tenants of a running service")
-        .arg(at.value_name("ADDRS").help(
-            "Addresses or URLs for clients, separated by commas [default: the setting listen]",
-        ))
-        .arg(token)
-        .arg(number("seconds", any, "Duration; Ctrl-C ends the run earlier").default_value("30"))
-        .arg(number("requests", any, "Ends the run earlier, after this number of requests"))
-        .arg(number("rate", any, "Requests per second [default: full speed]"))
-        .arg(number("clients", CLIENTS_MAX, "Concurrent requests").default_value("64"))
-        .arg(number("tenants", TENANTS_MAX, "New tenants, which remain").default_value("2"))
-        .arg(Arg::new("check-at").long("check-at").value_name("DIR|ADDR").help(
-            "Data directory or peer address of the node whose rows are checked [default: the \
-             setting data]",
-        ))
-        .arg(
-            Arg::new("no-check")
-                .long("no-check")
-                .action(ArgAction::SetTrue)
-                .conflicts_with("check-at")
-                .help("Skips the check, which copies all rows to a temporary directory"),
-        )
+/// Sends the workload of `simulate` to new tenants of a running service
+#[derive(clap::Args)]
+#[command(mut_arg("at", target::for_clients_of_several))]
+pub(crate) struct Args {
+    #[command(flatten)]
+    target: Target,
+    /// Duration; Ctrl-C ends the run earlier
+    #[arg(long, value_name = "N", value_parser = up_to(u32::MAX.into()), default_value_t = 30)]
+    seconds: u64,
+    /// Ends the run earlier, after this number of requests
+    #[arg(long, value_name = "N", value_parser = up_to(u32::MAX.into()))]
+    requests: Option<u64>,
+    /// Requests per second [default: full speed]
+    #[arg(long, value_name = "N", value_parser = up_to(u32::MAX.into()))]
+    rate: Option<u64>,
+    /// Concurrent requests
+    #[arg(long, value_name = "N", value_parser = up_to(CLIENTS_MAX), default_value_t = 64)]
+    clients: u64,
+    /// New tenants, which remain
+    #[arg(long, value_name = "N", value_parser = up_to(TENANTS_MAX), default_value_t = 2)]
+    tenants: u64,
+    /// Data directory or peer address of the node whose rows are checked [default: the setting data]
+    #[arg(long, value_name = "DIR|ADDR")]
+    check_at: Option<String>,
+    /// Skips the check, which copies all rows to a temporary directory
+    #[arg(long, conflicts_with = "check_at")]
+    no_check: bool,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    workload: Option<&NewWorkload<'_>>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
+fn up_to(max: u64) -> RangedU64ValueParser {
+    RangedU64ValueParser::new().range(1..=max)
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
     // Specs are no substitute here, because their requests may name any tenant.
-    let workload = workload.ok_or(
+    let workload = context.workload.ok_or(
         "this service has no workload; set one with Binary::simulation_workload (see \
          docs/simulation.md)",
     )?;
-    let option = |name: &str| arguments.get_one::<u64>(name).copied();
-    let number = |name: &str| option(name).expect("it has a default");
     let check_at = check_address(&**service, settings, arguments)?;
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
-    let tenants = Tenant::all(seed, number("tenants") as usize, workload);
+    let tenants = Tenant::all(seed, arguments.tenants as usize, workload);
     let urls = urls(settings, arguments);
-    let connection = Connection::new(service.schema(), arguments.get_one("token").cloned());
+    let connection = Connection::new(service.schema(), arguments.target.token.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     for tenant in &tenants {
@@ -102,15 +98,15 @@ pub(crate) fn run(
         urls,
         tenants,
         seed,
-        rate: option("rate"),
-        requests_max: option("requests").unwrap_or(u64::MAX),
+        rate: arguments.rate,
+        requests_max: arguments.requests.unwrap_or(u64::MAX),
         started,
-        end: started + Duration::from_secs(number("seconds")),
+        end: started + Duration::from_secs(arguments.seconds),
         requests: Cell::new(0),
         recent: RefCell::default(),
         disk_bytes: Cell::new(None),
     });
-    let clients = Rc::clone(&run).run_clients(connection, number("clients") as usize);
+    let clients = Rc::clone(&run).run_clients(connection, arguments.clients as usize);
     let total = LocalSet::new().block_on(&runtime, clients)?;
     print(&total.describe_errors())?;
     if let Some(at) = check_at {
@@ -120,27 +116,26 @@ pub(crate) fn run(
     total.check().map(|()| ExitCode::SUCCESS)
 }
 
-fn urls(settings: &Settings, arguments: &ArgMatches) -> Vec<String> {
-    let at = arguments.get_one::<String>("at").cloned().unwrap_or(settings.listen.to_string());
+fn urls(settings: &Settings, arguments: &Args) -> Vec<String> {
     let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
     let url = |at: &str| {
         let (scheme, host) = at.split_once("://").unwrap_or((default, at));
         format!("{scheme}://{}", host.trim_end_matches('/'))
     };
-    at.split(',').map(str::trim).map(url).collect()
+    arguments.target.client_addresses(settings).iter().map(|at| at.trim()).map(url).collect()
 }
 
 /// Returns the address of the node whose rows are checked. A wrong address fails before the run.
 fn check_address(
     service: &dyn Service,
     settings: &Settings,
-    arguments: &ArgMatches,
+    arguments: &Args,
 ) -> Result<Option<String>, String> {
-    if arguments.get_flag("no-check") {
+    if arguments.no_check {
         return Ok(None);
     }
     let data = settings.data.display().to_string();
-    let at = arguments.get_one::<String>("check-at").unwrap_or(&data);
+    let at = arguments.check_at.as_ref().unwrap_or(&data);
     let reach = |at: String| admin::status(service.schema(), settings, &at, 0).map(|_| Some(at));
     admin::address(at).and_then(reach).map_err(|error| {
         let error = error.replace("--at", "--check-at");

@@ -6,17 +6,17 @@ mod report;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use onebox_node::Settings;
+use clap::value_parser;
 use onebox_node::migration::{ListedTenant, Listing, MigrationClient, MigrationCommand, Verb};
 use onebox_service::Schema;
 use onebox_service::migration::progress::{Phase, Stage, TenantProgress};
 use onebox_service::migration::step::next_work;
 use onebox_service::migration::{Kind, Migration};
 
-use crate::cli::data::backup::{address, at};
-use crate::cli::develop::simulate::duration;
+use crate::cli::context::Context;
+use crate::cli::target::Target;
 use crate::cli::terminal::print;
+use crate::cli::values::duration;
 
 /// The interval between two queries of the progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,40 +25,53 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The attempts of `finish`. An attempt fails if a tenant was created just before.
 const FINISH_ATTEMPTS_MAX: u32 = 10;
 
-pub(crate) fn command() -> Command {
-    let tenants = || {
-        let tenants = Arg::new("tenant").long("tenant").value_name("NAME");
-        tenants.action(ArgAction::Append).help("Only this tenant; can be repeated [default: all]")
-    };
-    let rate = Arg::new("rate").long("rate").value_name("N");
-    let rate = rate.value_parser(value_parser!(u32).range(1..));
-    let force = Arg::new("force").long("force").action(ArgAction::SetTrue);
-    let wipe_after = Arg::new("wipe-after").long("wipe-after").value_name("D").required(true);
-    Command::new("migrate")
-        .about("Replaces tables for a new version of apply, while the service runs")
-        .arg(at().global(true))
-        .subcommand_required(true)
-        .subcommands([
-            Command::new("status").about("Prints the progress, and the problems of tenants"),
-            Command::new("start")
-                .about("Begins the migration; a rebuild fills the new tables beside the old ones")
-                .arg(rate.help("Rows or events per second in each partition [default: 20000]"))
-                .arg(Arg::new("compacted").long("compacted").value_name("URL").help(
-                    "Rebuilds from the compacted events in this archive, and then from the log",
-                )),
-            Command::new("switch")
-                .about("Lets tenants use the new tables; a conversion then converts their rows")
-                .arg(tenants())
-                .arg(force.help("Switches although compared requests have other results, or functions are active")),
-            Command::new("back").about("Lets tenants use the old tables again").arg(tenants()),
-            Command::new("cancel")
-                .about("Returns all tenants to the old tables, and deletes the new rows"),
-            Command::new("finish")
-                .about("Activates the new version for good, and seals the old tables")
-                .arg(wipe_after.value_parser(duration_with_unit).help(
-                    "Time until the old rows are deleted: 1s, 5m, 1h, 7d; a repetition changes it",
-                )),
-        ])
+/// Replaces tables for a new version of apply, while the service runs
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    target: Target,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Prints the progress, and the problems of tenants
+    Status,
+    /// Begins the migration; a rebuild fills the new tables beside the old ones
+    Start {
+        /// Rows or events per second in each partition [default: 20000]
+        #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+        rate: Option<u32>,
+        /// Rebuilds from the compacted events in this archive, and then from the log
+        #[arg(long, value_name = "URL")]
+        compacted: Option<String>,
+    },
+    /// Lets tenants use the new tables; a conversion then converts their rows
+    Switch {
+        #[command(flatten)]
+        tenants: Tenants,
+        /// Switches although compared requests have other results, or functions are active
+        #[arg(long)]
+        force: bool,
+    },
+    /// Lets tenants use the old tables again
+    Back(Tenants),
+    /// Returns all tenants to the old tables, and deletes the new rows
+    Cancel,
+    /// Activates the new version for good, and seals the old tables
+    Finish {
+        /// Time until the old rows are deleted: 1s, 5m, 1h, 7d; a repetition changes it
+        #[arg(long, value_name = "D", value_parser = duration_with_unit)]
+        wipe_after: Duration,
+    },
+}
+
+#[derive(clap::Args)]
+struct Tenants {
+    /// Only this tenant; can be repeated [default: all]
+    #[arg(long = "tenant", value_name = "NAME")]
+    names: Vec<String>,
 }
 
 /// Rejects a bare number, because `7` may be meant as days, and a wipe cannot be undone.
@@ -67,28 +80,27 @@ fn duration_with_unit(text: &str) -> Result<Duration, &'static str> {
     parsed.ok_or("expected a duration from 1s to 366d with its unit, for example 5m, 1h or 7d")
 }
 
-pub(crate) fn run(
-    schema: &'static Schema,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let (name, arguments) = arguments.subcommand().expect("clap requires a subcommand");
-    let mut client = MigrationClient::connect(schema, settings, &address(settings, arguments)?)?;
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (schema, settings, action) = (context.schema(), context.settings()?, &arguments.action);
+    let at = arguments.target.admin_address(settings)?;
+    let mut client = MigrationClient::connect(schema, settings, &at)?;
     let listings = client.list()?;
     let active = listings.iter().map(|listing| listing.active_version).min().unwrap_or_default();
     let migration = Migration::after(schema, active);
-    let names = arguments.try_get_many::<String>("tenant").ok().flatten();
-    let names = names.into_iter().flatten().cloned().collect();
-    if let Ok(Some(archive)) = arguments.try_get_one::<String>("compacted") {
+    let names = match action {
+        Action::Switch { tenants, .. } | Action::Back(tenants) => tenants.names.clone(),
+        _ => Vec::new(),
+    };
+    if let Action::Start { compacted: Some(archive), .. } = action {
         if migration.is_some_and(|migration| migration.kind == Kind::Conversion) {
             return Err("a conversion reads no events; omit --compacted".to_owned());
         }
         client.use_compacted(archive)?;
     }
     let mut operator = Operator { schema, client, listings, migration, names };
-    match name {
-        "status" => {}
-        "finish" => operator.finish(*arguments.get_one("wipe-after").expect("clap requires it"))?,
+    match action {
+        Action::Status => {}
+        Action::Finish { wipe_after } => operator.finish(*wipe_after)?,
         _ if migration.is_none() && Migration::after(schema, 0).is_some() => {
             return Err(format!(
                 "version {active} of apply is active, so the migration of this build is finished \
@@ -101,11 +113,10 @@ pub(crate) fn run(
                  replaces tables; run the command with the new build"
             ));
         }
-        "start" => operator.start(arguments.get_one("rate").copied().unwrap_or(0))?,
-        "switch" => operator.switch(arguments.get_flag("force"))?,
-        "back" => operator.back()?,
-        "cancel" => operator.cancel()?,
-        other => unreachable!("clap accepts no subcommand {other}"),
+        Action::Start { rate, .. } => operator.start(rate.unwrap_or(0))?,
+        Action::Switch { force, .. } => operator.switch(*force)?,
+        Action::Back(_) => operator.back()?,
+        Action::Cancel => operator.cancel()?,
     }
     print(&report::status(schema, &operator.client.list()?)).map(|()| ExitCode::SUCCESS)
 }

@@ -2,82 +2,108 @@
 
 use std::process::ExitCode;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use http::Method;
-use onebox_node::Settings;
 use serde_json::{Value, json};
 
-use crate::cli::admin_api::{self, items, text};
+use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::context::Context;
 use crate::cli::http_client::percent_encoded;
+use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 
 const PATH: &str = "/onebox/v1/subscriptions";
 const POSITIONS: &str = "now, beginning, a time like 2026-11-27T00:00:00Z, or the id of an event";
 
-pub(crate) fn command() -> Command {
-    let named = |verb: &'static str, about: &'static str| {
-        let name = Arg::new("name").value_name("NAME").required(true).help("The subscription");
-        Command::new(verb).about(about).arg(name)
-    };
-    let option = |name: &'static str, value| Arg::new(name).long(name).value_name(value);
-    let create = named("create", "Creates a subscription, and prints the secret of its webhook")
-        .arg(option("url", "URL").help("The webhook [default: none, workers pull the events]"))
-        .arg(
-            option("type", "NAME")
-                .action(ArgAction::Append)
-                .help("Only events of this type; can be repeated"),
-        )
-        .arg(option("start", "POSITION").default_value("now").help(POSITIONS))
-        .arg(option("park-after", "N").value_parser(value_parser!(u32)).requires("url").help(
-            "Parks an event after N rejections, and continues [default: the event blocks the \
-             subscription]",
-        ));
-    let position = Arg::new("to").value_name("POSITION").required(true).help(POSITIONS);
-    Command::new("subscription")
-        .about("Manages webhooks, and subscriptions that workers pull")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .args(admin_api::arguments())
-        .subcommand(create)
-        .subcommand(Command::new("list").about("Lists the subscriptions with their last errors"))
-        .subcommand(named("pause", "Stops the delivery of events"))
-        .subcommand(named("resume", "Continues the delivery of events, without a delay"))
-        .subcommand(named("seek", "Continues after another position").arg(position))
-        .subcommand(named("parked", "Lists the parked events"))
-        .subcommand(named("resend", "Sends each parked event again"))
-        .subcommand(named("delete", "Deletes a subscription and its parked events"))
+/// Manages webhooks, and subscriptions that workers pull
+#[derive(clap::Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    target: TenantTarget,
+    #[command(subcommand)]
+    action: Action,
 }
 
-pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String> {
-    let (verb, arguments) = arguments.subcommand().expect("clap requires a subcommand");
-    let given = |name| arguments.get_one::<String>(name);
-    let path = || format!("{PATH}/{}", percent_encoded(given("name").expect("clap requires it")));
-    let send = |method, path, body| admin_api::send(settings, arguments, method, path, body);
-    let output: String = match verb {
-        "list" => {
-            let all = send(Method::GET, PATH.to_owned(), None)?;
-            items(&all["subscriptions"]).map(describe).collect()
-        }
-        "parked" => {
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Creates a subscription, and prints the secret of its webhook
+    Create {
+        #[command(flatten)]
+        name: Name,
+        /// The webhook [default: none, workers pull the events]
+        #[arg(long)]
+        url: Option<String>,
+        /// Only events of this type; can be repeated
+        #[arg(long = "type", value_name = "NAME")]
+        types: Vec<String>,
+        #[arg(long, value_name = "POSITION", default_value = "now", help = POSITIONS)]
+        start: String,
+        /// Parks an event after N rejections, and continues [default: the event blocks the
+        /// subscription]
+        #[arg(long, value_name = "N", requires = "url")]
+        park_after: Option<u32>,
+    },
+    /// Lists the subscriptions with their last errors
+    List,
+    /// Stops the delivery of events
+    Pause(Name),
+    /// Continues the delivery of events, without a delay
+    Resume(Name),
+    /// Continues after another position
+    Seek {
+        #[command(flatten)]
+        name: Name,
+        #[arg(help = POSITIONS)]
+        position: String,
+    },
+    /// Lists the parked events
+    Parked {
+        #[command(flatten)]
+        name: Name,
+    },
+    /// Sends each parked event again
+    Resend(Name),
+    /// Deletes a subscription and its parked events
+    Delete(Name),
+}
+
+#[derive(clap::Args)]
+struct Name {
+    /// The subscription
+    name: String,
+}
+
+impl Name {
+    fn path(&self) -> String {
+        format!("{PATH}/{}", percent_encoded(&self.name))
+    }
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let api = AdminApi::new(context, &arguments.target)?;
+    let change = |name: &Name, action: &str, body| {
+        api.send(Method::POST, &format!("{}:{action}", name.path()), body).map(|it| describe(&it))
+    };
+    let output: String = match &arguments.action {
+        Action::List => items(&api.get(PATH)?["subscriptions"]).map(describe).collect(),
+        Action::Parked { name } => {
             let line =
                 |event: &Value| format!("{}  {}\n", text(&event["id"]), text(&event["error"]));
-            items(&send(Method::GET, path(), None)?["parkedEvents"]).map(line).collect()
+            items(&api.get(&name.path())?["parkedEvents"]).map(line).collect()
         }
-        "create" => {
-            let types: Vec<&String> = arguments.get_many("type").into_iter().flatten().collect();
-            let body = json!({
-                "url": given("url"),
-                "types": types,
-                "start": given("start"),
-                "parkAfter": arguments.get_one::<u32>("park-after").unwrap_or(&0),
-            });
-            describe(&send(Method::PUT, path(), Some(body))?)
+        Action::Create { name, url, types, start, park_after } => {
+            let park_after = park_after.unwrap_or(0);
+            let body =
+                json!({ "url": url, "types": types, "start": start, "parkAfter": park_after });
+            describe(&api.send(Method::PUT, &name.path(), Some(body))?)
         }
-        "delete" => send(Method::DELETE, path(), None).map(|_| "deleted\n".to_owned())?,
-        action => {
-            let body = (action == "seek").then(|| json!({ "to": given("to") }));
-            describe(&send(Method::POST, format!("{}:{action}", path()), body)?)
+        Action::Delete(name) => {
+            api.send(Method::DELETE, &name.path(), None).map(|_| "deleted\n".to_owned())?
         }
+        Action::Pause(name) => change(name, "pause", None)?,
+        Action::Resume(name) => change(name, "resume", None)?,
+        Action::Resend(name) => change(name, "resend", None)?,
+        Action::Seek { name, position } => change(name, "seek", Some(json!({ "to": position })))?,
     };
     print(if output.is_empty() { "none\n" } else { &output }).map(|()| ExitCode::SUCCESS)
 }

@@ -1,74 +1,100 @@
 //! `tenant`: lists the usage of tenants, changes their quotas, and moves them.
 
+mod erase;
 mod moves;
 
 use std::process::ExitCode;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use http::Method;
-use onebox_node::Settings;
-use onebox_service::Schema;
 use onebox_service::usage::REPORTED_TENANTS_MAX;
 use serde_json::{Value, json};
 
-use crate::cli::admin_api::{self, items, text};
+use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::context::Context;
+use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 
-/// The option, the JSON field and the help of each limit.
-const LIMITS: [(&str, &str, &str); 5] = [
-    ("requests-per-second", "requestsPerSecond", "Reads and writes per second; 0 for no limit"),
-    ("bytes", "bytes", "Bytes of rows, indexes, timers and scripts; 0 for no limit"),
-    ("keys", "keys", "Retained idempotency keys; 0 for no limit"),
-    ("subscriptions", "subscriptions", "Named subscriptions; 0 for no limit"),
-    ("messages", "messages", "Messages that wait for their destinations; 0 for no limit"),
+/// The flag and the JSON field of each limit.
+const LIMITS: [(&str, &str); 5] = [
+    ("requests-per-second", "requestsPerSecond"),
+    ("bytes", "bytes"),
+    ("keys", "keys"),
+    ("subscriptions", "subscriptions"),
+    ("messages", "messages"),
 ];
 
-pub(crate) fn command() -> Command {
-    let flag = |name: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue);
-    let limits = LIMITS.map(|(option, _, help)| {
-        Arg::new(option).long(option).value_name("N").value_parser(value_parser!(u64)).help(help)
-    });
-    let list = Command::new("list")
-        .about("Lists all tenants with their usage and quotas")
-        .arg(flag("busiest").help("Lists only the busiest tenants, by their share of the work"));
-    let quota = Command::new("quota")
-        .about("Changes the given limits, and prints the quota in effect")
-        .arg(
-            Arg::new("name").value_name("TENANT").required_unless_present("all").help("The tenant"),
-        )
-        .arg(flag("all").conflicts_with("name").help("Selects the default quota of all tenants"))
-        .arg(flag("reset").help("Removes all earlier limits, so that the default applies"))
-        .args(limits);
-    Command::new("tenant")
-        .about("Lists tenants, changes their quotas, and moves them")
-        .args(admin_api::arguments())
-        .mut_arg("tenant", |argument| argument.hide(true))
-        .subcommand_required(true)
-        .subcommands([list, quota, moves::command(), super::keyring::erase_command()])
+/// Lists tenants, changes their quotas, and moves them
+#[derive(clap::Args)]
+#[command(mut_arg("tenant", |tenant| tenant.hide(true)))]
+pub(crate) struct Args {
+    #[command(flatten)]
+    target: TenantTarget,
+    #[command(subcommand)]
+    action: Action,
 }
 
-pub(crate) fn run(
-    schema: &Schema,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    match arguments.subcommand().expect("clap requires a subcommand") {
-        ("erase", arguments) => super::keyring::erase(schema, settings, arguments),
-        ("move", arguments) => moves::run(settings, arguments),
-        ("list", arguments) => list(settings, arguments),
-        (_, arguments) => change_quota(settings, arguments),
+#[derive(clap::Subcommand)]
+enum Action {
+    List(List),
+    Quota(Quota),
+    Move(moves::Args),
+    Erase(erase::Args),
+}
+
+/// Lists all tenants with their usage and quotas
+#[derive(clap::Args)]
+struct List {
+    /// Lists only the busiest tenants, by their share of the work
+    #[arg(long)]
+    busiest: bool,
+}
+
+/// Changes the given limits, and prints the quota in effect
+#[derive(clap::Args)]
+struct Quota {
+    /// The tenant
+    #[arg(value_name = "TENANT", required_unless_present = "all")]
+    name: Option<String>,
+    /// Selects the default quota of all tenants
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
+    /// Removes all earlier limits, so that the default applies
+    #[arg(long)]
+    reset: bool,
+    /// Reads and writes per second; 0 for no limit
+    #[arg(long, value_name = "N")]
+    requests_per_second: Option<u64>,
+    /// Bytes of rows, indexes, timers and scripts; 0 for no limit
+    #[arg(long, value_name = "N")]
+    bytes: Option<u64>,
+    /// Retained idempotency keys; 0 for no limit
+    #[arg(long, value_name = "N")]
+    keys: Option<u64>,
+    /// Named subscriptions; 0 for no limit
+    #[arg(long, value_name = "N")]
+    subscriptions: Option<u64>,
+    /// Messages that wait for their destinations; 0 for no limit
+    #[arg(long, value_name = "N")]
+    messages: Option<u64>,
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let api = || AdminApi::new(context, &arguments.target);
+    match &arguments.action {
+        Action::List(arguments) => list(&api()?, arguments),
+        Action::Quota(arguments) => change_quota(&api()?, arguments),
+        Action::Move(arguments) => moves::run(&api()?, arguments),
+        Action::Erase(arguments) => erase::run(context, arguments),
     }
     .map(|()| ExitCode::SUCCESS)
 }
 
-fn list(settings: &Settings, arguments: &ArgMatches) -> Result<(), String> {
-    let is_paged = !arguments.get_flag("busiest");
+fn list(api: &AdminApi, arguments: &List) -> Result<(), String> {
+    let is_paged = !arguments.busiest;
     let mut query = if is_paged { "?after=" } else { "" }.to_owned();
     let mut lines = "TENANT               PARTITION  BUSY  QUEUED  REJECTED".to_owned()
         + &columns(["REQUESTS/S", "BYTES", "KEYS", "SUBSCRIPTIONS"].map(str::to_owned));
     loop {
-        let path = format!("/onebox/v1/usage{query}");
-        let report = admin_api::send(settings, arguments, Method::GET, path, None)?;
+        let report = api.get(&format!("/onebox/v1/usage{query}"))?;
         lines.extend(items(&report["tenants"]).map(describe));
         print(&std::mem::take(&mut lines))?;
         match items(&report["tenants"]).nth(REPORTED_TENANTS_MAX - 1) {
@@ -84,7 +110,7 @@ fn describe(tenant: &Value) -> String {
     let (name, busy) = (text(&tenant["name"]), 100.0 * tenant["busyShare"].as_f64().unwrap_or(0.0));
     // The command `messages` lists the waiting messages.
     let [listed @ .., _messages] = LIMITS;
-    let used = columns(listed.map(|(_, field, _)| match &tenant["quota"][field] {
+    let used = columns(listed.map(|(_, field)| match &tenant["quota"][field] {
         max if *max == 0 => tenant[field].to_string(),
         max => format!("{}/{max}", tenant[field]),
     }));
@@ -95,17 +121,13 @@ fn columns([rate, bytes, keys, subscriptions]: [String; 4]) -> String {
     format!(" {rate:>12} {bytes:>21} {keys:>15} {subscriptions:>14}\n")
 }
 
-fn change_quota(settings: &Settings, arguments: &ArgMatches) -> Result<(), String> {
-    let given = |(option, field, _)| Some((field, *arguments.get_one::<u64>(option)?));
-    let limits = LIMITS.into_iter().filter_map(given);
-    let body = json!({
-        "tenant": arguments.get_one::<String>("name"),
-        "quota": Value::from_iter(limits),
-        "reset": arguments.get_flag("reset"),
-    });
-    let path = "/onebox/v1/quotas".to_owned();
-    let quota = admin_api::send(settings, arguments, Method::POST, path, Some(body))?;
-    let lines = LIMITS.map(|(option, field, _)| match &quota[field] {
+fn change_quota(api: &AdminApi, arguments: &Quota) -> Result<(), String> {
+    let Quota { requests_per_second, bytes, keys, subscriptions, messages, .. } = *arguments;
+    let given = LIMITS.into_iter().zip([requests_per_second, bytes, keys, subscriptions, messages]);
+    let limits = Value::from_iter(given.filter_map(|((_, field), max)| Some((field, max?))));
+    let body = json!({ "tenant": arguments.name, "quota": limits, "reset": arguments.reset });
+    let quota = api.post("/onebox/v1/quotas", body)?;
+    let lines = LIMITS.map(|(option, field)| match &quota[field] {
         max if *max == 0 || max.is_null() => format!("{option}: no limit\n"),
         max => format!("{option}: {max}\n"),
     });

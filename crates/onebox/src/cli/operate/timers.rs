@@ -2,68 +2,63 @@
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
-use std::sync::Arc;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
-use onebox_node::Settings;
 use onebox_node::admin::{self, TimerAction, TimerCommand, TimerList};
 use onebox_service::timer::{AnyRequest, Timer, TimerId};
-use onebox_service::{Code, Service, Time};
+use onebox_service::{Code, Time};
 use onebox_spec::{Catalogue, text};
 use prost::Message;
 
-use crate::cli::data::backup::{address, at};
+use crate::cli::context::Context;
+use crate::cli::target::Target;
 use crate::cli::terminal::print;
 
-pub(crate) fn command() -> Command {
-    let tenant = || {
-        Arg::new("tenant")
-            .long("tenant")
-            .value_name("TENANT")
-            .default_value("default")
-            .help("Tenant of the timers")
-    };
-    let change = |name: &'static str, about: &'static str| {
-        let id = Arg::new("id").value_name("ID").required(true).help("Id, as `timers` prints it");
-        Command::new(name).about(about).arg(id).arg(tenant()).arg(at())
-    };
-    Command::new("timers")
-        .about("Lists the requests that the service will execute later")
-        .args_conflicts_with_subcommands(true)
-        .arg(
-            Arg::new("refused")
-                .long("refused")
-                .action(ArgAction::SetTrue)
-                .help("Lists only timers whose last attempt was refused or has failed"),
-        )
-        .arg(tenant())
-        .arg(at())
-        .subcommand(change("retry", "Executes a request that has failed again"))
-        .subcommand(change("cancel", "Removes a timer"))
+/// Lists the requests that the service will execute later
+#[derive(clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct Args {
+    /// Lists only timers whose last attempt was refused or has failed
+    #[arg(long)]
+    refused: bool,
+    /// Tenant of the timers
+    #[arg(long, default_value = "default", global = true)]
+    tenant: String,
+    #[command(flatten)]
+    target: Target,
+    #[command(subcommand)]
+    action: Option<Action>,
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let schema = service.schema();
-    let (action, arguments) = match arguments.subcommand() {
-        Some(("retry", arguments)) => (TimerAction::Retry, arguments),
-        Some((_, arguments)) => (TimerAction::Cancel, arguments),
-        None => (TimerAction::List, arguments),
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Executes a request that has failed again
+    Retry {
+        /// Id, as `timers` prints it
+        id: String,
+    },
+    /// Removes a timer
+    Cancel {
+        /// Id, as `timers` prints it
+        id: String,
+    },
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (schema, settings) = (context.schema(), context.settings()?);
+    let (action, id) = match &arguments.action {
+        Some(Action::Retry { id }) => (TimerAction::Retry, Some(id)),
+        Some(Action::Cancel { id }) => (TimerAction::Cancel, Some(id)),
+        None => (TimerAction::List, None),
     };
-    let at = address(settings, arguments)?;
-    let tenant = arguments.get_one::<String>("tenant").expect("it has a default").clone();
+    let (at, tenant) = (arguments.target.admin_address(settings)?, arguments.tenant.clone());
     let mut command = TimerCommand { tenant, action: action as i32, ..TimerCommand::default() };
-    if action != TimerAction::List {
-        let id = arguments.get_one::<String>("id").expect("clap requires it");
+    if let Some(id) = id {
         let number = u128::from_str_radix(id, 16).map_err(|_| format!("{id:?} is not an id"))?;
         command.id = number.to_be_bytes().to_vec();
         admin::command_timers(schema, settings, &at, &command)?;
         return print("done\n").map(|()| ExitCode::SUCCESS);
     }
-    command.only_failed = arguments.get_flag("refused");
+    command.only_failed = arguments.refused;
     let catalogue = Catalogue::new(schema);
     loop {
         let response = admin::command_timers(schema, settings, &at, &command)?;

@@ -3,32 +3,32 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
 use onebox_node::Settings;
 use onebox_service::Timestamp;
 use serde_json::{Value, json};
 
-use crate::cli::admin_api::{items, text};
-use crate::cli::develop::call::{client_at, connection_arguments};
-use crate::cli::http_client::HttpRequest;
+use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::context::Context;
+use crate::cli::target::{self, Target, client_at};
 use crate::cli::terminal::print;
 
-pub(crate) fn command() -> Command {
-    let [at, _, token] = connection_arguments();
-    let at = at.action(ArgAction::Append).value_delimiter(',');
-    let slow = Arg::new("slow").long("slow").value_name("DURATION").value_parser(milliseconds);
-    let out = Arg::new("out").long("out").value_name("FILE");
-    Command::new("trace").about("Shows where slow and failed requests spent their time").args([
-        at.help("Addresses or URLs of nodes, separated by commas [default: the setting listen]"),
-        token,
-        slow.help("Omits successful requests that were faster than this, like 50ms or 2s"),
-        out.help("Writes a file for Perfetto and chrome://tracing instead of a list"),
-    ])
+/// Shows where slow and failed requests spent their time
+#[derive(clap::Args)]
+#[command(mut_arg("at", target::for_clients_of_several))]
+pub(crate) struct Args {
+    #[command(flatten)]
+    target: Target,
+    /// Omits successful requests that were faster than this, like 50ms or 2s
+    #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
+    slow: Option<u64>,
+    /// Writes a file for Perfetto and chrome://tracing instead of a list
+    #[arg(long, value_name = "FILE")]
+    out: Option<String>,
 }
 
-pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCode, String> {
-    let given = arguments.get_many::<String>("at").map(|nodes| nodes.cloned().collect());
-    let nodes: Vec<String> = given.unwrap_or_else(|| vec![settings.listen.to_string()]);
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let settings = context.settings()?;
+    let nodes = arguments.target.client_addresses(settings);
     let mut reports = Vec::new();
     for node in &nodes {
         // During an incident, the traces of the remaining nodes are still useful.
@@ -41,7 +41,7 @@ pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCod
         return Ok(ExitCode::FAILURE);
     }
     let count: usize = reports.iter().map(|(_, traces)| traces.len()).sum();
-    let output = match arguments.get_one::<String>("out") {
+    let output = match &arguments.out {
         Some(path) => {
             let events = (1..).zip(&reports).flat_map(|(pid, (node, all))| events(pid, node, all));
             std::fs::write(path, json!({"traceEvents": events.collect::<Value>()}).to_string())
@@ -58,16 +58,10 @@ pub(crate) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<ExitCod
 }
 
 /// Returns the traces of a node, oldest first.
-fn fetch(settings: &Settings, arguments: &ArgMatches, node: &str) -> Result<Vec<Value>, String> {
-    let slow_ms = arguments.get_one::<u64>("slow").copied();
-    let mut request =
-        HttpRequest::get(format!("/onebox/v1/traces?slow_ms={}", slow_ms.unwrap_or(0)));
-    request.token = arguments.get_one::<String>("token").cloned();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
-    let response = runtime.block_on(client_at(settings, node)?.send(&request, None, &mut 0))?;
-    let report: Value = serde_json::from_slice(&response.body)
-        .map_err(|error| format!("the response is not JSON: {error}"))?;
+fn fetch(settings: &Settings, arguments: &Args, node: &str) -> Result<Vec<Value>, String> {
+    let slow_ms = arguments.slow;
+    let api = AdminApi::with_client(client_at(settings, node)?, arguments.target.token.clone())?;
+    let report = api.get(&format!("/onebox/v1/traces?slow_ms={}", slow_ms.unwrap_or(0)))?;
     let kept_ms = number(&report["slowMs"]);
     if slow_ms.is_some_and(|wanted| wanted < kept_ms) {
         eprintln!(

@@ -5,57 +5,65 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{ArgMatches, Command};
-use onebox_node::archive::{ClusterArchive, Target, TimelineId, is_url};
+use onebox_node::archive::{ClusterArchive, Target, is_url};
 use onebox_node::backup::RestoredService;
 use onebox_node::{Settings, admin};
 use onebox_service::Service;
 
-use crate::cli::data::{archive, backup};
-use crate::cli::services::{of_service, shift_port};
+use crate::cli::context::{of_service, shift_port};
+use crate::cli::data::{archive, backup, restore};
+use crate::cli::operate::pause;
+use crate::cli::target;
 use crate::cli::terminal::print;
 
 /// A service of the process, with its own settings.
 type Member<'a> = (&'a Arc<dyn Service>, Settings);
 
-pub(crate) fn commands() -> [Command; 4] {
-    [
-        backup::backup_command()
-            .about("Writes a backup of all services, while they serve")
-            .mut_arg("to", |to| {
-                to.value_name("DIR|URL").help("A directory for one new file per service, or an archive")
-            }),
-        backup::restore_command()
-            .about("Creates a node of all services from a backup, as one moment; outgoing work is paused")
-            .mut_arg("from", |from| from.value_name("DIR|URL").help("The directory of a backup, or an archive"))
-            .mut_arg("target", |at| {
-                at.value_name("TIME").help("The time of the last write to include [default: the end of the archive]")
-            })
-            .mut_arg("timeline", |timeline| {
-                timeline.value_name("IDS").value_delimiter(',').help("Selects a timeline of each service that has several")
-            }),
-        backup::pause_command(),
-        backup::resume_command(),
-    ]
+#[derive(clap::Subcommand)]
+pub(super) enum Verb {
+    /// Writes a backup of all services, while they serve
+    #[command(mut_arg("to", |to| to.value_name("DIR|URL").help(
+        "A directory for one new file per service, or an archive"
+    )))]
+    Backup(backup::Args),
+    /// Creates a node of all services from a backup, as one moment; outgoing work is paused
+    #[command(mut_args(adapt_restore))]
+    Restore(restore::Args),
+    Pause(pause::Pause),
+    Resume(pause::Resume),
 }
 
-pub(crate) fn run(
+fn adapt_restore(flag: clap::Arg) -> clap::Arg {
+    match flag.get_id().as_str() {
+        "from" => flag.value_name("DIR|URL").help("The directory of a backup, or an archive"),
+        "until" => flag
+            .value_name("TIME")
+            .help("The time of the last write to include [default: the end of the archive]"),
+        "timeline" => flag
+            .value_name("IDS")
+            .value_delimiter(',')
+            .help("Selects a timeline of each service that has several"),
+        _ => flag,
+    }
+}
+
+pub(super) fn run(
     program: &str,
     services: &[&Arc<dyn Service>],
     settings: &Settings,
-    (verb, arguments): (&str, &ArgMatches),
+    verb: &Verb,
 ) -> Result<ExitCode, String> {
     let mut members = Vec::new();
     for (position, service) in services.iter().enumerate() {
         members.push((*service, of_service(settings.clone(), service.schema().name, position)?));
     }
-    let (command, done) = match verb {
-        "backup" => return back_up(&members, arguments),
-        "restore" => return restore(program, members, arguments),
-        "pause" => (admin::Command::Pause, "done: outgoing work is paused until `resume`\n"),
-        _ => (admin::Command::Resume, "done: outgoing work is not paused\n"),
+    let (target, command, done) = match verb {
+        Verb::Backup(arguments) => return back_up(&members, arguments),
+        Verb::Restore(arguments) => return restore(program, members, arguments),
+        Verb::Pause(it) => (&it.target, admin::Command::Pause, pause::PAUSED),
+        Verb::Resume(it) => (&it.target, admin::Command::Resume, pause::RESUMED),
     };
-    for ((service, settings), at) in members.iter().zip(addresses(&members, arguments)?) {
+    for ((service, settings), at) in members.iter().zip(addresses(&members, target)?) {
         admin::command(service.schema(), settings, &at, command).map_err(of(service))?;
     }
     print(done).map(|()| ExitCode::SUCCESS)
@@ -67,9 +75,9 @@ fn of(service: &Arc<dyn Service>) -> impl Fn(String) -> String {
 }
 
 /// Returns the address of each service. `--at` names the directory of all, or the first peer port.
-fn addresses(members: &[Member<'_>], arguments: &ArgMatches) -> Result<Vec<String>, String> {
+fn addresses(members: &[Member<'_>], target: &target::Target) -> Result<Vec<String>, String> {
     let address = |(position, (service, settings)): (usize, &Member<'_>)| {
-        let at = match arguments.get_one::<String>("at") {
+        let at = match target.at.first() {
             None => settings.data.clone(),
             Some(at) if Path::new(at).is_dir() => Path::new(at).join(service.schema().name),
             Some(at) => shift_port(&admin::address(at)?, position)?.into(),
@@ -83,9 +91,9 @@ fn file_of(directory: &str, service: &Arc<dyn Service>) -> PathBuf {
     Path::new(directory).join(format!("{}.backup", service.schema().name))
 }
 
-fn back_up(members: &[Member<'_>], arguments: &ArgMatches) -> Result<ExitCode, String> {
-    let to = arguments.get_one::<String>("to").expect("clap requires it");
-    let addresses = addresses(members, arguments)?;
+fn back_up(members: &[Member<'_>], arguments: &backup::Args) -> Result<ExitCode, String> {
+    let to = &arguments.to;
+    let addresses = addresses(members, &arguments.target)?;
     if !is_url(to) {
         let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(to);
         created.map_err(|error| format!("cannot create the directory {to}: {error}"))?;
@@ -107,10 +115,10 @@ fn back_up(members: &[Member<'_>], arguments: &ArgMatches) -> Result<ExitCode, S
 fn restore(
     program: &str,
     members: Vec<Member<'_>>,
-    arguments: &ArgMatches,
+    arguments: &restore::Args,
 ) -> Result<ExitCode, String> {
-    let from = arguments.get_one::<String>("from").expect("clap requires it");
-    let directory = arguments.get_one::<PathBuf>("data").cloned().unwrap_or_default();
+    let from = &arguments.from;
+    let directory = arguments.data.clone().unwrap_or_default();
     let data = |service: &Arc<dyn Service>| directory.join(service.schema().name);
     if !is_url(from) {
         let files = members.into_iter().map(|(service, settings)| RestoredService {
@@ -119,14 +127,13 @@ fn restore(
             from: file_of(from, service),
             data: data(service),
         });
-        return backup::restore_files(program, &Vec::from_iter(files), arguments);
+        return restore::restore_files(program, &Vec::from_iter(files), arguments);
     }
-    let (directory, options) = backup::archive_options(arguments)?;
+    let (directory, options) = restore::archive_options(arguments)?;
     if let Target::Entry(..) = options.target {
         return Err("a position belongs to one service; name a time with --at".to_owned());
     }
-    let mut timelines =
-        Vec::from_iter(arguments.get_many::<TimelineId>("timeline").into_iter().flatten());
+    let mut timelines = Vec::from_iter(&arguments.timeline);
     let mut archives = Vec::new();
     for (service, settings) in members {
         let open = |timeline| ClusterArchive::open(service.schema(), from, timeline);
@@ -141,5 +148,5 @@ fn restore(
         ));
     }
     archive::restore_all(&archives, options)?;
-    backup::print_next_steps(program, directory, &backup::describe_archive(from))
+    restore::print_next_steps(program, directory, &restore::describe_archive(from))
 }

@@ -3,76 +3,95 @@
 use std::cell::Cell;
 use std::io::{BufRead, IsTerminal, Read};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
-use onebox_node::Settings;
 use onebox_node::archive::compaction::{
     Compacted, CompactedStream, Compaction, CompactionError, CompactionProgress, Cut, Moment,
     StreamManifest, Workspace,
 };
-use onebox_node::archive::{ClusterArchive, Progress, Target};
+use onebox_node::archive::{ClusterArchive, Progress};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{EventId, Service, Timestamp};
+use onebox_service::{EventId, Time, Timestamp};
 use onebox_spec::Catalogue;
 
-use super::{from, open, scratch, scratch_folder, timeline, url};
+use super::{Location, Scratch, Source};
+use crate::cli::context::Context;
 use crate::cli::data::backup::Report;
 use crate::cli::terminal::{grouped, print};
+use crate::cli::values;
 
 /// The events in each entry of `archive generate`.
 const GENERATED_EVENTS_PER_ENTRY: usize = 1_000;
 
-pub(crate) fn commands() -> [Command; 3] {
-    let flag =
-        |name, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
-    let compact = Command::new("compact")
-        .about("Adds a shorter stream of the events up to the newest checkpoint, and verifies it")
-        .args([from(), timeline(), scratch()])
-        .arg(flag("from-originals", "Reads all original events, and not the previous stream"))
-        .arg(flag("measure", "Also replays the original events, to compare the durations"));
-    let before = Arg::new("before")
-        .long("before")
-        .value_name("TIME")
-        .value_parser(|text: &str| {
-            let time = text.parse().ok().and_then(Timestamp::to_log_time);
-            time.map(Moment::Time).ok_or("expected a time like 2026-11-27T18:30:00Z")
-        })
-        .help("Uses the last compacted stream that ends before this time [default: the newest]");
-    let drop = Command::new("drop-originals")
-        .about("Deletes the entries and checkpoints that a compacted stream stands for")
-        .args([from(), timeline(), scratch(), before])
-        .arg(flag("yes", "Does not ask for a confirmation"));
-    let generate = Command::new("generate")
-        .about(
-            "Writes a new timeline from events on standard input, for benchmarks. Each event has \
-             its id and its length (4 bytes each, little endian), and its encoding",
-        )
-        .args([from().long("to"), scratch()])
-        .hide(true);
-    [compact, drop, generate]
+#[derive(clap::Subcommand)]
+pub(super) enum Action {
+    Compact(Compact),
+    DropOriginals(DropOriginals),
+    /// Writes a new timeline from events on standard input, for benchmarks. Each event has its id
+    /// and its length (4 bytes each, little endian), and its encoding
+    #[command(hide = true, mut_arg("from", |from| from.long("to")))]
+    Generate {
+        #[command(flatten)]
+        to: Location,
+        #[command(flatten)]
+        scratch: Scratch,
+    },
 }
 
-pub(crate) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    (name, arguments): (&str, &ArgMatches),
-) -> Result<ExitCode, String> {
-    let scratch = scratch_folder(arguments)?;
+/// Adds a shorter stream of the events up to the newest checkpoint, and verifies it
+#[derive(clap::Args)]
+pub(super) struct Compact {
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    scratch: Scratch,
+    /// Reads all original events, and not the previous stream
+    #[arg(long)]
+    from_originals: bool,
+    /// Also replays the original events, to compare the durations
+    #[arg(long)]
+    measure: bool,
+}
+
+/// Deletes the entries and checkpoints that a compacted stream stands for
+#[derive(clap::Args)]
+pub(super) struct DropOriginals {
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    scratch: Scratch,
+    /// Uses the last compacted stream that ends before this time [default: the newest]
+    #[arg(long, value_name = "TIME", value_parser = values::time)]
+    before: Option<Time>,
+    /// Does not ask for a confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) fn run(context: &Context<'_>, action: &Action) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
+    let (Action::Compact(Compact { scratch, .. })
+    | Action::DropOriginals(DropOriginals { scratch, .. })
+    | Action::Generate { scratch, .. }) = action;
+    let scratch = scratch.create()?;
     let workspace = Workspace::open(service, settings, scratch.path())?;
-    if name == "generate" {
-        return generate(&workspace, url(settings, arguments)?).map(|()| ExitCode::SUCCESS);
+    let catalogue = Catalogue::new(service.schema());
+    match action {
+        Action::Compact(arguments) => {
+            let run = Run { catalogue, workspace, cluster: arguments.source.open(context, None)? };
+            for partition in 0..run.cluster.partitions.len() {
+                run.compact(partition, arguments)?;
+            }
+            Ok(ExitCode::SUCCESS)
+        }
+        Action::DropOriginals(arguments) => {
+            let cluster = arguments.source.open(context, None)?;
+            Run { catalogue, workspace, cluster }.drop_originals(arguments)
+        }
+        Action::Generate { to, .. } => {
+            generate(&workspace, to.url(settings)?).map(|()| ExitCode::SUCCESS)
+        }
     }
-    let cluster = open(service.schema(), settings, arguments, Target::End)?;
-    let run = Run { catalogue: Catalogue::new(service.schema()), workspace, cluster };
-    if name == "drop-originals" {
-        return run.drop_originals(arguments);
-    }
-    for partition in 0..run.cluster.partitions.len() {
-        run.compact(partition, arguments)?;
-    }
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Describes a stream in one line.
@@ -126,8 +145,8 @@ impl Run<'_> {
         }
     }
 
-    fn compact(&self, partition: usize, arguments: &ArgMatches) -> Result<(), String> {
-        let options = Workspace::options(arguments.get_flag("from-originals"))?;
+    fn compact(&self, partition: usize, arguments: &Compact) -> Result<(), String> {
+        let options = Workspace::options(arguments.from_originals)?;
         let (compacted, took) = self.in_partition(partition, |work| work.run(options))?;
         let (stream, rows) = match compacted {
             Compacted::Published(stream, rows) => (stream, rows),
@@ -140,15 +159,15 @@ impl Run<'_> {
             }
         };
         print(&format!("partition {partition}: {}", summary(&stream, rows, took)))?;
-        if arguments.get_flag("measure") {
+        if arguments.measure {
             let ((), took) = self.in_partition(partition, |work| work.replay_originals(&stream))?;
             print(&format!("  replay of the original events: {:.2} s\n", took.as_secs_f64()))?;
         }
         Ok(())
     }
 
-    fn drop_originals(mut self, arguments: &ArgMatches) -> Result<ExitCode, String> {
-        let until = arguments.get_one("before").copied().unwrap_or(Moment::End);
+    fn drop_originals(mut self, arguments: &DropOriginals) -> Result<ExitCode, String> {
+        let until = arguments.before.map_or(Moment::End, Moment::Time);
         let (mut cuts, mut lost) = (Vec::<Option<Cut>>::new(), Vec::new());
         for (partition, archive) in self.cluster.partitions.iter().enumerate() {
             let (cut, _) = self.in_partition(partition, |work| work.plan_cut(until))?;
@@ -177,7 +196,7 @@ impl Run<'_> {
             "These requests and events are then gone for good. Restores, replays and subscribers \
              cannot read them, and new tables can be built only from the compacted events.\n",
         )?;
-        if !arguments.get_flag("yes") && !is_confirmed()? {
+        if !arguments.yes && !is_confirmed()? {
             print("nothing was changed\n")?;
             return Ok(ExitCode::FAILURE);
         }

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgMatches, Command};
 use onebox_service::Schema;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -15,9 +14,9 @@ use tokio::time::sleep;
 
 use super::nodes::{Cleanup, Nodes};
 use super::{page, run_until_second_signal};
-use crate::cli::develop::simulate::duration;
 use crate::cli::http_client::{Codec, HttpClient};
 use crate::cli::terminal::print;
+use crate::cli::values::duration;
 use crate::{Check, Scenario, ServiceClient, ServiceClients};
 
 /// The longest load. The checks read all data.
@@ -29,14 +28,15 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 /// The time limit for the delivery of the last messages after the load.
 const DELIVERY_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Returns the definition of the command line.
-pub(crate) fn command() -> Command {
-    let time =
-        |name: &'static str| Arg::new(name).long(name).value_name("TIME").value_parser(duration);
-    Command::new("demo")
-        .about("Runs three nodes under load, kills nodes, and checks that the books balance")
-        .arg(time("duration").default_value("2m").help("How long the load runs, at most 1h"))
-        .arg(time("kill-every").default_value("20s").help("The interval between two kills"))
+/// Runs three nodes under load, kills nodes, and checks that the books balance
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// How long the load runs, at most 1h
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "2m")]
+    duration: Duration,
+    /// The interval between two kills
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "20s")]
+    kill_every: Duration,
 }
 
 /// Runs the demo. The exit code is 1 if a check fails.
@@ -44,10 +44,9 @@ pub(crate) fn run(
     name: &'static str,
     schemas: Vec<&'static Schema>,
     scenario: Arc<dyn Scenario>,
-    arguments: &ArgMatches,
+    arguments: &Args,
 ) -> Result<ExitCode, String> {
-    let time = |name| *arguments.get_one::<Duration>(name).expect("it has a default");
-    let (duration, kill_every) = (time("duration"), time("kill-every"));
+    let Args { duration, kill_every } = *arguments;
     if duration > DURATION_MAX {
         return Err("--duration must be at most 1h".to_owned());
     }

@@ -2,58 +2,41 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use onebox_service::Schema;
 
-pub(super) fn command() -> Command {
-    Command::new("init")
-        .about("Creates the folder of a function, or updates its generated files")
-        .arg(
-            Arg::new("folder")
-                .value_name("DIR")
-                .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The folder. Its name is also the name of the module"),
-        )
-        .arg(
-            Arg::new("language")
-                .long("language")
-                .required(true)
-                .value_parser(["c", "assemblyscript", "rust"])
-                .help("The language of the function"),
-        )
-        .arg(
-            Arg::new("method")
-                .long("method")
-                .value_name("METHOD")
-                .action(ArgAction::Append)
-                .help("A method that the module implements; can be repeated"),
-        )
-        .arg(
-            Arg::new("batch")
-                .long("batch")
-                .action(ArgAction::SetTrue)
-                .conflicts_with("method")
-                .help("Creates a batch function for `function run`"),
-        )
+/// Creates the folder of a function, or updates its generated files
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// The folder. Its name is also the name of the module
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    /// The language of the function
+    #[arg(long, value_parser = ["c", "assemblyscript", "rust"])]
+    language: String,
+    /// A method that the module implements; can be repeated
+    #[arg(long)]
+    method: Vec<String>,
+    /// Creates a batch function for `function run`
+    #[arg(long, conflicts_with = "method")]
+    batch: bool,
 }
 
 #[cfg(not(feature = "functions"))]
-pub(super) fn run(_: &Schema, _: &ArgMatches) -> Result<(), String> {
+pub(super) fn run(_: &Schema, _: &Args) -> Result<(), String> {
     Err(onebox_service::function::NO_RUNTIME.to_owned())
 }
 
 #[cfg(feature = "functions")]
-pub(super) fn run(schema: &Schema, arguments: &ArgMatches) -> Result<(), String> {
+pub(super) fn run(schema: &Schema, arguments: &Args) -> Result<(), String> {
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use onebox_guest::{File, Language};
 
-    let folder = arguments.get_one::<PathBuf>("folder").expect("clap requires it");
-    let language = match arguments.get_one::<String>("language").map(String::as_str) {
-        Some("c") => Language::C,
-        Some("rust") => Language::Rust,
+    let folder = &arguments.folder;
+    let language = match arguments.language.as_str() {
+        "c" => Language::C,
+        "rust" => Language::Rust,
         _ => Language::AssemblyScript,
     };
     let absolute = std::path::absolute(folder).unwrap_or_default();
@@ -80,14 +63,14 @@ pub(super) fn run(schema: &Schema, arguments: &ArgMatches) -> Result<(), String>
 }
 
 #[cfg(feature = "functions")]
-fn entry(schema: &Schema, arguments: &ArgMatches) -> Result<onebox_guest::Entry, String> {
-    if arguments.get_flag("batch") {
+fn entry(schema: &Schema, arguments: &Args) -> Result<onebox_guest::Entry, String> {
+    if arguments.batch {
         return Ok(onebox_guest::Entry::Batch);
     }
     onebox_service::function::runtime(schema)?;
     let functions = schema.methods.iter().filter(|method| method.function.is_some());
     let functions = Vec::from_iter(functions.map(|method| method.name));
-    let mut methods = Vec::from_iter(arguments.get_many::<String>("method").unwrap_or_default());
+    let mut methods = Vec::from_iter(&arguments.method);
     methods.sort();
     methods.dedup();
     if methods.is_empty() || !methods.iter().all(|method| functions.contains(&method.as_str())) {

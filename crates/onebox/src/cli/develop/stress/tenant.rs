@@ -15,7 +15,7 @@ use onebox_simulator::{Call, Random, Workload};
 use onebox_spec::{Catalogue, catalogue};
 use prost_reflect::{DynamicMessage, MapKey, Value};
 
-use crate::cli::develop::simulate::NewWorkload;
+use crate::cli::context::NewWorkload;
 
 /// The replacement for each of [`TENANTS`].
 type Replacements = [String; TENANTS.len()];

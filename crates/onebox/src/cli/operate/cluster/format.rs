@@ -4,39 +4,43 @@
 use std::fmt::Write;
 use std::process::ExitCode;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
 use onebox_node::cluster_format::{self, FormatReport, Member, OutdatedClients};
-use onebox_node::{Settings, admin};
-use onebox_service::{Format, Schema};
+use onebox_service::Format;
 
+use super::Cluster;
+use crate::cli::context::Context;
 use crate::cli::terminal::print;
 
-/// `at` is the flag that selects a node.
-pub(super) fn command(at: &Arg) -> Command {
-    let status = Command::new("status")
-        .about("Shows the active format, and the version of onebox on each node");
-    let activate = Command::new("activate")
-        .about("Activates the newest format; afterwards, no node can return to an older onebox")
-        .arg(Arg::new("force").long("force").action(ArgAction::SetTrue).help(
-            "Activates it even if gateway nodes, second sites or mirrors run an older onebox; they \
-             stop working until they are upgraded",
-        ));
-    Command::new("format")
-        .about(
-            "Shows the format of the data, or activates the newest one after an upgrade of onebox",
-        )
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommands([status.arg(at), activate.arg(at)])
+/// Shows the format of the data, or activates the newest one after an upgrade of onebox
+#[derive(clap::Args)]
+#[command(arg_required_else_help = true)]
+pub(super) struct Args {
+    #[command(subcommand)]
+    action: Action,
 }
 
-pub(super) fn run(
-    schema: &Schema,
-    settings: &Settings,
-    arguments: &ArgMatches,
-) -> Result<ExitCode, String> {
-    let (subcommand, arguments) = arguments.subcommand().expect("clap requires a subcommand");
-    let at = &admin::address(arguments.get_one::<String>("at").expect("it has a default"))?;
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Shows the active format, and the version of onebox on each node
+    Status {
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+    /// Activates the newest format; afterwards, no node can return to an older onebox
+    Activate {
+        /// Activates it even if gateway nodes, second sites or mirrors run an older onebox; they
+        /// stop working until they are upgraded
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+}
+
+pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (schema, settings) = (context.schema(), context.settings()?);
+    let (Action::Status { cluster, .. } | Action::Activate { cluster, .. }) = &arguments.action;
+    let at = &cluster.address(context)?;
     let report = FormatReport::collect(schema, settings, at)?;
     if report.partitions[0] < Format::OLDEST {
         return Err(format!(
@@ -45,19 +49,19 @@ pub(super) fn run(
             report.partitions[0]
         ));
     }
-    if subcommand == "status" {
-        print(&status_text(&report))?;
-    } else if report.is_current() {
-        print(&format!("format {} is active already\n", report.partitions[0]))?;
-    } else {
-        let outdated = match arguments.get_flag("force") {
-            true => OutdatedClients::Disconnected,
-            false => OutdatedClients::Refused,
-        };
-        cluster_format::activate(schema, settings, at, &report, outdated)?;
-        print(&format!("format {} is active\n", Format::NEWEST))?;
-        for client in &report.outdated {
-            print(&format!("{client} does not work until it is upgraded\n"))?;
+    match arguments.action {
+        Action::Status { .. } => print(&status_text(&report))?,
+        Action::Activate { .. } if report.is_current() => {
+            print(&format!("format {} is active already\n", report.partitions[0]))?;
+        }
+        Action::Activate { force, .. } => {
+            let outdated =
+                if force { OutdatedClients::Disconnected } else { OutdatedClients::Refused };
+            cluster_format::activate(schema, settings, at, &report, outdated)?;
+            print(&format!("format {} is active\n", Format::NEWEST))?;
+            for client in &report.outdated {
+                print(&format!("{client} does not work until it is upgraded\n"))?;
+            }
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -4,82 +4,38 @@
 use std::io::{BufRead, IsTerminal};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use onebox_node::Settings;
 use onebox_node::backup::{Inconsistency, PartitionPlan, RecoveryPlan, RecoveryReason};
-use onebox_service::Service;
 
 use super::print;
-use crate::cli::data::backup;
+use crate::cli::context::Context;
 
-pub(super) fn command() -> Command {
-    with_arguments(Command::new("recover")).arg(backup::allow_inconsistent()).about(
-        "Creates a new cluster from the surviving nodes, if a majority is lost for good; \
-             acknowledged writes may be lost",
-    )
-}
-
-pub(super) fn reset_time_command() -> Command {
-    with_arguments(Command::new("reset-time")).about(
-        "Creates a new cluster with all data of a stopped one, and sets its log time back to this \
-         machine's clock",
-    )
-}
-
-fn with_arguments(command: Command) -> Command {
-    command
-        .arg(
-            Arg::new("data")
-                .long("data")
-                .value_name("DIR")
-                .required(true)
-                .action(ArgAction::Append)
-                .value_parser(value_parser!(PathBuf))
-                .help("Data directory of a stopped surviving node; can be repeated"),
-        )
-        .arg(
-            Arg::new("survivor")
-                .long("survivor")
-                .value_name("ADDR")
-                .action(ArgAction::Append)
-                .help("Peer address of another surviving node, which runs; can be repeated"),
-        )
-        .arg(
-            Arg::new("to")
-                .long("to")
-                .value_name("DIR")
-                .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The data directory of the new node; it must be empty or missing"),
-        )
-        .arg(
-            Arg::new("yes")
-                .long("yes")
-                .action(ArgAction::SetTrue)
-                .help("Does not ask for a confirmation"),
-        )
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Data directory of a stopped surviving node; can be repeated
+    #[arg(long, value_name = "DIR", required = true)]
+    data: Vec<PathBuf>,
+    /// Peer address of another surviving node, which runs; can be repeated
+    #[arg(long, value_name = "ADDR")]
+    survivor: Vec<String>,
+    /// The data directory of the new node; it must be empty or missing
+    #[arg(long, value_name = "DIR")]
+    to: PathBuf,
+    /// Does not ask for a confirmation
+    #[arg(long)]
+    yes: bool,
 }
 
 pub(super) fn run(
-    service: &Arc<dyn Service>,
-    settings: &Settings,
-    arguments: &ArgMatches,
+    context: &Context<'_>,
+    arguments: &Args,
     reason: RecoveryReason,
+    inconsistency: Inconsistency,
 ) -> Result<ExitCode, String> {
-    let stopped: Vec<PathBuf> =
-        arguments.get_many("data").expect("clap requires it").cloned().collect();
-    let running: Vec<String> =
-        arguments.get_many("survivor").unwrap_or_default().cloned().collect();
-    let to = arguments.get_one::<PathBuf>("to").expect("clap requires it");
-    let inconsistency = match reason {
-        RecoveryReason::MajorityLost => backup::inconsistency(arguments),
-        // A majority has all causes.
-        RecoveryReason::LogTimeAhead => Inconsistency::Allowed,
-    };
-    let plan = RecoveryPlan::new(service, settings, &stopped, &running, (reason, inconsistency))?;
+    let (service, settings) = (&context.service, context.settings()?);
+    let Args { data: stopped, survivor: running, to, .. } = arguments;
+    let plan = RecoveryPlan::new(service, settings, stopped, running, (reason, inconsistency))?;
     print(&match reason {
         RecoveryReason::MajorityLost => describe(&plan.partitions) + &plan.report(),
         RecoveryReason::LogTimeAhead => describe_time_reset(&plan.partitions),
@@ -90,7 +46,7 @@ pub(super) fn run(
              the writes of that site. Continue only if that site is permanently stopped.\n",
         );
     }
-    if !arguments.get_flag("yes") && !is_confirmed()? {
+    if !arguments.yes && !is_confirmed()? {
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
     }

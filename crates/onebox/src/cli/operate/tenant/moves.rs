@@ -2,48 +2,36 @@
 
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use http::Method;
-use onebox_node::Settings;
 use serde_json::{Value, json};
 
-use crate::cli::admin_api::{self, text};
+use crate::cli::admin_api::{AdminApi, text};
 use crate::cli::terminal::print;
 
 const PATH: &str = "/onebox/v1/admin/move";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) fn command() -> Command {
-    Command::new("move")
-        .about(
-            "Moves a tenant to another partition while it serves; without options, shows its move",
-        )
-        .arg(Arg::new("name").value_name("TENANT").required(true).help("The tenant"))
-        .arg(
-            Arg::new("to-partition")
-                .long("to-partition")
-                .value_name("N")
-                .value_parser(value_parser!(u32))
-                .help("Starts the move unless it is running, and waits for its end"),
-        )
-        .arg(
-            Arg::new("cancel")
-                .long("cancel")
-                .action(ArgAction::SetTrue)
-                .conflicts_with("to-partition")
-                .help("Cancels the move, unless the tenant has switched already"),
-        )
+/// Moves a tenant to another partition while it serves; without options, shows its move
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// The tenant
+    #[arg(value_name = "TENANT")]
+    name: String,
+    /// Starts the move unless it is running, and waits for its end
+    #[arg(long, value_name = "N")]
+    to_partition: Option<u32>,
+    /// Cancels the move, unless the tenant has switched already
+    #[arg(long, conflicts_with = "to_partition")]
+    cancel: bool,
 }
 
-pub(super) fn run(settings: &Settings, arguments: &ArgMatches) -> Result<(), String> {
-    let name = arguments.get_one::<String>("name").expect("clap requires it");
-    let send = |method, path, body| admin_api::send(settings, arguments, method, path, body);
-    let post = |body| send(Method::POST, PATH.to_owned(), Some(body));
-    let get = || send(Method::GET, format!("{PATH}?tenant={name}"), None);
+pub(super) fn run(api: &AdminApi, arguments: &Args) -> Result<(), String> {
+    let name = &arguments.name;
+    let post = |body| api.post(PATH, body);
+    let get = || api.get(&format!("{PATH}?tenant={name}"));
     let show = |status: &Value| print(&format!("{}\n", describe(name, status)));
-    let Some(&to) = arguments.get_one::<u32>("to-partition") else {
-        return show(&match arguments.get_flag("cancel") {
+    let Some(to) = arguments.to_partition else {
+        return show(&match arguments.cancel {
             true => post(json!({ "tenant": name, "action": "cancel" }))?,
             false => get()?,
         });

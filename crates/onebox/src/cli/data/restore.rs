@@ -1,0 +1,143 @@
+//! `restore`: creates a new cluster from a backup file or an archive.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::ArgAction;
+use onebox_node::archive::{ClusterArchive, RestoreOptions, Target, TimelineId, is_url};
+use onebox_node::backup::{self, FileRestore, Inconsistency, RestoreProgress, RestoredService};
+
+use super::archive;
+use super::backup::{Report, describe};
+use crate::cli::context::Context;
+use crate::cli::terminal::{grouped, print};
+use crate::cli::values;
+
+/// Creates a new cluster with one node from a backup; outgoing work is paused in it
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// A backup file, or an archive
+    #[arg(long, value_name = "FILE|URL")]
+    pub(crate) from: String,
+    /// The last write to include: a time like 2026-11-27T18:30:00Z, a position token or the id of
+    /// an event [default: the end of the archive]
+    #[arg(long = "at", value_name = "TIME|ID", value_parser = Target::parse)]
+    until: Option<Target>,
+    /// Selects a timeline, if the archive has several
+    #[arg(long, value_name = "ID", value_parser = values::timeline, action = ArgAction::Set)]
+    pub(crate) timeline: Vec<TimelineId>,
+    /// Applies all archived events instead of using a checkpoint, and accepts rows that differ from
+    /// the recorded ones
+    #[arg(long)]
+    events_only: bool,
+    #[command(flatten)]
+    consistency: Consistency,
+    /// The data directory of the new node; it must be empty or missing
+    #[arg(long, value_name = "DIR", required_unless_present = "verify_only")]
+    pub(crate) data: Option<PathBuf>,
+    /// Only checks that the backup is complete and correct
+    #[arg(long, conflicts_with = "data")]
+    verify_only: bool,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Consistency {
+    /// Keeps all entries of each partition, also those whose cause another partition lacks
+    #[arg(long)]
+    allow_inconsistent: bool,
+}
+
+impl Consistency {
+    pub(crate) fn choice(&self) -> Inconsistency {
+        if self.allow_inconsistent { Inconsistency::Allowed } else { Inconsistency::Avoided }
+    }
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?.clone());
+    let (name, url) = (service.schema().name, &arguments.from);
+    if !is_url(url) {
+        let (from, data) = (url.into(), arguments.data.clone().unwrap_or_default());
+        return restore_files(
+            name,
+            &[RestoredService { service, settings, from, data }],
+            arguments,
+        );
+    }
+    let (data, options) = archive_options(arguments)?;
+    let timeline = arguments.timeline.first().copied().or(options.target.timeline());
+    let from = ClusterArchive::open(service.schema(), url, timeline)?;
+    archive::restore_all(
+        &[RestoredService { service, settings, from, data: data.clone() }],
+        options,
+    )?;
+    print_next_steps(name, data, &describe_archive(url))
+}
+
+/// Returns the directory and the options of a restore from an archive.
+pub(crate) fn archive_options(arguments: &Args) -> Result<(&PathBuf, RestoreOptions), String> {
+    let data = arguments.data.as_ref();
+    let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
+    let target = arguments.until.unwrap_or(Target::End);
+    let (events_only, inconsistency) = (arguments.events_only, arguments.consistency.choice());
+    Ok((data, RestoreOptions { target, events_only, is_for_reading: false, inconsistency }))
+}
+
+pub(crate) fn describe_archive(url: &str) -> String {
+    format!(
+        "{url}\nThe node needs this archive to read older events; for a test, omit the settings \
+         archive and peers\n"
+    )
+}
+
+/// Restores or verifies the files of the services in a program.
+pub(crate) fn restore_files(
+    program: &str,
+    services: &[FileRestore<'_>],
+    arguments: &Args,
+) -> Result<ExitCode, String> {
+    let from = &arguments.from;
+    if arguments.until.is_some() || !arguments.timeline.is_empty() || arguments.events_only {
+        return Err(format!(
+            "--at, --timeline and --events-only need the URL of an archive, not {from}"
+        ));
+    }
+    let (data, mut report) = (arguments.data.as_ref(), Report::begin());
+    let progress = &mut |progress| {
+        report.print(|| match progress {
+            RestoreProgress::Bytes(at, total) => {
+                format!("{} of {} bytes\n", grouped(at), grouped(total))
+            }
+            RestoreProgress::Cut(partition, entry) => {
+                format!(
+                    "partition {partition}: the entries up to {entry} fit the other partitions\n"
+                )
+            }
+        });
+    };
+    let run = if data.is_some() { backup::restore } else { backup::verify };
+    let (summaries, cut) = run(services, arguments.consistency.choice(), progress)?;
+    let content =
+        String::from_iter(services.iter().zip(&summaries).map(|(it, summary)| match services {
+            [_] => describe(summary),
+            _ => format!("{}, {}", it.service.schema().name, describe(summary)),
+        }));
+    match data {
+        Some(data) => print_next_steps(program, data, &format!("the backup of {content}{cut}")),
+        None => print(&format!("{from} is complete and correct\n{content}{cut}"))
+            .map(|()| ExitCode::SUCCESS),
+    }
+}
+
+pub(crate) fn print_next_steps(
+    program: &str,
+    data: &Path,
+    source: &str,
+) -> Result<ExitCode, String> {
+    let data = data.display();
+    print(&format!(
+        "restored {data} from {source}Start the node with its usual command line and --data \
+         {data}\nOutgoing work is paused until: {program} resume --at {data}\n"
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}

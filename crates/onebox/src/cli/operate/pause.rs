@@ -1,0 +1,41 @@
+//! `pause` and `resume`: control the outgoing work, which a restore also pauses.
+
+use std::process::ExitCode;
+
+use onebox_node::admin::{self, Command};
+
+use crate::cli::context::Context;
+use crate::cli::target::Target;
+use crate::cli::terminal::print;
+
+pub(crate) const PAUSED: &str = "done: outgoing work is paused until `resume`\n";
+pub(crate) const RESUMED: &str = "done: outgoing work is not paused\n";
+
+/// Pauses timers, messages and webhooks until `resume`; requests are still served
+#[derive(clap::Args)]
+pub(crate) struct Pause {
+    #[command(flatten)]
+    pub(crate) target: Target,
+}
+
+/// Resumes outgoing work after `pause`, a restore or a recovery
+#[derive(clap::Args)]
+pub(crate) struct Resume {
+    #[command(flatten)]
+    pub(crate) target: Target,
+}
+
+pub(super) fn pause(context: &Context<'_>, arguments: &Pause) -> Result<ExitCode, String> {
+    send(context, &arguments.target, Command::Pause)?;
+    print(PAUSED).map(|()| ExitCode::SUCCESS)
+}
+
+pub(super) fn resume(context: &Context<'_>, arguments: &Resume) -> Result<ExitCode, String> {
+    send(context, &arguments.target, Command::Resume)?;
+    print(RESUMED).map(|()| ExitCode::SUCCESS)
+}
+
+fn send(context: &Context<'_>, target: &Target, command: Command) -> Result<(), String> {
+    let settings = context.settings()?;
+    admin::command(context.schema(), settings, &target.admin_address(settings)?, command).map(drop)
+}

@@ -1,0 +1,53 @@
+//! `tenant erase`: deletes a tenant and destroys its key.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use onebox_node::erasure::Erasure;
+
+use crate::cli::context::Context;
+use crate::cli::target::Target;
+use crate::cli::terminal::print;
+
+/// Deletes a tenant, destroys its key, and prints a signed receipt
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// The tenant
+    #[arg(value_name = "TENANT")]
+    name: String,
+    /// Skips the confirmation; no backup can undo an erasure
+    #[arg(long)]
+    yes: bool,
+    /// Deletes the rows in a cluster without encryption
+    #[arg(long)]
+    rows_only: bool,
+    /// Longest wait for all nodes
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u32,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String> {
+    let (schema, settings) = (context.schema(), context.settings()?);
+    let (tenant, at) = (&arguments.name, &arguments.target.admin_address(settings)?);
+    if !arguments.yes && !is_confirmed(tenant) {
+        return Err("nothing was erased; confirm the erasure, or add --yes".to_owned());
+    }
+    let (timeout, rows_only) = (Duration::from_secs(arguments.timeout.into()), arguments.rows_only);
+    let mut last = String::new();
+    let receipt =
+        Erasure { tenant, at, rows_only, timeout }.run(schema, settings, &mut |reason| {
+            if std::mem::replace(&mut last, reason.to_owned()) != reason {
+                eprintln!("waiting for {reason}");
+            }
+        })?;
+    print(receipt.as_deref().unwrap_or("deleted the rows; old files still contain the data\n"))
+}
+
+fn is_confirmed(tenant: &str) -> bool {
+    std::io::stdin().is_terminal() && {
+        eprint!("No backup can undo an erasure. Type the name of the tenant to continue: ");
+        std::io::stdin().lines().next().is_some_and(|line| line.is_ok_and(|it| it.trim() == tenant))
+    }
+}

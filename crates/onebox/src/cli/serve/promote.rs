@@ -1,0 +1,46 @@
+//! `promote`: turns a second site into a cluster.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use onebox_node::Settings;
+use onebox_node::second_site::{self, DataLoss};
+
+use super::node::SettingsFile;
+use crate::cli::context::Context;
+use crate::cli::data::restore::Consistency;
+use crate::cli::terminal::print;
+
+/// Fences the primary, and turns a stopped second site into a cluster with one node
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Data directory [default: ./data]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+    #[command(flatten)]
+    file: SettingsFile,
+    /// Peer addresses of the followed cluster, separated by commas
+    #[arg(long, value_name = "ADDRS", value_delimiter = ',')]
+    primary: Vec<String>,
+    /// Continues if the primary is unreachable or fenced by another site; writes may be lost
+    #[arg(long)]
+    allow_data_loss: bool,
+    #[command(flatten)]
+    consistency: Consistency,
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, arguments.file.read()?);
+    let data = arguments.data.clone().unwrap_or(settings.data);
+    let settings = &context.own_settings(Settings { data, ..settings })?;
+    let loss = if arguments.allow_data_loss { DataLoss::Allowed } else { DataLoss::Refused };
+    let choices = (loss, arguments.consistency.choice());
+    let report = second_site::promote(service, settings, arguments.primary.clone(), choices);
+    let report = report.map_err(|error| error.to_string())?;
+    let (name, data) = (service.schema().name, settings.data.display());
+    print(&format!(
+        "promoted {data}\n{report}Start the node without --follow\nOutgoing work is paused until: \
+         {name} resume --at {data}\n"
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
