@@ -113,7 +113,7 @@ fn docs_specs_shows_the_current_output() {
     let service: Arc<dyn Service> =
         Arc::new(crate::broken::Broken::new(crate::broken::Mistake::Response));
     let specs = service.specs();
-    let named = |spec: &&Spec| spec.name == crate::binary::EXAMPLE_SPEC;
+    let named = |spec: &&Spec| spec.name == "added stock increases what is on hand";
     let spec = specs.iter().find(named).expect("the example spec exists");
     let mut runner = onebox_spec::Runner::new(service).unwrap();
     let problem =
