@@ -1,8 +1,6 @@
 //! Shared code of the log tests: random batches, a model of the log, and helpers to compare the
 //! two.
 
-#![allow(dead_code, unreachable_pub, reason = "each test uses a part of this module")]
-
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -13,42 +11,42 @@ use onebox_store::log::{
 use onebox_store::memory::MemoryDisk;
 use onebox_store::{LogHash, LogIndex, NodeId, Term};
 
-pub const NODE: NodeId = NodeId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
+pub(crate) const NODE: NodeId = NodeId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
 
-pub fn options(segment_bytes: u64) -> LogOptions {
+pub(crate) fn options(segment_bytes: u64) -> LogOptions {
     LogOptions { segment_bytes, node: NODE }
 }
 
-pub fn open_all(disk: &MemoryDisk, segment_bytes: u64) -> Result<Opened, Fault> {
+pub(crate) fn open_all(disk: &MemoryDisk, segment_bytes: u64) -> Result<Opened, Fault> {
     open(Arc::new(disk.clone()), options(segment_bytes), LogIndex(0), Term(0), None)
 }
 
 /// The expected content of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Model {
-    pub entries: Vec<LogEntry>,
-    pub hard_state: HardState,
-    pub membership: Option<Vec<u8>>,
+pub(crate) struct Model {
+    pub(crate) entries: Vec<LogEntry>,
+    pub(crate) hard_state: HardState,
+    pub(crate) membership: Option<Vec<u8>>,
 }
 
 impl Model {
-    pub fn last(&self) -> LogIndex {
+    pub(crate) fn last(&self) -> LogIndex {
         LogIndex(self.entries.len() as u64)
     }
 
-    pub fn term(&self, index: LogIndex) -> Term {
+    pub(crate) fn term(&self, index: LogIndex) -> Term {
         index.0.checked_sub(1).map_or(Term(0), |at| self.entries[at as usize].term)
     }
 
     /// Returns the log hash as of an entry.
-    pub fn log_hash(&self, index: LogIndex) -> LogHash {
+    pub(crate) fn log_hash(&self, index: LogIndex) -> LogHash {
         let entries = self.entries[..index.0 as usize].iter();
         entries.fold(LogHash::default(), |hash, entry| {
             hash.after(entry.index, entry.term, entry.kind, &entry.data)
         })
     }
 
-    pub fn apply(&mut self, batch: &Batch) {
+    pub(crate) fn apply(&mut self, batch: &Batch) {
         if let Some(first) = batch.entries.first() {
             self.entries.truncate(first.index.0 as usize - 1);
             self.entries.extend(batch.entries.iter().cloned());
@@ -61,7 +59,7 @@ impl Model {
 
     /// Returns a random valid batch: any combination of entries, a hard state and a membership. An
     /// empty batch writes a marker.
-    pub fn next_batch(&self, rng: &mut Rng, data_bytes_max: u64) -> Batch {
+    pub(crate) fn next_batch(&self, rng: &mut Rng, data_bytes_max: u64) -> Batch {
         let mut batch = Batch::default();
         if rng.u64(..8) == 0 {
             return batch;
@@ -107,7 +105,7 @@ impl Model {
 }
 
 /// Copies the entries up to `applied`.
-pub fn copy_to_history(
+pub(crate) fn copy_to_history(
     disk: &MemoryDisk,
     reader: &mut LogReader,
     model: &Model,
@@ -122,7 +120,7 @@ pub fn copy_to_history(
 
 /// Copies the entries up to `applied`, and removes their segments. Returns the number of
 /// segments.
-pub fn shorten(
+pub(crate) fn shorten(
     disk: &MemoryDisk,
     reader: &mut LogReader,
     model: &Model,
@@ -136,13 +134,13 @@ pub fn shorten(
 }
 
 /// Reads the whole content of an open log, in pieces of random sizes.
-pub fn read_content(opened: &mut Opened, rng: &mut Rng) -> Result<Model, Fault> {
+pub(crate) fn read_content(opened: &mut Opened, rng: &mut Rng) -> Result<Model, Fault> {
     assert_eq!(opened.writer.last(), opened.reader.last());
     let entries = read_all(&mut opened.reader, rng)?;
     Ok(Model { entries, hard_state: opened.hard_state, membership: opened.membership.clone() })
 }
 
-pub fn read_all(reader: &mut LogReader, rng: &mut Rng) -> Result<Vec<LogEntry>, Fault> {
+pub(crate) fn read_all(reader: &mut LogReader, rng: &mut Rng) -> Result<Vec<LogEntry>, Fault> {
     let mut entries: Vec<LogEntry> = Vec::new();
     let mut next = reader.first();
     assert_eq!(next, LogIndex(1));
@@ -160,7 +158,7 @@ pub fn read_all(reader: &mut LogReader, rng: &mut Rng) -> Result<Vec<LogEntry>, 
 }
 
 /// Returns offset and padded size of each frame in a segment.
-pub fn frames(segment: &[u8]) -> Vec<(u64, u64)> {
+pub(crate) fn frames(segment: &[u8]) -> Vec<(u64, u64)> {
     let mut frames = Vec::new();
     let mut at = 4096;
     while at + 64 <= segment.len() && segment[at..at + 4] == *b"frm1" {

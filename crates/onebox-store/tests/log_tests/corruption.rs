@@ -1,17 +1,18 @@
 //! Corruption of durable log data is reported with file and offset and leaves the disk unchanged.
 //! Torn writes are truncated. Corruption of unused bytes has no effect.
 
-mod log_model;
-
 use std::sync::Arc;
 
 use crc_fast::{CrcAlgorithm, Digest};
 use fastrand::Rng;
-use log_model::{Model, NODE, copy_to_history, frames, open_all, options, read_content, shorten};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::log::{Batch, TornWrite, open, preallocate_segment};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::{Disk, DiskFile, LogIndex, NodeId, OpenMode, Term};
+
+use crate::model::{
+    Model, NODE, copy_to_history, frames, open_all, options, read_content, shorten,
+};
 
 const SEGMENT_BYTES: u64 = 32 << 10;
 

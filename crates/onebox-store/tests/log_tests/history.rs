@@ -2,18 +2,17 @@
 //! restarts the log, and not when the power fails. Missing ones are fetched from peers and
 //! verified.
 
-mod log_model;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use log_model::{Model, copy_to_history, frames, open_all, options, read_all, shorten};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::history::{History, HistoryWriter};
 use onebox_store::log::{self, LogEntry, Opened, Reset, open, open_offline};
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::{Disk, LogIndex, Term};
+
+use crate::model::{Model, copy_to_history, frames, open_all, options, read_all, shorten};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 

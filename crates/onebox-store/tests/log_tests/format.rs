@@ -1,11 +1,8 @@
 //! Tests of the log's format against golden files, and of the disk operations per append.
 
-mod log_model;
-
 use std::path::PathBuf;
 
 use fastrand::Rng;
-use log_model::{Model, copy_to_history, open_all, options, read_content, shorten};
 use onebox_service::FaultKind;
 use onebox_store::log::{
     Batch, HardState, LogEntry, SegmentNumber, preallocate_segment, preceding_entry,
@@ -13,6 +10,8 @@ use onebox_store::log::{
 };
 use onebox_store::memory::MemoryDisk;
 use onebox_store::{LogIndex, Term};
+
+use crate::model::{Model, copy_to_history, open_all, options, read_content, shorten};
 
 const SEGMENT_BYTES: u64 = 16 << 10;
 
@@ -242,8 +241,8 @@ fn entries_in_the_checkpoint_are_read_only_on_request() {
     let removed = shorten(&disk, &mut opened.reader, &model, applied).expect("shortens");
     assert!(removed > 4, "{removed}");
     assert_eq!(opened.reader.sealed_below(applied), []);
-    assert_eq!(log_model::read_all(&mut other_thread, &mut rng), Ok(model.entries.clone()));
-    assert_eq!(log_model::read_all(&mut opened.reader, &mut rng), Ok(model.entries.clone()));
+    assert_eq!(crate::model::read_all(&mut other_thread, &mut rng), Ok(model.entries.clone()));
+    assert_eq!(crate::model::read_all(&mut opened.reader, &mut rng), Ok(model.entries.clone()));
 
     // Opening does not read the history, so it does not detect this corruption.
     let copied = disk.files().into_iter().find(|file| file.starts_with("history/"));
@@ -257,7 +256,8 @@ fn entries_in_the_checkpoint_are_read_only_on_request() {
     let mut opened = open();
     let above = opened.reader.read(applied.next(), model.last().next(), u64::MAX);
     assert_eq!(above, Ok(model.entries[applied.0 as usize..].to_vec()));
-    let fault = log_model::read_all(&mut opened.reader, &mut rng).expect_err("an entry is corrupt");
+    let fault =
+        crate::model::read_all(&mut opened.reader, &mut rng).expect_err("an entry is corrupt");
     assert_eq!((fault.kind, &fault.file), (FaultKind::Corruption, copied));
     disk.flip_bit(copied, 5_000);
     assert_eq!(read_content(&mut open(), &mut rng), Ok(model));

@@ -1,16 +1,15 @@
 //! After a power loss at any moment, also during recovery, the log contains all acknowledged
 //! batches. An unacknowledged batch is either complete or absent.
 
-mod log_model;
-
 use std::sync::Arc;
 
 use fastrand::Rng;
-use log_model::{Model, open_all, options, read_content, shorten};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::log::{Batch, Opened, open, preallocate_segment};
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::{LogIndex, Term};
+
+use crate::model::{Model, open_all, options, read_content, shorten};
 
 const SEGMENT_BYTES: u64 = 32 << 10;
 
