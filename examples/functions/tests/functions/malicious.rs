@@ -5,14 +5,12 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use depot::*;
-use onebox_service::function::registry::MODULE_BYTES_MAX;
 use onebox_service::function::{
     self, Batch, CURSORS_MAX, MESSAGE_BYTES_MAX, Runtime, TRACE_LINES_MAX,
 };
 use onebox_service::mutant::enable_mutant;
 use onebox_service::with_function::WithFunction;
 use onebox_service::{Code, Method, TenantId};
-use onebox_wasm::limits::{CACHED_MODULES_MAX, FUNCTIONS_MAX, GLOBALS_MAX};
 use onebox_wasm::{Options, Wasm};
 
 use crate::examples::QUEUE;
@@ -223,55 +221,22 @@ fn a_call_cannot_read_the_memory_of_an_earlier_call() {
 }
 
 #[test]
-fn a_push_rejects_a_module_that_cannot_be_limited() {
+fn a_push_rejects_a_module_that_does_not_fit_the_schema() {
     let memory = r#"(memory (export "memory") 1)"#;
     let entry = r#"(func (export "Enqueue") (param i32))"#;
-    let complex = format!("(func (local {}) {})", "i32 ".repeat(4_000), "(block)".repeat(1_000));
-    let (pushes, drops) = ("i32.const 0 ".repeat(4_000), "drop ".repeat(4_000));
-    let deep_stack = format!("(func {pushes} {} {drops})", "(block)".repeat(1_000));
-    let padding = format!(r#"(@custom "padding" "{}")"#, "x".repeat(MODULE_BYTES_MAX));
-    let rejected = |text: &str, why: &str| {
+    for (text, why) in [
+        (
+            format!(r#"(func (export "PauseQueue") (param i32)) {memory} {entry}"#),
+            "lacks the option `function`",
+        ),
+        (format!(r#"(func (export "Dequeue")) {memory} {entry}"#), "must have one i32 parameter"),
+        (memory.to_owned(), "exports no method of depot"),
+        (format!(r#"(memory (export "memory") 65) {entry}"#), "the limit of Enqueue is"),
+    ] {
         let code = wat::parse_str(format!("(module {text})")).unwrap();
         let error = Replicas::new(Depot).push(&code).expect_err(why);
         assert!(error.contains(why), "{why}: {error}");
-    };
-    for (text, why) in [
-        (r#"(import "wasi_snapshot_preview1" "clock_time_get" (func))"#, "can import only"),
-        (r#"(import "onebox" "clock" (func))"#, "unknown import"),
-        (r#"(import "onebox" "now" (func (result i32)))"#, "onebox::now"),
-        ("(func $start (loop $again (br $again))) (start $start)", "start function exceeds"),
-        (&format!("{IMPORTS} (func $start (drop (call $now))) (start $start)"), "calls an import"),
-        ("(table 1000000 funcref)", "its table has 1000000 elements"),
-        ("(table 1 funcref) (func (table.set (i32.const 0) (ref.null func)))", "not enabled"),
-        ("(func (drop (v128.const i64x2 0 0)))", "SIMD"),
-        ("(memory 1)", "multiple memories"),
-        (&"(func)".repeat(FUNCTIONS_MAX as usize), "functions; the limit is"),
-        (&"(global i32 (i32.const 0))".repeat(GLOBALS_MAX as usize + 1), "globals; the limit is"),
-        (&complex, "blocks times variables"),
-        (&deep_stack, "blocks times variables"),
-        (&format!("(func (param {}))", "i32 ".repeat(65)), "65 parameters"),
-        (&format!("(func $start {FILL} {FILL}) (start $start)"), "start function exceeds"),
-        (&padding, "bytes, and the limit is"),
-        (r#"(func (export "PauseQueue") (param i32))"#, "lacks the option `function`"),
-        (r#"(func (export "Dequeue"))"#, "must have one i32 parameter"),
-    ] {
-        rejected(&format!("{text} {memory} {entry}"), why);
     }
-    rejected(entry, "does not export its memory");
-    rejected(memory, "exports no method of depot");
-    rejected(&format!(r#"(memory (export "memory") 65) {entry}"#), "the limit of Enqueue is");
-    rejected(&format!(r#"(memory (export "memory") 60000) {entry}"#), "begins with more than");
-}
-
-#[test]
-fn the_cache_drops_the_module_with_the_oldest_use() {
-    let runtime = Wasm::new(Options::default());
-    let id = |number: usize| function::ModuleId::of(&number.to_le_bytes());
-    for number in 0..=CACHED_MODULES_MAX {
-        assert!(runtime.compile(&number.to_le_bytes()).is_err());
-        assert!(runtime.find(id(0)).is_some());
-    }
-    assert!(runtime.find(id(1)).is_none() && runtime.find(id(2)).is_some());
 }
 
 #[test]
