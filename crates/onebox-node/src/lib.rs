@@ -43,6 +43,8 @@ pub mod outgoing_http;
 mod partition;
 mod partitions;
 mod peers;
+#[cfg(test)]
+mod property_checks;
 mod roles;
 mod routing;
 mod settings;

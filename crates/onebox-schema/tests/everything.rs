@@ -7,5 +7,9 @@ include!("everything/onebox.everything.v1.generated");
 
 #[path = "everything/json.rs"]
 mod json;
+#[path = "everything/properties.rs"]
+mod properties;
+#[path = "everything/property_checks.rs"]
+mod property_checks;
 #[path = "everything/run.rs"]
 mod run;

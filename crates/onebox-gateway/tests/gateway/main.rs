@@ -12,6 +12,8 @@ mod errors;
 mod grpc;
 mod pages;
 mod platform;
+mod properties;
+mod property_checks;
 mod slow;
 mod specs;
 mod stop;

@@ -93,6 +93,7 @@ pub(crate) fn partition_of_request_id(text: &str) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::property_checks::{changed_text, changes, check, number};
 
     fn client_ids(key: u8) -> ClientIds {
         let key = ClusterKey::from_bytes(&[key; 32]).expect("a key has 32 bytes");
@@ -132,5 +133,18 @@ mod tests {
         {
             assert_eq!(ClientIds::read_event(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn any_position_has_one_spelling() {
+        let inputs = (proptest::prelude::any::<[u32; 2]>(), number(), changes());
+        check(1_024, inputs, |([timeline, partition], index, changes)| {
+            let (timeline, index) = (TimelineId(timeline), LogIndex(index));
+            let position = Position { timeline, partition, index };
+            let token = write_position(position);
+            assert_eq!(ClientIds::read(&token), Some(position));
+            let other = changed_text(&token, &changes);
+            assert_eq!(ClientIds::read(&other) == Some(position), other == token, "{other}");
+        });
     }
 }

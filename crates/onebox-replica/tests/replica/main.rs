@@ -15,6 +15,8 @@ mod migration_failures;
 mod mirror;
 mod output_rule;
 mod prefetch;
+mod properties;
+mod property_checks;
 mod quotas;
 mod replay;
 mod replication;

@@ -1,5 +1,6 @@
 //! Tests with three replicas. A test can change or drop their messages.
 
+mod changed_messages;
 mod confirmation;
 mod memory_quorum;
 mod pipeline;

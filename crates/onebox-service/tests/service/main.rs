@@ -7,4 +7,6 @@ mod identifiers;
 mod ids_and_random;
 mod limits;
 mod messages;
+mod properties;
+mod property_checks;
 mod tables;

@@ -3,4 +3,6 @@
 mod broken;
 mod differences;
 mod modes;
+mod properties;
+mod property_checks;
 mod text;

@@ -12,7 +12,7 @@ fn catalogue() -> Catalogue {
 
 /// Removes the parts of a spec that its text does not contain: the source position, and the texts
 /// that are derived from refusal fields.
-fn without_unprinted_parts(spec: &Spec) -> Spec {
+pub(crate) fn without_unprinted_parts(spec: &Spec) -> Spec {
     let mut printed_parts =
         Spec { defined_at: ("", 0), about: spec.about.trim_end().to_owned(), ..spec.clone() };
     if let Then::Refused(refusal) = &mut printed_parts.then

@@ -58,7 +58,7 @@ fn format_version_1_matches_the_golden_file() {
 }
 
 /// Creates a log with at least this many committed entries.
-fn log_with(entries: u64, seed: u64) -> (MemoryDisk, Opened, Model) {
+pub(crate) fn log_with(entries: u64, seed: u64) -> (MemoryDisk, Opened, Model) {
     let disk = MemoryDisk::new();
     let mut opened = open_all(&disk, SEGMENT_BYTES).expect("opens");
     let (mut model, mut rng) = (Model::default(), Rng::with_seed(seed));
@@ -71,7 +71,11 @@ fn log_with(entries: u64, seed: u64) -> (MemoryDisk, Opened, Model) {
 }
 
 /// Restarts the log after entry `at`, as the installation of a snapshot does, and opens it.
-fn restart_after(disk: &MemoryDisk, model: &Model, at: LogIndex) -> Result<Opened, Fault> {
+pub(crate) fn restart_after(
+    disk: &MemoryDisk,
+    model: &Model,
+    at: LogIndex,
+) -> Result<Opened, Fault> {
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let options = options(SEGMENT_BYTES);
     let (segment, hard_state) = match open_offline(&shared, options)? {
@@ -102,7 +106,7 @@ fn fetch(opened: &mut Opened, disk: &MemoryDisk, peer: &MemoryDisk) -> Result<u3
     Ok(files)
 }
 
-fn peer_with_all(model: &Model, opened: &mut Opened, disk: &MemoryDisk) -> MemoryDisk {
+pub(crate) fn peer_with_all(model: &Model, opened: &mut Opened, disk: &MemoryDisk) -> MemoryDisk {
     copy_to_history(disk, &mut opened.reader, model, model.hard_state.commit).expect("copies");
     disk.clone()
 }

@@ -5,3 +5,5 @@ mod crash;
 mod format;
 mod history;
 mod model;
+mod properties;
+mod property_checks;

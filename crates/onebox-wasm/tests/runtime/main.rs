@@ -2,3 +2,4 @@
 
 mod calls;
 mod modules;
+mod property_checks;

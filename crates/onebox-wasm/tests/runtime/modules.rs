@@ -5,6 +5,9 @@ use onebox_service::function::{ModuleId, Runtime};
 use onebox_wasm::limits::{CACHED_MODULES_MAX, FUNCTIONS_MAX, GLOBALS_MAX};
 use onebox_wasm::{Options, Wasm};
 
+use crate::calls::module;
+use crate::property_checks::{changed, changes, check};
+
 const FILL: &str = "(memory.fill (i32.const 0) (i32.const 1) (i32.const 65536))";
 
 #[test]
@@ -58,6 +61,20 @@ fn a_program_lists_its_functions_and_marks_its_entries() {
     let exports: Vec<_> = program.exports().iter().map(|it| (&it.name[..], it.is_entry)).collect();
     assert_eq!(exports, [("entry", true), ("wide", false), ("returning", false)]);
     assert_eq!((program.id(), program.memory_bytes()), (ModuleId::of(&code), 2 << 16));
+}
+
+#[test]
+fn a_changed_module_is_compiled_or_rejected_with_a_reason() {
+    let runtime = Wasm::new(Options::default());
+    let valid = module(1, "(if (local.get $length) (then (call 3 (global.get $calls))))");
+    assert!(runtime.compile(&valid).is_ok());
+    check(1_024, changes(), |changes| {
+        let code = changed(&valid, &changes);
+        match runtime.compile(&code) {
+            Ok(program) => assert_eq!(program.id(), ModuleId::of(&code)),
+            Err(reason) => assert!(!reason.is_empty()),
+        }
+    });
 }
 
 #[test]

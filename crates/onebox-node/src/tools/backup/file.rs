@@ -327,6 +327,7 @@ mod tests {
     use onebox_replica::peer::SnapshotRow;
 
     use super::*;
+    use crate::property_checks::{bytes, changed, changes, check};
 
     fn header() -> Header {
         Header { service: "test".to_owned(), partitions: 1, ..Header::default() }
@@ -375,6 +376,31 @@ mod tests {
             check(&bytes[..at], &format!("the file ends after {at} bytes"));
         }
         check(&[&bytes[..], &[0]].concat(), "a byte follows");
+        fs::remove_dir_all(&folder).expect("the folder should be removed");
+    }
+
+    #[test]
+    fn any_rows_are_read_as_they_were_written_or_not_at_all() {
+        let folder = std::env::temp_dir().join(format!("onebox-rows-{}", std::process::id()));
+        fs::create_dir_all(&folder).expect("the folder should be created");
+        let rows = proptest::collection::vec((bytes(20), bytes(60)), 0..5);
+        check(128, (rows, changes()), |(rows, changes)| {
+            let row = |(key, value): (Vec<u8>, Vec<u8>)| SnapshotRow {
+                key: key.into(),
+                value: value.into(),
+            };
+            let rows = rows.into_iter().map(row).collect();
+            let body = RecordBody::Rows(SnapshotChunk { rows, ..SnapshotChunk::default() });
+            let path = folder.join("backup");
+            let _ = fs::remove_file(&path);
+            let mut writer = BackupWriter::create(&path, header(), Format::V4).expect("it is new");
+            writer.add(body.clone()).and_then(|()| writer.finish()).expect("the disk works");
+            assert!(BackupReader::open(&path).and_then(|mut it| it.next()) == Ok(Some(body)));
+            let written = fs::read(&path).expect("the file should be read");
+            let other = changed(&written, &changes);
+            fs::write(&path, &other).expect("the file should be written");
+            assert_eq!(read(&path).ok(), (other == written).then_some(1));
+        });
         fs::remove_dir_all(&folder).expect("the folder should be removed");
     }
 }
