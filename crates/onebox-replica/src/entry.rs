@@ -657,8 +657,13 @@ impl<'e> Iterator for Events<'e> {
     type Item = LoggedEvent<'e>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let field = self.wire.next().expect("Record::private has decoded the events");
-        let (_, Value::Bytes(event)) = field? else { return None };
+        // Protobuf allows other fields between two events.
+        let event = loop {
+            let field = self.wire.next().expect("Record::private has decoded the events");
+            if let (2, Value::Bytes(event)) = field? {
+                break event;
+            }
+        };
         let (id, data) = decode_event(event).expect("Record::private has decoded the events");
         let number = self.number;
         self.number = number.saturating_add(1);
