@@ -528,5 +528,5 @@ fn field_at(body: &str, offset: usize) -> String {
     }
     let before = body[..end].trim_end_matches(|c: char| c != ':' && c != '{');
     let name = before.trim_end_matches([':', '{']).trim_end();
-    name[name.rfind(|c| !word(c)).map_or(0, |at| at + 1)..].to_owned()
+    name[name.trim_end_matches(word).len()..].to_owned()
 }
