@@ -210,7 +210,8 @@ pub(super) fn decode_block(bytes: &[u8]) -> Result<(BlockHeader, Vec<LogEntry>),
         });
         rest = next;
     }
-    if rest.is_empty() { Ok((header, entries)) } else { Err(MALFORMED) }
+    let is_exact = rest.is_empty() && content.len() == header.content_bytes;
+    if is_exact { Ok((header, entries)) } else { Err(MALFORMED) }
 }
 
 /// Returns a block with a correct checksum and a wrong entry, as if the sender's disk or memory had
