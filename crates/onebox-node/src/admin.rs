@@ -10,8 +10,8 @@ mod timers;
 
 use std::path::Path;
 
-pub use onebox_replica::api_keys::ApiKey;
-pub use onebox_replica::timer_commands::{TimerAction, TimerCommand, TimerList};
+pub use onebox_replica::capabilities::api_keys::ApiKey;
+pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
 
 pub use self::api_keys::{NewApiKey, api_keys, create_api_key, revoke_api_key};
 pub use self::commands::{Command, SameHost, command};

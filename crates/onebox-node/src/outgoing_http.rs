@@ -17,7 +17,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use onebox_client::NodeChoice;
 use onebox_gateway::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
-use onebox_replica::dispatcher::Completion;
+use onebox_replica::capabilities::deliveries::dispatcher::Completion;
 use onebox_service::delivery::{
     COMMAND_BYTES_MAX, CommittedEvent, DeliveryResponse, EventsPage, MessageBatch, ReadEvents,
 };

@@ -14,21 +14,11 @@
 //! operator can then give up the entries before a [`Cut`]. FORMAT.md specifies the objects.
 
 pub(crate) mod archiver;
-mod compaction;
-mod copy;
 mod cut;
-pub mod event_replay;
-pub mod follower;
-pub mod generator;
-mod objects;
-pub mod promotion;
+pub(crate) mod objects;
 pub(crate) mod reader;
 pub(crate) mod samples;
-mod staging;
-mod state;
-mod stream;
-mod upload;
-mod verify;
+pub(crate) mod upload;
 
 use std::sync::Arc;
 
@@ -39,32 +29,25 @@ use onebox_store::objects::{ObjectStore, corruption};
 use onebox_store::{LogHash, LogIndex};
 
 pub use self::archiver::{ArchiveConfig, ArchiveStatus};
-pub use self::compaction::{
-    Compacted, Compaction, CompactionError, CompactionOptions, CompactionProgress, WrongRule,
-};
-pub use self::copy::ArchivedCopy;
 pub use self::cut::Cut;
 pub use self::objects::{CheckpointName, Descriptor};
 use self::objects::{Chunk, Manifest, TIMELINES, newest_first, time_of};
-pub use self::state::{ArchivedState, Moment, Progress, RebuildOptions, fetch_missing_state};
-pub use self::stream::{CompactedStream, EventTotals, StreamBatch, StreamManifest, StreamTenant};
 pub use self::upload::{CheckpointUpload, EntriesUpload};
-pub use self::verify::{Verified, verify};
 use crate::TimelineId;
-use crate::encryption::decrypt_rows;
-use crate::peer::SnapshotChunk;
+use crate::log::encryption::decrypt_rows;
+use crate::protocol::peer::SnapshotChunk;
 
 /// The archive of one partition on one timeline.
 #[derive(Debug, Clone)]
 pub struct Archive {
-    store: Arc<dyn ObjectStore>,
-    descriptor: Descriptor,
+    pub(crate) store: Arc<dyn ObjectStore>,
+    pub(crate) descriptor: Descriptor,
     /// Has the entries before [`Descriptor::first`].
-    parent: Option<Box<Archive>>,
+    pub(crate) parent: Option<Box<Archive>>,
     /// The newest known cut of this timeline.
-    cut: Option<Cut>,
+    pub(crate) cut: Option<Cut>,
     /// The chunk that was read last.
-    cached: Option<Arc<Chunk>>,
+    pub(crate) cached: Option<Arc<Chunk>>,
 }
 
 /// The last entry of an archive.
@@ -106,7 +89,10 @@ impl Archive {
 
     /// The parent is a timeline with the same log hash before the first entry of the descriptor.
     /// If the parent has given up that entry, the log hashes are equal at its cut.
-    fn with_parent(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Result<Archive, Fault> {
+    pub(crate) fn with_parent(
+        store: &Arc<dyn ObjectStore>,
+        descriptor: Descriptor,
+    ) -> Result<Archive, Fault> {
         let mut own = Archive::alone(store, descriptor.clone());
         own.read_cut()?;
         let (before, hash) = descriptor.start();
@@ -133,7 +119,7 @@ impl Archive {
         Ok(own)
     }
 
-    fn alone(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Archive {
+    pub(crate) fn alone(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Archive {
         Archive { store: Arc::clone(store), descriptor, parent: None, cut: None, cached: None }
     }
 
@@ -148,12 +134,12 @@ impl Archive {
         self.owner(LogIndex(0)).own_start()
     }
 
-    fn own_start(&self) -> (LogIndex, LogHash) {
+    pub(crate) fn own_start(&self) -> (LogIndex, LogHash) {
         self.cut.as_ref().map_or_else(|| self.descriptor.start(), Cut::start)
     }
 
     /// Like [`Archive::start`], but 0 if entries are given up. No node needs to keep such entries.
-    fn lost_until(&self) -> LogIndex {
+    pub(crate) fn lost_until(&self) -> LogIndex {
         Some(self.start().0).filter(|start| *start > self.given_up()).unwrap_or_default()
     }
 
@@ -162,7 +148,7 @@ impl Archive {
         self.parent.as_ref().map(|parent| TimelineId(parent.descriptor.timeline))
     }
 
-    fn lacks_parent(&self) -> bool {
+    pub(crate) fn lacks_parent(&self) -> bool {
         self.lost_until().0 > 0
     }
 
@@ -171,7 +157,7 @@ impl Archive {
         TimelineId(self.owner(index).descriptor.timeline)
     }
 
-    fn owner(&self, index: LogIndex) -> &Archive {
+    pub(crate) fn owner(&self, index: LogIndex) -> &Archive {
         match &self.parent {
             Some(parent) if index.0 < self.descriptor.first => parent.owner(index),
             Some(_) | None => self,
@@ -238,7 +224,7 @@ impl Archive {
     }
 
     /// Downloads and verifies the chunks with these entries, unless they are given up.
-    fn check_chunks(&mut self, first: LogIndex, last: LogIndex) -> Result<(), Fault> {
+    pub(crate) fn check_chunks(&mut self, first: LogIndex, last: LogIndex) -> Result<(), Fault> {
         let mut next = first.max(self.given_up().next());
         while next <= last {
             let chunk = self.chunk(next)?;
@@ -247,7 +233,7 @@ impl Archive {
         Ok(())
     }
 
-    fn missing_chunk(&self, index: LogIndex) -> Fault {
+    pub(crate) fn missing_chunk(&self, index: LogIndex) -> Fault {
         let last = self.given_up();
         if index <= last {
             let detail = format!(
@@ -261,7 +247,10 @@ impl Archive {
     }
 
     /// Returns the chunk with an entry, and the last entry of the chunk that this timeline shares.
-    fn chunk(&mut self, index: LogIndex) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
+    pub(crate) fn chunk(
+        &mut self,
+        index: LogIndex,
+    ) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
         let (before, _) = self.own_start();
         if index <= before {
             let Some(parent) = &mut self.parent else { return Ok(None) };
@@ -284,7 +273,7 @@ impl Archive {
     }
 
     /// Returns the last chunk of this timeline that begins at or before an entry.
-    fn seek(&mut self, index: LogIndex) -> Result<Option<Arc<Chunk>>, Fault> {
+    pub(crate) fn seek(&mut self, index: LogIndex) -> Result<Option<Arc<Chunk>>, Fault> {
         let is_near =
             |chunk: &Arc<Chunk>| (chunk.first()..=chunk.end.index.next()).contains(&index);
         if !self.cached.as_ref().is_some_and(is_near) {
@@ -306,12 +295,12 @@ impl Archive {
     }
 
     /// Returns the first entry of the last listed chunk that begins at or before an entry.
-    fn newest_chunk(&self, index: LogIndex) -> Result<Option<LogIndex>, Fault> {
+    pub(crate) fn newest_chunk(&self, index: LogIndex) -> Result<Option<LogIndex>, Fault> {
         let names = self.store.list(&self.descriptor.path("entries"), &newest_first(index), 1)?;
         Ok(names.first().and_then(|name| name.split_once('-')?.1.parse().ok()).map(LogIndex))
     }
 
-    fn read_chunk(&self, first: LogIndex) -> Result<Option<Arc<Chunk>>, Fault> {
+    pub(crate) fn read_chunk(&self, first: LogIndex) -> Result<Option<Arc<Chunk>>, Fault> {
         Ok(Chunk::read(&*self.store, &self.descriptor.chunk_name(first), first)?.map(Arc::new))
     }
 
@@ -328,18 +317,23 @@ impl Archive {
         Ok(checkpoints)
     }
 
-    fn own_checkpoints(&self, count: usize) -> Result<Vec<CheckpointName>, Fault> {
+    pub(crate) fn own_checkpoints(&self, count: usize) -> Result<Vec<CheckpointName>, Fault> {
         let names = self.store.list(&self.descriptor.path("checkpoints"), "", count)?;
         let oldest = self.cut.as_ref().map_or(LogIndex(0), Cut::oldest_state);
         let names = names.iter().filter_map(|name| CheckpointName::parse(name));
         Ok(names.filter(|name| name.index >= oldest).collect())
     }
 
-    fn manifest(&self, name: CheckpointName) -> Result<Manifest, Fault> {
+    pub(crate) fn manifest(&self, name: CheckpointName) -> Result<Manifest, Fault> {
         objects::require(&*self.store, &self.owner(name.index).descriptor.manifest_name(name))
     }
 
-    fn rows(&self, keys: &Keys, manifest: &Manifest, part: usize) -> Result<SnapshotChunk, Fault> {
+    pub(crate) fn rows(
+        &self,
+        keys: &Keys,
+        manifest: &Manifest,
+        part: usize,
+    ) -> Result<SnapshotChunk, Fault> {
         let owner = self.owner(manifest.name().index);
         decrypt_rows(
             keys,
@@ -347,7 +341,7 @@ impl Archive {
         )
     }
 
-    fn fault(&self, operation: &'static str, detail: impl Into<String>) -> Fault {
+    pub(crate) fn fault(&self, operation: &'static str, detail: impl Into<String>) -> Fault {
         Fault::new(FaultKind::Archive, operation, self.descriptor.path(""), detail)
     }
 }

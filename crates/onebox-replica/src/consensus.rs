@@ -11,7 +11,11 @@
 //! This module does not interpret the data of entries.
 
 mod convert;
+pub mod dialer;
+pub(crate) mod durability;
+pub mod formation;
 mod leadership;
+pub(crate) mod leadership_transfer;
 mod membership_changes;
 mod outbox;
 mod peer_activity;
@@ -35,8 +39,8 @@ use self::peer_activity::PeerActivity;
 use self::rejoin::Rejoins;
 use self::storage::LogStorage;
 use crate::limits::Limits;
-use crate::membership::{Membership, PeerId};
-use crate::peer::{
+use crate::protocol::membership::{Membership, PeerId};
+use crate::protocol::peer::{
     PeerBody, PeerMessage, RaftEntry, RaftMessage, RaftMessageKind, SnapshotRequired,
 };
 

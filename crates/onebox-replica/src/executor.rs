@@ -11,12 +11,11 @@ mod by_record;
 mod delivery;
 mod format;
 mod migration;
+pub mod prefetch;
 mod removal;
 mod tenant_move;
 mod time_reset;
 mod usage;
-
-pub(crate) use self::removal::RemovalChange;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,8 +23,8 @@ use std::sync::Arc;
 use onebox_service::added_index::{self, AddedIndex, FillStep};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
-use onebox_service::function;
 use onebox_service::function::registry::{self, FunctionCommand};
+use onebox_service::function::{self};
 use onebox_service::mutant::mutant;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
 use onebox_service::usage::Quota;
@@ -37,32 +36,32 @@ use onebox_store::LogIndex;
 use onebox_store::state::{Chain, Savepoint, State};
 use prost::Message;
 
-use crate::activity::Activity;
-use crate::api_keys::{self, ApiKey};
-use crate::delivery::RowChanges;
-use crate::effect::StopReason;
-use crate::encryption::{decrypt_entry, encrypt_entry};
-use crate::entry::{
-    Entry, EntryHeader, EntryWriter, HashKey, LoggedEvent, NewRecord, Private, Record, RecordKind,
-};
-use crate::erasure::{self, Erasures};
-use crate::event_search::bounds;
+pub(crate) use self::removal::RemovalChange;
+use crate::capabilities::api_keys::{self, ApiKey};
+use crate::capabilities::erasure::Erasures;
+use crate::capabilities::migrations::comparison::Comparison;
+use crate::capabilities::migrations::recent_events::RecentEvents;
+use crate::capabilities::moves::export::Export;
+use crate::capabilities::moves::{Batch, import};
+use crate::capabilities::timelines::{self, EndedTimeline, Fence};
 use crate::limits::Limits;
-use crate::migration::comparison::Comparison;
-use crate::migration::recent_events::RecentEvents;
-use crate::reexecution::{self, Reexecution};
-use crate::refusal_message::RefusalMessage;
-use crate::requests::{
-    self, EffectiveRequest, KnownKey, KnownRequest, REFUSED, RequestTable, Retention, WITHDRAWN,
+use crate::log::encryption::{decrypt_entry, encrypt_entry};
+use crate::log::entry::{
+    Entry, EntryHeader, EntryWriter, LoggedEvent, NewRecord, Private, Record, Retention,
 };
-use crate::row_hashes::{self, GroupedWrites};
-use crate::samples::{Sampler, Unlogged};
-use crate::slow_requests::SlowRequests;
-use crate::tenant_move::export::Export;
-use crate::tenant_move::{Batch, import};
-use crate::tenant_removal;
-use crate::timeline::{self, EndedTimeline, Fence};
-use crate::watchdog::RunningRequest;
+use crate::log::record_kind::RecordKind;
+use crate::log::refusal_message::RefusalMessage;
+use crate::log::row_changes::RowChanges;
+use crate::log::row_hashes::{self, GroupedWrites, HashKey};
+use crate::protocol::slow_requests::SlowRequests;
+use crate::protocol::stop_reason::StopReason;
+use crate::requests::idempotency_keys::KnownKey;
+use crate::requests::{self, EffectiveRequest, KnownRequest, REFUSED, RequestTable, WITHDRAWN};
+use crate::tenants::activity::Activity;
+use crate::tenants::{bounds, directory, tenant_removal};
+use crate::writer::reexecution::{self, Reexecution};
+use crate::writer::samples::{Sampler, Unlogged};
+use crate::writer::watchdog::RunningRequest;
 
 /// A service, its state, and the open entry.
 pub struct Executor {
@@ -95,7 +94,7 @@ pub struct Executor {
     /// False if the state has no fence, which saves a read per request. Exact in an open entry.
     may_be_fenced: bool,
     pub(crate) erasures: Erasures,
-    /// The state was [partial](crate::erasure) before the entry that is being applied.
+    /// The state was [partial](crate::capabilities::erasure) before the entry that is being applied.
     is_entry_partial: bool,
     /// The key at which the removal of a tenant continues. It only saves reads.
     removed_until: Vec<u8>,
@@ -210,7 +209,7 @@ impl Executor {
         Ok(Executor { erasures, ..Executor::new(service, limits, state) })
     }
 
-    /// Returns true if the state [lacks the rows](crate::erasure) of tenants that are erased later.
+    /// Returns true if the state [lacks the rows](crate::capabilities::erasure) of tenants that are erased later.
     pub fn is_partial(&self) -> bool {
         self.erasures.is_state_partial()
     }
@@ -323,7 +322,7 @@ impl Executor {
     /// The fault of reading a row.
     pub fn begin_timeline(&mut self, ended: EndedTimeline) -> Result<(), Fault> {
         self.assert_entry_has_begun();
-        timeline::begin(&mut self.state, ended)?;
+        timelines::begin(&mut self.state, ended)?;
         requests::skip_sessions(&mut self.state)?;
         self.is_fenced()?;
         self.add_platform_record(RecordKind::BeginTimeline, &ended.encode());
@@ -334,14 +333,14 @@ impl Executor {
     pub(crate) fn fence(&mut self, fence: Fence) -> Result<(), Fault> {
         self.assert_entry_has_begun();
         self.may_be_fenced = true;
-        timeline::fence(&mut self.state, &fence.encode())?;
+        timelines::fence(&mut self.state, &fence.encode())?;
         self.add_platform_record(RecordKind::Fence, &fence.encode());
         Ok(())
     }
 
     /// Returns true if the state has a fence, which may not be committed yet.
     pub(crate) fn is_fenced(&mut self) -> Result<bool, Fault> {
-        self.may_be_fenced = self.may_be_fenced && timeline::fenced(&self.state)?.is_some();
+        self.may_be_fenced = self.may_be_fenced && timelines::fenced(&self.state)?.is_some();
         Ok(self.may_be_fenced)
     }
 
@@ -352,7 +351,7 @@ impl Executor {
     pub fn resume_outgoing(&mut self) -> Result<(), Fault> {
         self.assert_entry_has_begun();
         self.paused_after = None;
-        timeline::resume(&mut self.state)?;
+        timelines::resume(&mut self.state)?;
         self.add_platform_record(RecordKind::ResumeOutgoing, &[]);
         Ok(())
     }
@@ -360,7 +359,7 @@ impl Executor {
     /// Pauses outgoing work, in the open entry.
     pub(crate) fn pause_outgoing(&mut self) -> Result<(), Fault> {
         self.assert_entry_has_begun();
-        timeline::pause(&mut self.state)?;
+        timelines::pause(&mut self.state)?;
         self.add_platform_record(RecordKind::PauseOutgoing, &[]);
         Ok(())
     }
@@ -912,7 +911,7 @@ impl Executor {
             RecordKind::CreateTenant => {
                 let name = decode_name(index, private.request)?;
                 let tenant = TenantId(decode_number(index, private.response)?);
-                requests::apply_tenant(&mut self.state, name, tenant)
+                directory::apply_tenant(&mut self.state, name, tenant)
                     .and_then(|()| bounds::note_creation(&mut self.state, tenant, private.inputs))
                     .map_err(StopReason::Fault)?;
             }
@@ -920,7 +919,7 @@ impl Executor {
                 let name = decode_name(index, private.request)?;
                 let partition = u32::try_from(decode_number(index, private.response)?)
                     .map_err(|_| cannot_apply(index, "a partition number exceeds 32 bits"))?;
-                requests::apply_placement(&mut self.state, name, partition)
+                directory::apply_placement(&mut self.state, name, partition)
                     .map_err(StopReason::Fault)?;
             }
             RecordKind::OpenSession => {
@@ -952,7 +951,7 @@ impl Executor {
                 has_session = false;
                 let ended = EndedTimeline::decode(private.request)
                     .ok_or_else(|| cannot_apply(index, "an ended timeline is not 12 bytes"))?;
-                timeline::begin(&mut self.state, ended)
+                timelines::begin(&mut self.state, ended)
                     .and_then(|()| requests::skip_sessions(&mut self.state))
                     .map_err(StopReason::Fault)?;
             }
@@ -963,16 +962,16 @@ impl Executor {
             RecordKind::Fence => {
                 has_session = false;
                 self.may_be_fenced = true;
-                timeline::fence(&mut self.state, private.request).map_err(StopReason::Fault)?;
+                timelines::fence(&mut self.state, private.request).map_err(StopReason::Fault)?;
             }
             RecordKind::ResumeOutgoing => {
                 has_session = false;
                 self.paused_after.take_if(|last| index > *last);
-                timeline::resume(&mut self.state).map_err(StopReason::Fault)?;
+                timelines::resume(&mut self.state).map_err(StopReason::Fault)?;
             }
             RecordKind::PauseOutgoing => {
                 has_session = false;
-                timeline::pause(&mut self.state).map_err(StopReason::Fault)?;
+                timelines::pause(&mut self.state).map_err(StopReason::Fault)?;
             }
             RecordKind::ActivateFormat => {
                 has_session = false;
@@ -1097,7 +1096,7 @@ impl Executor {
     /// that already took effect gets its response, even after its deadline or with a full disk.
     fn check_admission(&self, attempt: &Attempt, disk_is_low: bool) -> Option<ExecutionOutcome> {
         if self.may_be_fenced {
-            return Some(refuse(Code::Unavailable, timeline::FENCED));
+            return Some(refuse(Code::Unavailable, timelines::FENCED));
         }
         if disk_is_low {
             let message = "the disk is nearly full: writes are refused until space is free again; \
@@ -1113,8 +1112,8 @@ impl Executor {
         (tenant_name, method, body, key, caller): Call<'_>,
         disk_is_low: bool,
     ) -> Result<ExecutionOutcome, Fault> {
-        let Some(tenant) = requests::tenant(&self.state, tenant_name)? else {
-            let refusal = requests::absent_tenant(&self.state, tenant_name)?;
+        let Some(tenant) = directory::tenant(&self.state, tenant_name)? else {
+            let refusal = directory::absent_tenant(&self.state, tenant_name)?;
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         };
         if let Some(redirect) = self.check_pause(tenant, tenant_name) {
@@ -1321,13 +1320,13 @@ impl Executor {
         if let Some(refusal) = self.check_admission(attempt, disk_is_low) {
             return Ok(refusal);
         }
-        if let Some(erased) = erasure::refusal(&self.state, name)? {
+        if let Some(erased) = directory::erased_refusal(&self.state, name)? {
             return Ok(refuse(Code::FailedPrecondition, erased.message));
         }
-        if requests::tenant(&self.state, name)?.is_some() {
+        if directory::tenant(&self.state, name)?.is_some() {
             return Ok(refuse(Code::AlreadyExists, format!("tenant {name:?} exists already")));
         }
-        if let Some(partition) = requests::placement(&self.state, name)? {
+        if let Some(partition) = directory::placement(&self.state, name)? {
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(Refusal::wrong_partition(
                 name, partition,
             ))));
@@ -1366,15 +1365,15 @@ impl Executor {
         if let Some(refusal) = self.check_admission(attempt, disk_is_low) {
             return Ok(refusal);
         }
-        if let Some(erased) = erasure::refusal(&self.state, name)? {
+        if let Some(erased) = directory::erased_refusal(&self.state, name)? {
             return Ok(refuse(Code::FailedPrecondition, erased.message));
         }
-        if requests::tenant(&self.state, name)?.is_some() {
+        if directory::tenant(&self.state, name)?.is_some() {
             let message = format!("tenant {name:?} exists already, in its default partition");
             return Ok(refuse(Code::AlreadyExists, message));
         }
         let response = u64::from(partition).to_be_bytes();
-        match requests::placement(&self.state, name)? {
+        match directory::placement(&self.state, name)? {
             Some(current) if current == partition => {
                 return Ok(ExecutionOutcome::NoEffect(done(response.to_vec(), false)));
             }

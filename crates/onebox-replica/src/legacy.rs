@@ -26,9 +26,9 @@ use onebox_store::{Disk, LogIndex};
 
 use self::entry::Converter;
 pub use self::partition::{OldPartition, OldReplica};
-use crate::entry::KIND_DATA;
 use crate::executor::Executor;
-use crate::membership::{Membership, PeerId};
+use crate::log::entry::KIND_DATA;
+use crate::protocol::membership::{Membership, PeerId};
 use crate::replica::ReplicaConfig;
 
 /// A conversion saves its progress after this fraction of a segment.

@@ -1,6 +1,6 @@
 //! One replica of a partition: a state machine that turns inputs into effects.
 //!
-//! [`take_turn`](crate::turn::take_turn) passes inputs to `step` and performs the effects that
+//! [`take_turn`](crate::replica::turn::take_turn) passes inputs to `step` and performs the effects that
 //! `finish_turn` returns. A response is sent only after all entries that it depends on are
 //! committed and published. After a fault the replica stops, and a restart continues from its disk.
 //!
@@ -16,18 +16,32 @@
 //! - `replica/migration.rs` replaces the tables of tenants.
 //! - `replica/open.rs` opens a replica.
 
-mod cluster;
+pub(crate) mod admission;
+pub(crate) mod background_jobs;
+mod commands;
+mod divergence;
+pub mod effect;
 mod erasure;
+pub(crate) mod execution_observer;
 mod fence;
 mod format;
 mod functions;
+pub mod input;
+pub(crate) mod job;
+pub(crate) mod leader;
+mod leadership;
 mod maintenance;
+mod messages;
 mod migration;
 mod open;
 mod read;
+pub mod reader_queue;
 mod readiness;
+pub(crate) mod reads;
 mod tenant_move;
 mod tenants;
+mod transfers;
+pub mod turn;
 mod write;
 
 use std::sync::Arc;
@@ -38,41 +52,45 @@ use onebox_store::log::{LogReader, WritePosition};
 use onebox_store::state::View;
 use onebox_store::{LogIndex, NodeId, Term};
 
-pub use self::open::{Bootstrap, Opened, ReplicaConfig};
+use self::background_jobs::BackgroundJobs;
+use self::effect::Effects;
+use self::execution_observer::ExecutionObserver;
+use self::input::Input;
+use self::leader::Leader;
 pub use self::readiness::Readiness;
+use self::reads::PositionReads;
 pub use self::write::LEADER_MEMORY_FAILS;
-use crate::ack_policy::AckPolicy;
 use crate::archive::archiver::Archiver;
 use crate::archive::reader::ArchiveReader;
 use crate::archive::{ArchiveConfig, ArchiveStatus};
-use crate::background_jobs::BackgroundJobs;
-use crate::clock::LogClock;
-use crate::confirmation::Confirmations;
+use crate::capabilities::indexes::IndexFill;
+use crate::capabilities::migrations::schedule::Schedule;
 use crate::consensus::Consensus;
-use crate::disk_space::DiskSpace;
-use crate::divergence::Divergence;
-use crate::durability::{Durability, UncleanFile};
-use crate::effect::{Effects, StopReason};
-use crate::entries_transfer::EntriesSender;
-use crate::entry::RecordKind;
-use crate::execution_observer::ExecutionObserver;
+use crate::consensus::durability::{Durability, UncleanFile};
 use crate::executor::Executor;
-use crate::history_transfer::{HistoryReceiver, HistorySender};
-use crate::index_fill::IndexFill;
-use crate::input::{Clock, Input, Token};
-use crate::leader::Leader;
+use crate::health::ack_policy::AckPolicy;
+use crate::health::confirmation::Confirmations;
+use crate::health::disk_space::DiskSpace;
+use crate::health::divergence::Divergence;
+use crate::health::log_clock::LogClock;
+use crate::health::lost_checkpoint::LostCheckpoint;
+use crate::health::peers::Peers;
+use crate::health::state_comparison::StateComparison;
+use crate::health::sync_stall::SyncStall;
 use crate::limits::Limits;
-use crate::lost_checkpoint::LostCheckpoint;
-use crate::membership::{Membership, PeerId};
-use crate::migration::schedule::Schedule;
-use crate::peer::PeerMessage;
-use crate::peers::Peers;
-use crate::reads::PositionReads;
-use crate::samples::SampleBuffer;
-use crate::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
-use crate::state_comparison::StateComparison;
-use crate::sync_stall::SyncStall;
-use crate::watchdog::RunningRequest;
+use crate::log::record_kind::RecordKind;
+use crate::protocol::caller::Token;
+use crate::protocol::clock::Clock;
+use crate::protocol::membership::{Membership, PeerId};
+use crate::protocol::peer::PeerMessage;
+use crate::protocol::stop_reason::StopReason;
+use crate::transfer::entries_transfer::EntriesSender;
+use crate::transfer::history_transfer::{HistoryReceiver, HistorySender};
+use crate::transfer::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
+use crate::writer::samples::SampleBuffer;
+use crate::writer::watchdog::RunningRequest;
+
+pub use self::open::{Bootstrap, Opened, ReplicaConfig};
 
 /// The default time between two [`Input::Tick`]s, in microseconds. A node uses its setting
 /// `heartbeat_ms`.
@@ -349,7 +367,7 @@ impl Replica {
     fn reject_input(&mut self, input: Input) {
         match input {
             Input::Attempt(token, _)
-            | Input::Read(crate::input::Read { token, .. })
+            | Input::Read(crate::Read { token, .. })
             | Input::RequestStatus(token, _)
             | Input::ChangeMembership(token, _)
             | Input::TransferLeadership(token, _)
@@ -506,7 +524,7 @@ impl Replica {
             && WritePosition(message.known_write_position) > self.write_position
     }
 
-    /// Returns the request that this replica executes now, for a [watchdog](crate::watchdog).
+    /// Returns the request that this replica executes now, for a [watchdog](crate::writer::watchdog).
     pub fn running_request(&self) -> Arc<RunningRequest> {
         Arc::clone(&self.executor.running)
     }

@@ -9,33 +9,30 @@
 //! called. The row is deleted when the client has acknowledged all responses in it. FORMAT.md has
 //! the layouts.
 
+pub(crate) mod idempotency_keys;
+pub(crate) mod request_hashes;
+pub mod request_ids;
+mod responses;
+
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::{RequestId, RequestStatus, SessionId};
 use onebox_service::buggify::buggify;
-use onebox_service::keyspace;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, Time};
+use onebox_service::row_numbers;
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, keyspace};
 
-use crate::limits::{
-    EXPIRED_PER_ENTRY_MAX, Limits, SESSION_TRIM_STEP, SESSIONS_SKIPPED, TIME_RESET_KEYS_MAX,
+use self::responses::{
+    acknowledged_rows, delete_responses, find_response, first_response_rows, is_listed,
+    scan_response_rows,
 };
-use crate::quotas;
-use crate::rows::{
-    IdempotencyRow, RetainedResponse, SessionRow, TenantRow, delete, index, key, put, read_number,
-    unpack,
-};
-use crate::tenant_rows::TenantRows;
-
-/// The rows under [`index::COUNTER`].
-#[derive(Debug, Clone, Copy)]
-enum Counter {
-    LastTenant = 0,
-    LastSession = 1,
-    OpenSessions = 2,
-    PlacedTenants = 3,
-}
+use crate::limits::{Limits, SESSION_TRIM_STEP, SESSIONS_SKIPPED};
+use crate::log::counters::{Counter, read_counter, write_counter};
+use crate::log::entry::Retention;
+use crate::log::rows::{RetainedResponse, SessionRow, TenantRow, delete, key, put, unpack};
+use crate::tenants::directory;
+use crate::tenants::tenant_rows::TenantRows;
 
 /// The result of looking up a request id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,35 +49,11 @@ pub(crate) enum KnownRequest {
     WindowFull,
 }
 
-/// The result of looking up an idempotency key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum KnownKey {
-    New,
-    /// The key was used for the same request, which had this response.
-    Answered(Vec<u8>),
-    /// The key was used for the same request, which was refused. Contains the encoded refusal.
-    Refused(Vec<u8>),
-    /// The key was used for a different request.
-    DifferentRequest,
-    /// The key is new, but the tenant has this maximum of keys.
-    TableFull(u64),
-}
-
 /// The method name that is retained for a withdrawn request. No service can have this method.
 pub(crate) const WITHDRAWN: &str = "onebox.Withdraw";
 
 /// The method name that is retained for a request that was refused under an idempotency key.
 pub(crate) const REFUSED: &str = "onebox.Refuse";
-
-/// How long sessions and idempotency keys are kept. Each entry contains the values it was executed
-/// with, so that a replay does not depend on the current configuration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Retention {
-    /// Microseconds after which an unused session expires.
-    pub session_idle_micros: u64,
-    /// Microseconds for which an idempotency key is retained.
-    pub idempotency_micros: u64,
-}
 
 /// A request that took effect.
 #[derive(Debug)]
@@ -154,9 +127,6 @@ struct AddedResponses {
     row: Vec<u8>,
 }
 
-/// A row of responses of some session: its tenant and its first sequence number.
-type ResponsesKey = (TenantId, u64);
-
 impl RequestTable {
     pub(crate) fn new(limits: Limits) -> RequestTable {
         RequestTable {
@@ -192,7 +162,7 @@ impl RequestTable {
     }
 
     /// Makes the open entry remove all expired keys and sessions. The progress of the expiry differs
-    /// between [partial](crate::erasure) states, and must be equal after an erasure.
+    /// between [partial](crate::capabilities::erasure) states, and must be equal after an erasure.
     pub(crate) fn expire_all(&mut self) {
         self.expires_all = true;
     }
@@ -213,11 +183,11 @@ impl RequestTable {
         space: &mut dyn KeyspaceMut,
         name: &str,
     ) -> Result<Option<TenantId>, Fault> {
-        let tenant = next_tenant_id(space)?;
-        if tenant.0 - crate::tenant_move::retired_ids(space)? > self.limits.tenants_max {
+        let tenant = directory::next_tenant_id(space)?;
+        if tenant.0 - directory::retired_ids(space)? > self.limits.tenants_max {
             return Ok(None);
         }
-        apply_tenant(space, name, tenant)?;
+        directory::apply_tenant(space, name, tenant)?;
         Ok(Some(tenant))
     }
 
@@ -230,7 +200,7 @@ impl RequestTable {
     ) -> Result<bool, Fault> {
         let has_room = read_counter(space, Counter::PlacedTenants)? < self.limits.tenants_max;
         if has_room {
-            apply_placement(space, name, partition)?;
+            directory::apply_placement(space, name, partition)?;
         }
         Ok(has_room)
     }
@@ -307,36 +277,6 @@ impl RequestTable {
         })
     }
 
-    /// Looks up an idempotency key at log time `now`.
-    pub(crate) fn known_key(
-        &mut self,
-        space: &dyn Keyspace,
-        tenant: TenantId,
-        key: &str,
-        fingerprint: u128,
-        now: Time,
-    ) -> Result<KnownKey, Fault> {
-        if mutant("idempotency key ignored") {
-            return Ok(KnownKey::New);
-        }
-        if let Some(row) = read_key(space, tenant, key)?.filter(|row| row.expires > now) {
-            return Ok(match row.fingerprint == fingerprint {
-                true if row.is_refused => KnownKey::Refused(row.response),
-                true => KnownKey::Answered(row.response),
-                false => KnownKey::DifferentRequest,
-            });
-        }
-        let quota = quotas::maximum(self.tenants.quota(space, tenant)?.keys);
-        let max = quota.min(self.limits.idempotency_keys_max);
-        let is_full = match self.tenants.get(space, tenant)? {
-            Some(row) if row.idempotency_keys >= max => {
-                row.idempotency_keys - expiring_keys(space, (tenant, &row), now)? >= max
-            }
-            Some(_) | None => false,
-        };
-        Ok(if is_full { KnownKey::TableFull(max) } else { KnownKey::New })
-    }
-
     // ---- writes ----
 
     /// Opens a session. Returns `None` if too many are open.
@@ -366,35 +306,14 @@ impl RequestTable {
         let expires = now.plus_micros(retention.session_idle_micros);
         let main_tenant = TenantId::PLATFORM;
         let row = SessionRow { acknowledged_below: 0, responses_from: 0, expires, main_tenant };
-        put(space, TenantId::PLATFORM, index::SESSION, &session.0, &row.encode())?;
-        put(space, TenantId::PLATFORM, index::SESSION_EXPIRY, &(expires.0, session.0), &[])?;
+        put(space, TenantId::PLATFORM, row_numbers::SESSION, &session.0, &row.encode())?;
+        put(space, TenantId::PLATFORM, row_numbers::SESSION_EXPIRY, &(expires.0, session.0), &[])?;
         let open = read_counter(space, Counter::OpenSessions)?;
         write_counter(space, Counter::LastSession, session.0)?;
         write_counter(space, Counter::OpenSessions, open + 1)?;
         self.next_session_expiry = self.next_session_expiry.min(expires);
         let cached = CachedSession { row, answered: SequenceSet::default() };
         self.sessions.insert(session.0, cached);
-        Ok(())
-    }
-
-    /// Writes the rows of an idempotency key. The tenant must have a row.
-    pub(crate) fn apply_key(
-        &mut self,
-        space: &mut dyn KeyspaceMut,
-        (tenant, key): (TenantId, &str),
-        fingerprint: u128,
-        (response, is_refused): (&[u8], bool),
-        (now, retention): (Time, Retention),
-    ) -> Result<(), Fault> {
-        // The expiry row of an earlier use stays. These writes thus do not depend on the progress of
-        // the expiry, which other tenants affect.
-        let expires = now.plus_micros(retention.idempotency_micros.max(1));
-        let row = IdempotencyRow { fingerprint, expires, is_refused, response: response.to_vec() };
-        put(space, tenant, index::KEY, &key, &row.encode())?;
-        put(space, tenant, index::KEY_EXPIRY, &(expires.0, key), &[])?;
-        let tenant_row = self.tenants.get_mut(space, tenant)?;
-        tenant_row.idempotency_keys += 1;
-        tenant_row.next_key_expiry = tenant_row.next_key_expiry.min(expires);
         Ok(())
     }
 
@@ -483,10 +402,10 @@ impl RequestTable {
             if responses.is_empty() {
                 continue;
             }
-            put(space, tenant, index::RESPONSES, &(id, first_sequence), &responses)?;
+            put(space, tenant, row_numbers::RESPONSES, &(id, first_sequence), &responses)?;
             if is_listed(&row, tenant) {
                 let fields = (id, first_sequence, tenant.0);
-                put(space, TenantId::PLATFORM, index::OTHER_RESPONSES, &fields, &[])?;
+                put(space, TenantId::PLATFORM, row_numbers::OTHER_RESPONSES, &fields, &[])?;
             }
         }
         if acknowledged_below >= row.acknowledged_below + SESSION_TRIM_STEP {
@@ -500,16 +419,16 @@ impl RequestTable {
                 first_kept.map_or(acknowledged_below, |first| first.min(acknowledged_below));
         }
         if row.expires < now.plus_micros(idle - idle / 4) {
-            delete(space, TenantId::PLATFORM, index::SESSION_EXPIRY, &(row.expires.0, id))?;
+            delete(space, TenantId::PLATFORM, row_numbers::SESSION_EXPIRY, &(row.expires.0, id))?;
             row.expires = now.plus_micros(idle);
-            put(space, TenantId::PLATFORM, index::SESSION_EXPIRY, &(row.expires.0, id), &[])?;
+            put(space, TenantId::PLATFORM, row_numbers::SESSION_EXPIRY, &(row.expires.0, id), &[])?;
         }
         if let Some(session) = self.sessions.get_mut(&id)
             && session.row != row
         {
             session.row = row;
             session.answered.trim_below(row.acknowledged_below);
-            put(space, TenantId::PLATFORM, index::SESSION, &id, &row.encode())?;
+            put(space, TenantId::PLATFORM, row_numbers::SESSION, &id, &row.encode())?;
         }
         Ok(())
     }
@@ -524,40 +443,20 @@ impl RequestTable {
     ) -> Result<(), Fault> {
         let platform = TenantId::PLATFORM;
         let (of, later) =
-            ((platform, index::SESSION_EXPIRY), (now.plus_micros(1), TenantRow::NEVER));
+            ((platform, row_numbers::SESSION_EXPIRY), (now.plus_micros(1), TenantRow::NEVER));
         let (sessions, _) = expired::<u64>(space, of, later, usize::MAX, |fields| unpack(fields))?;
         for (time, id) in sessions {
-            let Some(value) = space.get(&key(platform, index::SESSION, &id))? else { continue };
+            let Some(value) = space.get(&key(platform, row_numbers::SESSION, &id))? else {
+                continue;
+            };
             let row = SessionRow { expires: now, ..SessionRow::decode(&value) };
-            delete(space, platform, index::SESSION_EXPIRY, &(time.0, id))?;
-            put(space, platform, index::SESSION, &id, &row.encode())?;
-            put(space, platform, index::SESSION_EXPIRY, &(now.0, id), &[])?;
+            delete(space, platform, row_numbers::SESSION_EXPIRY, &(time.0, id))?;
+            put(space, platform, row_numbers::SESSION, &id, &row.encode())?;
+            put(space, platform, row_numbers::SESSION_EXPIRY, &(now.0, id), &[])?;
         }
         self.sessions.clear();
         self.next_session_expiry = Time(0);
         Ok(())
-    }
-
-    /// Makes idempotency keys of a tenant expire at `expires` instead of later. Returns their
-    /// number, which is at most [`TIME_RESET_KEYS_MAX`].
-    pub(crate) fn shorten_keys(
-        &mut self,
-        space: &mut dyn KeyspaceMut,
-        tenant: TenantId,
-        expires: Time,
-    ) -> Result<usize, Fault> {
-        let (of, later) = ((tenant, index::KEY_EXPIRY), (expires.plus_micros(1), TenantRow::NEVER));
-        let (keys, _) =
-            expired::<String>(space, of, later, TIME_RESET_KEYS_MAX, |fields| unpack(fields))?;
-        for (time, key) in &keys {
-            delete(space, tenant, index::KEY_EXPIRY, &(time.0, key))?;
-            let Some(row) = read_key(space, tenant, key)? else { continue };
-            put(space, tenant, index::KEY, key, &IdempotencyRow { expires, ..row }.encode())?;
-            put(space, tenant, index::KEY_EXPIRY, &(expires.0, key), &[])?;
-            let tenant_row = self.tenants.get_mut(space, tenant)?;
-            tenant_row.next_key_expiry = tenant_row.next_key_expiry.min(expires);
-        }
-        Ok(keys.len())
     }
 
     /// Returns how many sessions the open entry removes when it is sealed. See
@@ -569,47 +468,8 @@ impl RequestTable {
 
     fn expired_sessions(&self, space: &dyn Keyspace, now: Time) -> Result<Expired<u64>, Fault> {
         let times = (self.next_session_expiry, now);
-        let of = (TenantId::PLATFORM, index::SESSION_EXPIRY);
+        let of = (TenantId::PLATFORM, row_numbers::SESSION_EXPIRY);
         expired(space, of, times, self.limits.expired_per_entry_max, |fields| unpack(fields))
-    }
-
-    /// Removes expired keys, at most [`EXPIRED_PER_ENTRY_MAX`] in total. Returns a time before
-    /// which no other key expires.
-    fn remove_expired_keys(
-        &mut self,
-        space: &mut dyn KeyspaceMut,
-        now: Time,
-    ) -> Result<Time, Fault> {
-        let mut left = self.limits.expired_per_entry_max;
-        let of = (TenantId::PLATFORM, index::NEXT_KEY_EXPIRY);
-        let times = (self.next_key_expiry, now);
-        let (tenants, mut next) =
-            expired(space, of, times, left, |fields| unpack::<(u64, u64)>(fields))?;
-        for (time, tenant) in tenants {
-            if left == 0 {
-                return Ok(next.min(time));
-            }
-            let tenant = TenantId(tenant);
-            if self.tenants.get(space, tenant)?.is_none() {
-                // A partial state lacks the rows of the tenant.
-                delete(space, TenantId::PLATFORM, index::NEXT_KEY_EXPIRY, &(time.0, tenant.0))?;
-                continue;
-            }
-            let row = self.tenants.get_mut(space, tenant)?;
-            let (keys, next_of_tenant) = expired_keys(space, (tenant, row), now, left)?;
-            row.idempotency_keys = row.idempotency_keys.saturating_sub(keys.len() as u64);
-            row.next_key_expiry = next_of_tenant;
-            next = next.min(next_of_tenant);
-            // A tenant without expired keys costs work, too.
-            left = left.saturating_sub(keys.len().max(1));
-            for (time, key) in keys {
-                delete(space, tenant, index::KEY_EXPIRY, &(time.0, &key))?;
-                if read_key(space, tenant, &key)?.is_some_and(|row| row.expires == time) {
-                    delete(space, tenant, index::KEY, &key)?;
-                }
-            }
-        }
-        Ok(next)
     }
 
     /// Removes expired sessions and their responses. Returns when the next session expires.
@@ -621,7 +481,7 @@ impl RequestTable {
         let (expired, next) = self.expired_sessions(space, now)?;
         let mut rows_left = self.limits.expired_per_entry_max;
         for (time, session) in expired {
-            let key = key(TenantId::PLATFORM, index::SESSION, &session);
+            let key = key(TenantId::PLATFORM, row_numbers::SESSION, &session);
             let Some(value) = space.get(&key)? else { continue };
             let row = SessionRow::decode(&value);
             let (rows, remaining) = first_response_rows(space, (session, &row), rows_left)?;
@@ -632,12 +492,12 @@ impl RequestTable {
             if let Some(first) = remaining {
                 // The session has too many rows for one entry. The next entry continues here.
                 let row = SessionRow { responses_from: first, ..row };
-                put(space, TenantId::PLATFORM, index::SESSION, &session, &row.encode())?;
+                put(space, TenantId::PLATFORM, row_numbers::SESSION, &session, &row.encode())?;
                 self.sessions.remove(&session);
                 return Ok(time);
             }
-            delete(space, TenantId::PLATFORM, index::SESSION_EXPIRY, &(time.0, session))?;
-            delete(space, TenantId::PLATFORM, index::SESSION, &session)?;
+            delete(space, TenantId::PLATFORM, row_numbers::SESSION_EXPIRY, &(time.0, session))?;
+            delete(space, TenantId::PLATFORM, row_numbers::SESSION, &session)?;
             let open = read_counter(space, Counter::OpenSessions)?;
             write_counter(space, Counter::OpenSessions, open.saturating_sub(1))?;
             self.sessions.remove(&session);
@@ -654,7 +514,8 @@ impl RequestTable {
         id: u64,
     ) -> Result<Option<&mut CachedSession>, Fault> {
         if let std::collections::btree_map::Entry::Vacant(vacant) = self.sessions.entry(id) {
-            let Some(value) = space.get(&key(TenantId::PLATFORM, index::SESSION, &id))? else {
+            let Some(value) = space.get(&key(TenantId::PLATFORM, row_numbers::SESSION, &id))?
+            else {
                 return Ok(None);
             };
             let row = SessionRow::decode(&value);
@@ -674,64 +535,6 @@ impl RequestTable {
     }
 }
 
-/// Returns the id of a tenant, or `None` if this partition has no tenant of this name.
-///
-/// # Errors
-/// The fault of reading the tenant's row.
-pub fn tenant(space: &dyn Keyspace, name: &str) -> Result<Option<TenantId>, Fault> {
-    if name == "default" {
-        return Ok(Some(TenantId::DEFAULT));
-    }
-    Ok(read_number(space, index::TENANT, &name)?.map(TenantId))
-}
-
-/// Returns the id of the newest tenant.
-pub(crate) fn last_tenant(space: &dyn Keyspace) -> Result<TenantId, Fault> {
-    Ok(TenantId(read_counter(space, Counter::LastTenant)?).max(TenantId::DEFAULT))
-}
-
-/// Returns the id for a new tenant. A restore may have erased ids after the last one.
-pub(crate) fn next_tenant_id(space: &dyn Keyspace) -> Result<TenantId, Fault> {
-    let mut id = last_tenant(space)?.0 + 1;
-    while crate::is_removed(space, TenantId(id))? {
-        id += 1;
-    }
-    Ok(TenantId(id))
-}
-
-/// Returns the name of a tenant that exists.
-pub(crate) fn tenant_name(space: &dyn Keyspace, tenant: TenantId) -> Result<String, Fault> {
-    let name = space.get(&key(TenantId::PLATFORM, index::TENANT_NAME, &tenant.0))?;
-    Ok(String::from_utf8_lossy(name.as_deref().unwrap_or(b"default")).into_owned())
-}
-
-/// Returns up to `count` names of tenants that follow `after`, except `default`.
-pub(crate) fn tenant_names(
-    space: &dyn Keyspace,
-    after: &str,
-    count: usize,
-) -> Result<Vec<String>, Fault> {
-    let head = key(TenantId::PLATFORM, index::TENANT, &());
-    let from = keyspace::end_of_prefix(key(TenantId::PLATFORM, index::TENANT, &after));
-    let mut names = Vec::new();
-    space.scan(&from, &keyspace::end_of_prefix(head.clone()), &mut |key, _| {
-        names.push(unpack(&key[head.len()..]));
-        if names.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
-    Ok(names)
-}
-
-/// Writes the rows of a new tenant.
-pub(crate) fn apply_tenant(
-    space: &mut dyn KeyspaceMut,
-    name: &str,
-    tenant: TenantId,
-) -> Result<(), Fault> {
-    put(space, TenantId::PLATFORM, index::TENANT, &name, &tenant.0.to_be_bytes())?;
-    put(space, TenantId::PLATFORM, index::TENANT_NAME, &tenant.0, name.as_bytes())?;
-    write_counter(space, Counter::LastTenant, tenant.0)
-}
-
 /// Skips session ids at the beginning of a timeline. The ended timeline may have opened sessions
 /// that the new one does not have. Their ids must not identify other sessions now: a late request
 /// of an old session would receive the response to another request.
@@ -739,214 +542,6 @@ pub(crate) fn skip_sessions(space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
     let last = read_counter(space, Counter::LastSession)?;
     let skipped = if mutant("sessions reused after a recovery") { 0 } else { SESSIONS_SKIPPED };
     write_counter(space, Counter::LastSession, last.saturating_add(skipped))
-}
-
-/// Returns the other partition to which a tenant is assigned, if this partition assigned it.
-pub(crate) fn placement(space: &dyn Keyspace, name: &str) -> Result<Option<u32>, Fault> {
-    let number = read_number(space, index::PLACEMENT, &name)?;
-    Ok(number.map(|number| u32::try_from(number).expect("partition numbers have 32 bits")))
-}
-
-/// Writes the rows of a tenant that is assigned to another partition.
-pub(crate) fn apply_placement(
-    space: &mut dyn KeyspaceMut,
-    name: &str,
-    partition: u32,
-) -> Result<(), Fault> {
-    put(space, TenantId::PLATFORM, index::PLACEMENT, &name, &u64::from(partition).to_be_bytes())?;
-    let placed = read_counter(space, Counter::PlacedTenants)?;
-    write_counter(space, Counter::PlacedTenants, placed + 1)
-}
-
-/// Returns the refusal for a tenant that is not in this partition. If the tenant is assigned to
-/// another partition, the refusal names it.
-///
-/// # Errors
-/// The fault of reading the tenant's assignment.
-pub fn absent_tenant(space: &dyn Keyspace, name: &str) -> Result<Refusal, Fault> {
-    if let Some(erased) = crate::erasure::refusal(space, name)? {
-        return Ok(erased);
-    }
-    Ok(match placement(space, name)? {
-        Some(partition) => Refusal::wrong_partition(name, partition),
-        None => Refusal::platform(
-            Code::NotFound,
-            format!("there is no tenant {name:?}; create it with POST /onebox/v1/tenants"),
-        ),
-    })
-}
-
-/// Returns true if a session's row of responses in this tenant is listed under
-/// [`index::OTHER_RESPONSES`].
-fn is_listed(session: &SessionRow, tenant: TenantId) -> bool {
-    tenant == TenantId::PLATFORM || tenant != session.main_tenant
-}
-
-fn find_response(
-    space: &dyn Keyspace,
-    id: RequestId,
-    session: &SessionRow,
-) -> Result<Option<RetainedResponse>, Fault> {
-    // Usually a session has only one request in an entry. The key of the row then has the sequence
-    // number of this request.
-    let own_key = key(session.main_tenant, index::RESPONSES, &(id.session.0, id.sequence.0));
-    let own_row = space.get(&own_key)?;
-    let mut found = own_row.and_then(|row| RetainedResponse::find(&row, id.sequence.0));
-    if found.is_some() {
-        return Ok(found);
-    }
-    scan_response_rows(space, (id.session.0, session), u64::MAX, |_, row| {
-        found = RetainedResponse::find(row, id.sequence.0);
-        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    Ok(found)
-}
-
-/// Deletes a row of responses of a session.
-fn delete_responses(
-    space: &mut dyn KeyspaceMut,
-    (id, session): (u64, &SessionRow),
-    (tenant, first): ResponsesKey,
-) -> Result<(), Fault> {
-    delete(space, tenant, index::RESPONSES, &(id, first))?;
-    if is_listed(session, tenant) {
-        delete(space, TenantId::PLATFORM, index::OTHER_RESPONSES, &(id, first, tenant.0))?;
-    }
-    Ok(())
-}
-
-/// Returns up to `count` rows of responses of a session, and the lowest first sequence number of
-/// the other rows.
-fn first_response_rows(
-    space: &dyn Keyspace,
-    session: (u64, &SessionRow),
-    count: usize,
-) -> Result<(Vec<ResponsesKey>, Option<u64>), Fault> {
-    let (mut rows, mut next) = (Vec::new(), None);
-    let mut each = |row: ResponsesKey| {
-        if rows.len() < count {
-            rows.push(row);
-            return ControlFlow::Continue(());
-        }
-        next = Some(next.map_or(row.1, |next: u64| next.min(row.1)));
-        ControlFlow::Break(())
-    };
-    scan_main_responses(space, session, |row, _| each(row))?;
-    scan_other_responses(space, session, each)?;
-    Ok((rows, next))
-}
-
-/// Returns the rows in which all responses are acknowledged, and the lowest first sequence number
-/// of the other rows up to `acknowledged_below`.
-fn acknowledged_rows(
-    space: &dyn Keyspace,
-    session: (u64, &SessionRow),
-    acknowledged_below: u64,
-) -> Result<(Vec<ResponsesKey>, Option<u64>), Fault> {
-    let (mut acknowledged, mut first_kept) = (Vec::new(), None);
-    scan_response_rows(space, session, acknowledged_below, |row, responses| {
-        if RetainedResponse::highest_sequence(responses) < acknowledged_below {
-            acknowledged.push(row);
-        } else {
-            first_kept = Some(first_kept.map_or(row.1, |first: u64| first.min(row.1)));
-        }
-        ControlFlow::Continue(())
-    })?;
-    Ok((acknowledged, first_kept))
-}
-
-/// Calls `each` with the key and the value of each row of responses of a session: first those of
-/// its main tenant, then the others, each in the order of their first sequence numbers. Skips the
-/// rows whose first sequence number exceeds `first_max`.
-fn scan_response_rows(
-    space: &dyn Keyspace,
-    session: (u64, &SessionRow),
-    first_max: u64,
-    mut each: impl FnMut(ResponsesKey, &[u8]) -> ControlFlow<()>,
-) -> Result<(), Fault> {
-    let mut flow = ControlFlow::Continue(());
-    scan_main_responses(space, session, |row, responses| {
-        if row.1 > first_max {
-            return ControlFlow::Break(());
-        }
-        flow = each(row, responses);
-        flow
-    })?;
-    if flow.is_break() {
-        return Ok(());
-    }
-    let mut fault = None;
-    scan_other_responses(space, session, |(tenant, first)| {
-        if first > first_max {
-            return ControlFlow::Break(());
-        }
-        match space.get(&key(tenant, index::RESPONSES, &(session.0, first))) {
-            Ok(Some(responses)) => each((tenant, first), &responses),
-            Ok(None) => ControlFlow::Continue(()),
-            Err(error) => {
-                fault = Some(error);
-                ControlFlow::Break(())
-            }
-        }
-    })?;
-    fault.map_or(Ok(()), Err)
-}
-
-/// Calls `each` with the rows of responses in the session's main tenant.
-fn scan_main_responses(
-    space: &dyn Keyspace,
-    (id, session): (u64, &SessionRow),
-    mut each: impl FnMut(ResponsesKey, &[u8]) -> ControlFlow<()>,
-) -> Result<(), Fault> {
-    let tenant = session.main_tenant;
-    if tenant == TenantId::PLATFORM {
-        return Ok(());
-    }
-    let prefix_len = key(tenant, index::RESPONSES, &()).len();
-    let from = key(tenant, index::RESPONSES, &(id, session.responses_from));
-    let to = keyspace::end_of_prefix(key(tenant, index::RESPONSES, &id));
-    space.scan(&from, &to, &mut |key, responses| {
-        let (_, first): (u64, u64) = unpack(&key[prefix_len..]);
-        each((tenant, first), responses)
-    })
-}
-
-/// Calls `each` with the keys of the rows of responses in other tenants.
-fn scan_other_responses(
-    space: &dyn Keyspace,
-    (id, session): (u64, &SessionRow),
-    mut each: impl FnMut(ResponsesKey) -> ControlFlow<()>,
-) -> Result<(), Fault> {
-    let of = |fields| key(TenantId::PLATFORM, index::OTHER_RESPONSES, fields);
-    let prefix_len = key(TenantId::PLATFORM, index::OTHER_RESPONSES, &()).len();
-    let to = keyspace::end_of_prefix(key(TenantId::PLATFORM, index::OTHER_RESPONSES, &id));
-    space.scan(&of(&(id, session.responses_from)), &to, &mut |key, _| {
-        let (_, first, tenant): (u64, u64, u64) = unpack(&key[prefix_len..]);
-        each((TenantId(tenant), first))
-    })
-}
-
-/// Returns how many keys of a tenant can be removed at log time `now`.
-///
-/// A full table with expired keys accepts a new key. If it refused the request, there might never
-/// be an entry that removes the expired keys.
-fn expiring_keys(
-    space: &dyn Keyspace,
-    tenant: (TenantId, &TenantRow),
-    now: Time,
-) -> Result<u64, Fault> {
-    let (expired, _) = expired_keys(space, tenant, now, EXPIRED_PER_ENTRY_MAX)?;
-    Ok(expired.len() as u64)
-}
-
-fn expired_keys(
-    space: &dyn Keyspace,
-    (tenant, row): (TenantId, &TenantRow),
-    now: Time,
-    max: usize,
-) -> Result<Expired<String>, Fault> {
-    let times = (row.next_key_expiry, now);
-    expired(space, (tenant, index::KEY_EXPIRY), times, max, |fields| unpack(fields))
 }
 
 /// Expired rows of an expiry index, and the expiry time of the first row after them.
@@ -975,21 +570,4 @@ fn expired<T>(
         ControlFlow::Continue(())
     })?;
     Ok((expired, next))
-}
-
-fn read_key(
-    space: &dyn Keyspace,
-    tenant: TenantId,
-    name: &str,
-) -> Result<Option<IdempotencyRow>, Fault> {
-    let value = space.get(&key(tenant, index::KEY, &name))?;
-    Ok(value.map(|value| IdempotencyRow::decode(&value)))
-}
-
-fn read_counter(space: &dyn Keyspace, counter: Counter) -> Result<u64, Fault> {
-    Ok(read_number(space, index::COUNTER, &(counter as u64))?.unwrap_or(0))
-}
-
-fn write_counter(space: &mut dyn KeyspaceMut, counter: Counter, number: u64) -> Result<(), Fault> {
-    put(space, TenantId::PLATFORM, index::COUNTER, &(counter as u64), &number.to_be_bytes())
 }

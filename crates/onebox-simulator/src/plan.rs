@@ -6,7 +6,7 @@
 pub mod capabilities;
 pub mod faults;
 
-use onebox_replica::dispatcher::DispatcherConfig;
+use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
 use onebox_store::NodeId;
 use onebox_store::log::LogOptions;

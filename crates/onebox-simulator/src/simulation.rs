@@ -32,7 +32,7 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 use onebox_replica::TimelineId;
-use onebox_replica::migration::ListedTenant;
+use onebox_replica::capabilities::migrations::ListedTenant;
 use onebox_service::Service;
 use onebox_store::LogIndex;
 use onebox_store::memory::MemoryDisk;

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use onebox_replica::archive::event_replay::events_of;
+use onebox_replica::copies::event_replay::events_of;
 use onebox_service::EncodedEvent;
 use onebox_service::spec::{Spec, Then};
 use prost::bytes::Buf;

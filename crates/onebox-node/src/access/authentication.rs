@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use onebox_gateway::{Access, GatewaySettings, Page};
-use onebox_replica::api_keys::ApiKey;
+use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_service::{ANONYMOUS, Caller, Code, Refusal};
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
 //! Position tokens and request ids as clients see them.
 
 use onebox_replica::TimelineId;
-use onebox_replica::event_search::{EventCursor, EventPosition};
+use onebox_replica::capabilities::events::{EventCursor, EventPosition};
 use onebox_replica::request_ids::RequestIds;
 use onebox_service::{Signer, TenantId};
 use onebox_store::LogIndex;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use onebox_gateway::check_tenant_name;
-use onebox_replica::api_keys::{API_KEYS_MAX, ApiKey};
+use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
 use onebox_service::Schema;
 
 use crate::access::authentication;

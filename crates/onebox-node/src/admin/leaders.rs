@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use onebox_replica::archive::follower::Primary;
+use onebox_replica::copies::second_site::Primary;
 use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
 use onebox_replica::{PeerId, TimelineId};
 use onebox_service::Schema;

@@ -1,7 +1,7 @@
 //! Lists, retries and cancels the timers of a tenant.
 
 use onebox_client::home_partition;
-use onebox_replica::timer_commands::TimerCommand;
+use onebox_replica::capabilities::timers::TimerCommand;
 use onebox_service::{Schema, WRONG_PARTITION};
 
 use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};

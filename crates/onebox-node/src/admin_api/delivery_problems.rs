@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use onebox_replica::census::{Counted, Stuck};
+use onebox_replica::capabilities::deliveries::census::{Counted, Stuck};
 use onebox_service::delivery::{Source, Subscription, is_parked};
 use onebox_service::message::Outbox;
 use onebox_service::timer::{Timer, TimerId};

@@ -1,7 +1,7 @@
 //! The operation `move`: starts, shows or cancels the move of a tenant.
 
 use onebox_gateway::AdminRequest;
-use onebox_replica::tenant_move::{Phase, Step};
+use onebox_replica::capabilities::moves::{Phase, Step};
 use onebox_service::{Code, Outcome, Refusal};
 use serde_json::{Value, json};
 

@@ -9,14 +9,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use onebox_replica::encryption::decrypt_entry;
-use onebox_replica::entry::{Entry, KIND_DATA, Record};
-use onebox_replica::event_search::{
+use onebox_replica::capabilities::events::{
     EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica,
 };
+use onebox_replica::capabilities::moves::{Location, Residence};
+use onebox_replica::capabilities::timelines;
+use onebox_replica::encryption::decrypt_entry;
+use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
-use onebox_replica::tenant_move::{Location, Residence};
-use onebox_replica::{PeerMessage, absent_tenant, tenant, timeline};
+use onebox_replica::{PeerMessage, absent_tenant, tenant};
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
@@ -387,7 +388,7 @@ impl SearchedReplica for PartitionHandle {
     }
 
     fn is_fenced(&self) -> bool {
-        self.published_view().is_some_and(|view| matches!(timeline::fenced(&view), Ok(Some(_))))
+        self.published_view().is_some_and(|view| matches!(timelines::fenced(&view), Ok(Some(_))))
     }
 }
 

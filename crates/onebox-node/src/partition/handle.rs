@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use onebox_client::{NetworkClient, Now};
 use onebox_gateway::{Health, latency_histogram};
-use onebox_replica::api_keys::ApiKey;
+use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_replica::peer::PeerBody;
 use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Status, Token,
@@ -128,7 +128,7 @@ pub(crate) struct PartitionHandle {
     has_replies: tokio::sync::Notify,
     pub(crate) events: EventFeed,
     /// The result of the last census.
-    pub(crate) stuck: Mutex<Arc<onebox_replica::census::Stuck>>,
+    pub(crate) stuck: Mutex<Arc<onebox_replica::capabilities::deliveries::census::Stuck>>,
     pub(crate) recent_syncs: Arc<RecentSyncs>,
     pub(crate) disk_faults: Arc<DiskFaults>,
     /// How often the leader has changed.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Mutex;
 
-use onebox_replica::tenant_move::{Residence, residences_version};
+use onebox_replica::capabilities::moves::{Residence, residences_version};
 use onebox_service::{Code, Outcome, Refusal, TenantId};
 use onebox_store::state::View;
 use tokio::sync::watch;

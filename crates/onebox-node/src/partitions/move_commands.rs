@@ -1,9 +1,9 @@
-//! Sends one command of [a move](onebox_replica::tenant_move) to the leader of a partition.
+//! Sends one command of [a move](onebox_replica::capabilities::moves) to the leader of a partition.
 
 use std::time::Duration;
 
 use onebox_replica::Input;
-use onebox_replica::tenant_move::{Move, MoveCommand, Step, mover};
+use onebox_replica::capabilities::moves::{Move, MoveCommand, Step, mover};
 use onebox_service::Outcome;
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_replica::tenant_move::Step;
+use onebox_replica::capabilities::moves::Step;
 use onebox_service::{Refusal, TenantId};
 
 use crate::partition::handle::PartitionHandle;

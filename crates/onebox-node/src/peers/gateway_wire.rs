@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use onebox_replica::api_keys::ApiKey;
+use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_service::attempt::Reply;
 use onebox_service::delivery::ReadEvents;
 use prost::Message;

@@ -4,12 +4,12 @@
 //! Methods and refusals are identified by their names, because two builds may number them
 //! differently.
 
-use onebox_replica::api_keys::ApiKey;
-use onebox_replica::erasure::ErasureCommand;
-use onebox_replica::migration::MigrationCommand;
+use onebox_replica::capabilities::api_keys::ApiKey;
+use onebox_replica::capabilities::erasure::ErasureCommand;
+use onebox_replica::capabilities::migrations::MigrationCommand;
+use onebox_replica::capabilities::moves::MoveCommand;
+use onebox_replica::capabilities::timers::TimerCommand;
 use onebox_replica::refusal_message::RefusalMessage;
-use onebox_replica::tenant_move::MoveCommand;
-use onebox_replica::timer_commands::TimerCommand;
 use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,

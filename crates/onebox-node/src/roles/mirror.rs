@@ -1,4 +1,4 @@
-//! Runs a SQL mirror: finds the cluster, steps [`onebox_replica::mirror`], and logs the lag.
+//! Runs a SQL mirror: finds the cluster, steps [`onebox_replica::copies::mirror`], and logs the lag.
 //!
 //! The caller provides the database. The process may end at any moment.
 
@@ -11,11 +11,13 @@ use std::{fs, thread};
 use onebox_client::home_partition;
 use onebox_replica::Bootstrap;
 pub use onebox_replica::TimelineId;
-use onebox_replica::archive::follower::Primary;
-use onebox_replica::mirror::{Cluster, Mirror, Progress, Source, Stop};
-pub use onebox_replica::mirror::{Commit, Database, Header, Owner, Position, Row, Target, Tenants};
+use onebox_replica::capabilities::timelines::{EndedTimelines, FENCED};
+use onebox_replica::copies::mirror::{Cluster, Mirror, Progress, Source, Stop};
+pub use onebox_replica::copies::mirror::{
+    Commit, Database, Header, Owner, Position, Row, Target, Tenants,
+};
+use onebox_replica::copies::second_site::Primary;
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest};
-use onebox_replica::timeline::{EndedTimelines, FENCED};
 use onebox_service::{Service, Time};
 pub use onebox_store::LogIndex;
 use onebox_store::NodeId;
@@ -248,7 +250,7 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use onebox_replica::timeline::EndedTimeline;
+    use onebox_replica::capabilities::timelines::EndedTimeline;
 
     use super::*;
     use crate::admin::KnownNode;

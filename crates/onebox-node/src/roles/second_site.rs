@@ -1,6 +1,6 @@
 //! Runs a second site, which follows a cluster and serves reads, and promotes it to a cluster.
 //!
-//! [`onebox_replica::archive::follower`] and [`onebox_replica::archive::promotion`] make the
+//! [`onebox_replica::copies::second_site`] and [`onebox_replica::copies::second_site::promotion`] make the
 //! decisions. Invariant: the file `following` keeps nodes out of the directory until a promotion is
 //! complete.
 
@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 
 use onebox_gateway::{Page, Pending, Tls};
 use onebox_replica::archive::Descriptor;
-use onebox_replica::archive::follower::{Follower, convert_to_replica};
-pub use onebox_replica::archive::promotion::DataLoss;
-use onebox_replica::archive::promotion::{Takeover, take_over};
-use onebox_replica::restore::RestoredPartition;
+use onebox_replica::copies::restore::RestoredPartition;
+pub use onebox_replica::copies::second_site::promotion::DataLoss;
+use onebox_replica::copies::second_site::promotion::{Takeover, take_over};
+use onebox_replica::copies::second_site::{Follower, convert_to_replica};
 use onebox_replica::{
     Bootstrap, EndedTimeline, Input, Replica, ReplicaConfig, StopReason, TimelineId,
 };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::EventsQuery;
-use onebox_replica::event_search::EventPosition;
-use onebox_replica::tenant_move::{Location, Residence};
+use onebox_replica::capabilities::events::EventPosition;
+use onebox_replica::capabilities::moves::{Location, Residence};
 use onebox_service::delivery::{DeliveryCommand, EventsPage, Operation};
 use onebox_service::{Code, Refusal, TenantId, Timestamp};
 use onebox_store::LogIndex;

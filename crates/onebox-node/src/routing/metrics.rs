@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use onebox_replica::Status;
-use onebox_replica::census::Stuck;
+use onebox_replica::capabilities::deliveries::census::Stuck;
 use onebox_service::Format;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use onebox_replica::archive::{ArchiveConfig, Descriptor, Progress, fetch_missing_state};
+use onebox_replica::archive::{ArchiveConfig, Descriptor};
+use onebox_replica::copies::{Progress, fetch_missing_state};
 use onebox_replica::replica::Opened;
 use onebox_replica::{Bootstrap, Input, PeerId, Replica, ReplicaConfig, Status, StopReason};
 use onebox_service::{Fault, FaultKind, Format, Service};

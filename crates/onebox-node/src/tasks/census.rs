@@ -1,9 +1,9 @@
-//! Repeats the [census](onebox_replica::census) of a partition, for its metrics and the console.
+//! Repeats the [census](onebox_replica::capabilities::deliveries::census) of a partition, for its metrics and the console.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onebox_replica::census::Census;
+use onebox_replica::capabilities::deliveries::census::Census;
 use onebox_service::Fault;
 
 use crate::machine::mutex::lock;

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onebox_gateway::{Backend, EventsQuery, SharedPort};
-use onebox_replica::dispatcher::{Action, Completion, Dispatcher, DispatcherConfig, TaskId};
+use onebox_replica::capabilities::deliveries::dispatcher::{
+    Action, Completion, Dispatcher, DispatcherConfig, TaskId,
+};
 use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
 use tokio::runtime::Handle;
 

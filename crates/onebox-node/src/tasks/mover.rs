@@ -1,10 +1,10 @@
-//! Relays the commands of [a move](onebox_replica::tenant_move) between its partitions.
+//! Relays the commands of [a move](onebox_replica::capabilities::moves) between its partitions.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_replica::tenant_move::Move;
-use onebox_replica::tenant_move::mover::{self, MoverStep};
+use onebox_replica::capabilities::moves::Move;
+use onebox_replica::capabilities::moves::mover::{self, MoverStep};
 use onebox_service::Outcome;
 use tokio::task::spawn_blocking;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 pub use onebox_replica::TimelineId;
 use onebox_replica::archive::{self, Archive, Descriptor};
-pub use onebox_replica::archive::{Progress, Verified};
+pub use onebox_replica::copies::{Progress, Verified};
 use onebox_service::{Schema, Time, Timestamp};
 use onebox_store::LogIndex;
 use onebox_store::objects::ObjectStore;

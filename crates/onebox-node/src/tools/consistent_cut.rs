@@ -1,12 +1,12 @@
-//! Plans a restore or a recovery as one [consistent cut](onebox_replica::consistent_cut) of all
+//! Plans a restore or a recovery as one [consistent cut](onebox_replica::copies::consistent_cut) of all
 //! partitions, and checks its result.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use onebox_client::home_partition;
-use onebox_replica::archive::Progress;
-use onebox_replica::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
+use onebox_replica::copies::Progress;
+use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
 use onebox_service::Service;
 use onebox_store::LogIndex;
 

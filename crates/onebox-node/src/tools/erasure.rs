@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_replica::erasure::{ErasureCommand, ErasureStatus};
+use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
 use onebox_service::{Schema, Time, Timestamp};
 use onebox_store::keys::KeyTree;
 use prost::Message;

@@ -1,16 +1,17 @@
-//! The admin client of [migrations](onebox_replica::migration): sends commands to the leaders, and
+//! The admin client of [migrations](onebox_replica::capabilities::migrations): sends commands to the leaders, and
 //! reads the logs for the [`Feeder`] of a rebuild.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onebox_replica::TimelineId;
-use onebox_replica::archive::follower::Primary;
-use onebox_replica::archive::{Archive, CompactedStream};
+use onebox_replica::archive::Archive;
+pub use onebox_replica::capabilities::migrations::{ListedTenant, Listing, MigrationCommand, Verb};
+use onebox_replica::copies::CompactedStream;
+use onebox_replica::copies::second_site::Primary;
+use onebox_replica::copies::{Added, CompactedEvents, Feeder};
 use onebox_replica::entry::KIND_DATA;
 use onebox_replica::limits::REPLAY_EVENTS_MAX;
-use onebox_replica::migration::{Added, CompactedEvents, Feeder};
-pub use onebox_replica::migration::{ListedTenant, Listing, MigrationCommand, Verb};
 use onebox_service::{Fault, Schema};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;

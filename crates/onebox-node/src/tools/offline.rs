@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onebox_client::home_partition;
+use onebox_replica::capabilities::moves::{MoveCommand, Phase, Residence};
 use onebox_replica::replica::Opened;
-use onebox_replica::tenant_move::{MoveCommand, Phase, Residence};
-use onebox_replica::{Bootstrap, Replica, absent_tenant, erasure};
+use onebox_replica::{Bootstrap, Replica, absent_tenant};
 use onebox_service::{Fault, Service, TenantId};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
@@ -87,7 +87,7 @@ pub fn read_all_offline(
                 && (id != TenantId::DEFAULT || partition == home_partition(&name, count));
             if is_served {
                 read(view, &name, id)?;
-            } else if erasure::refusal(view, &name)?.is_some() {
+            } else if onebox_replica::erased_refusal(view, &name)?.is_some() {
                 erased.insert(name.clone());
             }
             *copies.entry(name).or_default() += u32::from(is_served);

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use onebox_replica::consistent_cut::Ties;
+use onebox_replica::copies::consistent_cut::Ties;
 use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{

@@ -19,11 +19,11 @@ use super::objects::{self, Manifest};
 use super::samples::SampleBatch;
 use super::upload::other_log;
 use super::{Archive, ArchiveEnd, CheckpointUpload, Descriptor, EntriesUpload};
-use crate::effect::{Job, Notice};
+use crate::capabilities::timelines::Fence;
 use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
-use crate::samples::SampleBuffer;
-use crate::snapshot_transfer::{metadata_of, read_chunk};
-use crate::timeline::Fence;
+use crate::protocol::notice::Notice;
+use crate::transfer::snapshot_transfer::{metadata_of, read_chunk};
+use crate::writer::samples::SampleBuffer;
 use crate::{EndedTimelines, Membership, PeerId, TimelineId};
 
 /// The archive of a replica.
@@ -41,7 +41,7 @@ pub struct ArchiveConfig {
     pub checkpoint_bytes: u64,
     /// Bytes of the newest history files that stay on the disk although they are archived.
     pub history_bytes: u64,
-    /// [Samples](crate::samples) per interval, method and kind of result; 0 for none.
+    /// [Samples](crate::writer::samples) per interval, method and kind of result; 0 for none.
     pub samples: u32,
 }
 
@@ -55,7 +55,7 @@ impl ArchiveConfig {
     }
 
     /// Returns the fence in the archive. A damaged object still fences, for the unknown site 0.
-    pub(super) fn read_fence(&self) -> Result<Option<Fence>, Fault> {
+    pub(crate) fn read_fence(&self) -> Result<Option<Fence>, Fault> {
         let site = match objects::read::<u64>(&*self.store, &self.descriptor.fence_name()) {
             Err(fault) if fault.kind == FaultKind::Corruption => Some(0),
             read => read?,
@@ -126,7 +126,7 @@ impl Archiver {
         reader: &LogReader,
         upload_until: Option<LogIndex>,
         ticks: u64,
-    ) -> Option<Job> {
+    ) -> Option<Box<ArchiveJob>> {
         let is_leader = upload_until.is_some();
         let mut worker =
             self.worker.take_if(|_| ticks >= self.next_at || is_leader != self.was_leader)?;
@@ -153,7 +153,7 @@ impl Archiver {
         let (config, reader) = (self.config.clone(), reader.fork());
         let keys = state.keys().clone();
         let job = ArchiveJob { config, keys, worker, reader, upload_until, inherited, keep_from };
-        Some(Job::Archive(Box::new(job)))
+        Some(Box::new(job))
     }
 
     /// Fills the batch once per interval and at a shutdown, unless its last upload has failed.
@@ -176,7 +176,7 @@ impl Archiver {
         reader: &mut LogReader,
         notices: &mut Vec<Notice>,
         ticks: u64,
-    ) -> Option<Job> {
+    ) -> Option<HistoryTrim> {
         let has_uploaded = result.is_ok();
         // A failed trim raises the alarm, but must not slow down the uploads.
         let (has_more, result) =
@@ -203,7 +203,7 @@ impl Archiver {
         match result {
             Ok(trim) => {
                 self.next_at = ticks + if has_more || trim.is_some() { 0 } else { interval };
-                trim.inspect(|trim| reader.history_mut().forget(*trim)).map(Job::TrimHistory)
+                trim.inspect(|trim| reader.history_mut().forget(*trim))
             }
             Err(fault) => {
                 let backoff = 2u64.saturating_pow(failures).min(interval);

@@ -9,12 +9,12 @@ use prost::Message;
 
 use super::ArchiveEnd;
 use crate::TimelineId;
-use crate::encryption::entry_time;
-use crate::entry::KIND_DATA;
-use crate::peer::{RaftEntry, SnapshotChunk};
+use crate::log::encryption::entry_time;
+use crate::log::entry::KIND_DATA;
+use crate::protocol::peer::{RaftEntry, SnapshotChunk};
 
 /// The folder of the descriptors.
-pub(super) const TIMELINES: &str = "timelines";
+pub(crate) const TIMELINES: &str = "timelines";
 
 /// Describes the archive of one partition on one timeline.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -51,11 +51,11 @@ impl Descriptor {
         Descriptor { first: index.next().0, hash_before: hash.0.to_le_bytes().to_vec(), ..self }
     }
 
-    pub(super) fn start(&self) -> (LogIndex, LogHash) {
+    pub(crate) fn start(&self) -> (LogIndex, LogHash) {
         (LogIndex(self.first.saturating_sub(1)), decode_hash(&self.hash_before))
     }
 
-    pub(super) fn name(timeline: TimelineId, partition: u32) -> String {
+    pub(crate) fn name(timeline: TimelineId, partition: u32) -> String {
         format!("{TIMELINES}/{timeline}-{partition}")
     }
 
@@ -64,19 +64,19 @@ impl Descriptor {
         format!("{}/{}/{name}", TimelineId(self.timeline), self.partition)
     }
 
-    pub(super) fn fence_name(&self) -> String {
+    pub(crate) fn fence_name(&self) -> String {
         self.path("fence")
     }
 
-    pub(super) fn chunk_name(&self, first: LogIndex) -> String {
+    pub(crate) fn chunk_name(&self, first: LogIndex) -> String {
         self.path(&format!("entries/{}-{first}", newest_first(first)))
     }
 
-    pub(super) fn manifest_name(&self, CheckpointName { index, time }: CheckpointName) -> String {
+    pub(crate) fn manifest_name(&self, CheckpointName { index, time }: CheckpointName) -> String {
         self.path(&format!("checkpoints/{}-{index}-{}", newest_first(index), time.0))
     }
 
-    pub(super) fn part_name(&self, manifest: &Manifest, part: usize) -> String {
+    pub(crate) fn part_name(&self, manifest: &Manifest, part: usize) -> String {
         let (index, hash) = (manifest.head.snapshot_index, manifest.parts[part].hash);
         self.path(&format!("rows/{index}/{part}-{hash:016x}"))
     }
@@ -84,7 +84,7 @@ impl Descriptor {
 
 /// Returns a prefix for names that sorts later entries first. Object stores list only in ascending
 /// order. With this prefix, one short listing finds the chunk of any entry.
-pub(super) fn newest_first(index: LogIndex) -> String {
+pub(crate) fn newest_first(index: LogIndex) -> String {
     format!("{:016x}", !index.0)
 }
 
@@ -98,7 +98,7 @@ pub struct CheckpointName {
 }
 
 impl CheckpointName {
-    pub(super) fn parse(name: &str) -> Option<CheckpointName> {
+    pub(crate) fn parse(name: &str) -> Option<CheckpointName> {
         let (index, time) = name.split_once('-')?.1.split_once('-')?;
         Some(CheckpointName {
             index: LogIndex(index.parse().ok()?),
@@ -109,42 +109,42 @@ impl CheckpointName {
 
 /// Lists the parts of a checkpoint. It is created last, and so marks the checkpoint as complete.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Manifest {
+pub(crate) struct Manifest {
     /// The first part without its rows.
     #[prost(message, required, tag = "1")]
-    pub(super) head: SnapshotChunk,
+    pub(crate) head: SnapshotChunk,
     #[prost(message, repeated, tag = "2")]
-    pub(super) parts: Vec<Part>,
+    pub(crate) parts: Vec<Part>,
     /// The uncompressed size of all parts.
     #[prost(uint64, tag = "3")]
-    pub(super) rows_bytes: u64,
+    pub(crate) rows_bytes: u64,
     /// [`ArchiveEnd::bytes`] after the chunk with the last entry of the checkpoint.
     #[prost(uint64, tag = "4")]
-    pub(super) entries_bytes: u64,
+    pub(crate) entries_bytes: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Part {
+pub(crate) struct Part {
     /// The number of rows in all earlier parts.
     #[prost(uint64, tag = "1")]
-    pub(super) rows_before: u64,
+    pub(crate) rows_before: u64,
     /// The hash of the content. Two uploaders may divide the same checkpoint differently.
     #[prost(fixed64, tag = "2")]
-    pub(super) hash: u64,
+    pub(crate) hash: u64,
 }
 
 impl Manifest {
-    pub(super) fn name(&self) -> CheckpointName {
+    pub(crate) fn name(&self) -> CheckpointName {
         CheckpointName { index: LogIndex(self.head.snapshot_index), time: Time(self.head.time) }
     }
 }
 
 /// At least one committed entry, in order.
 #[derive(Debug)]
-pub(super) struct Chunk {
-    pub(super) hash_before: LogHash,
-    pub(super) entries: Vec<LogEntry>,
-    pub(super) end: ArchiveEnd,
+pub(crate) struct Chunk {
+    pub(crate) hash_before: LogHash,
+    pub(crate) entries: Vec<LogEntry>,
+    pub(crate) end: ArchiveEnd,
 }
 
 /// The content of a chunk: the end of the archive before the chunk, and the entries.
@@ -161,13 +161,13 @@ struct StoredChunk {
 }
 
 impl Chunk {
-    pub(super) fn encode(before: ArchiveEnd, entries: Vec<LogEntry>) -> Vec<u8> {
+    pub(crate) fn encode(before: ArchiveEnd, entries: Vec<LogEntry>) -> Vec<u8> {
         let entries = entries.into_iter().map(RaftEntry::from).collect();
         let hash = before.hash.0.to_le_bytes().to_vec();
         StoredChunk { hash, time: before.time.0, bytes: before.bytes, entries }.encode_to_vec()
     }
 
-    pub(super) fn read(
+    pub(crate) fn read(
         store: &dyn ObjectStore,
         name: &str,
         first: LogIndex,
@@ -185,18 +185,18 @@ impl Chunk {
         Ok(Some(Chunk { hash_before: hash, entries, end }))
     }
 
-    pub(super) fn first(&self) -> LogIndex {
+    pub(crate) fn first(&self) -> LogIndex {
         self.entries[0].index
     }
 
-    pub(super) fn hash_at(&self, index: LogIndex) -> LogHash {
+    pub(crate) fn hash_at(&self, index: LogIndex) -> LogHash {
         let entries = self.entries.iter().take_while(|entry| entry.index <= index);
         entries.fold(self.hash_before, hash_after)
     }
 }
 
 /// Returns the end of an archive after further entries.
-pub(super) fn end_after(end: ArchiveEnd, entries: &[LogEntry]) -> ArchiveEnd {
+pub(crate) fn end_after(end: ArchiveEnd, entries: &[LogEntry]) -> ArchiveEnd {
     ArchiveEnd {
         index: entries.last().map_or(end.index, |entry| entry.index),
         hash: entries.iter().fold(end.hash, hash_after),
@@ -205,29 +205,29 @@ pub(super) fn end_after(end: ArchiveEnd, entries: &[LogEntry]) -> ArchiveEnd {
     }
 }
 
-pub(super) fn hash_after(hash: LogHash, entry: &LogEntry) -> LogHash {
+pub(crate) fn hash_after(hash: LogHash, entry: &LogEntry) -> LogHash {
     hash.after(entry.index, entry.term, entry.kind, &entry.data)
 }
 
 /// Returns the log time of an entry with requests.
-pub(super) fn time_of(entry: &LogEntry) -> Option<Time> {
+pub(crate) fn time_of(entry: &LogEntry) -> Option<Time> {
     let has_requests = entry.kind == KIND_DATA && !entry.data.is_empty();
     has_requests.then(|| entry_time(&entry.data))?
 }
 
 /// Decodes a log hash. No bytes stand for 0.
-pub(super) fn decode_hash(bytes: &[u8]) -> LogHash {
+pub(crate) fn decode_hash(bytes: &[u8]) -> LogHash {
     LogHash(bytes.try_into().map_or(0, u128::from_le_bytes))
 }
 
 /// Creates an object. Returns false if the name exists already.
-pub(super) fn create(store: &dyn ObjectStore, name: &str, content: &[u8]) -> Result<bool, Fault> {
+pub(crate) fn create(store: &dyn ObjectStore, name: &str, content: &[u8]) -> Result<bool, Fault> {
     store.create(name, objects::encode(name, content, Format::V3))
 }
 
 /// Like [`create`], for an object of a checkpoint. Its envelope has the format of the rows, so that
 /// no older build restores them. The entries in a chunk state their own format.
-pub(super) fn create_for_rows(
+pub(crate) fn create_for_rows(
     store: &dyn ObjectStore,
     name: &str,
     content: &[u8],
@@ -237,7 +237,7 @@ pub(super) fn create_for_rows(
 }
 
 /// Reads and verifies an object, if it exists.
-pub(super) fn read<M: Message + Default>(
+pub(crate) fn read<M: Message + Default>(
     store: &dyn ObjectStore,
     name: &str,
 ) -> Result<Option<M>, Fault> {
@@ -247,7 +247,7 @@ pub(super) fn read<M: Message + Default>(
 }
 
 /// Reads and verifies an object that must exist.
-pub(super) fn require<M: Message + Default>(
+pub(crate) fn require<M: Message + Default>(
     store: &dyn ObjectStore,
     name: &str,
 ) -> Result<M, Fault> {

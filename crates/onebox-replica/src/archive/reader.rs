@@ -8,8 +8,7 @@ use onebox_store::{LogHash, LogIndex};
 
 use super::{Archive, ArchiveConfig};
 use crate::PeerId;
-use crate::effect::Job;
-use crate::peer::{EntriesChunk, EntriesRequest, MissingEntries, RaftEntry};
+use crate::protocol::peer::{EntriesChunk, EntriesRequest, MissingEntries, RaftEntry};
 
 /// Schedules the reads.
 #[derive(Default)]
@@ -27,12 +26,12 @@ impl ArchiveReader {
         (to, request): (PeerId, EntriesRequest),
         missing: (LogIndex, LogHash),
         bytes: usize,
-    ) -> Option<Job> {
+    ) -> Option<Box<ReadJob>> {
         if std::mem::replace(&mut self.is_reading, true) {
             return None;
         }
         let (config, archive) = (config.clone(), self.archive.take());
-        Some(Job::ReadArchive(Box::new(ReadJob { config, archive, to, request, missing, bytes })))
+        Some(Box::new(ReadJob { config, archive, to, request, missing, bytes }))
     }
 
     /// Returns the result of a job, and its receiver.

@@ -1,4 +1,4 @@
-//! Stores [samples](crate::samples) as objects, and reads them in the order of their positions.
+//! Stores [samples](crate::writer::samples) as objects, and reads them in the order of their positions.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Archive, ArchiveConfig, objects};
-use crate::samples::{AFTER_ENTRY, Sample};
+use crate::writer::samples::{AFTER_ENTRY, Sample};
 
 /// The content of an object.
 #[derive(Clone, PartialEq, Message)]

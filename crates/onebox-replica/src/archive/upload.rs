@@ -17,10 +17,10 @@ use prost::Message;
 use super::objects::{self, Chunk, Manifest, Part, end_after};
 use super::{Archive, ArchiveEnd, Descriptor};
 use crate::TimelineId;
-use crate::encryption::encrypt_rows;
-use crate::peer::SnapshotChunk;
-use crate::restore::RowsCheck;
-use crate::snapshot_transfer::metadata_of;
+use crate::log::encryption::encrypt_rows;
+use crate::protocol::peer::SnapshotChunk;
+use crate::transfer::rows_check::RowsCheck;
+use crate::transfer::snapshot_transfer::metadata_of;
 
 /// Appends committed entries to an archive.
 #[derive(Debug)]
@@ -122,7 +122,7 @@ impl EntriesUpload {
 }
 
 /// Returns the fault for an archive whose entries differ from those of the node.
-pub(super) fn other_log(archive: &Archive, at: LogIndex) -> Fault {
+pub(crate) fn other_log(archive: &Archive, at: LogIndex) -> Fault {
     let detail = format!(
         "the archive differs from the node's log at or before entry {at}; a copy of a data \
          directory has run as a second cluster (see docs/archive.md#a-damaged-archive)"
@@ -169,7 +169,7 @@ impl CheckpointUpload {
     }
 
     /// Returns the key after which the next rows begin, or `None` if all rows are uploaded.
-    pub(super) fn next_key(&self) -> Option<Bytes> {
+    pub(crate) fn next_key(&self) -> Option<Bytes> {
         (!self.check.is_complete()).then(|| Bytes::copy_from_slice(self.check.last_key()))
     }
 

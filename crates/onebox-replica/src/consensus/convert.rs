@@ -9,9 +9,9 @@ use raft::eraftpb::{
     EntryType, MessageType,
 };
 
-use crate::entry::KIND_DATA;
-use crate::membership::{Membership, MembershipChange, PeerId};
-use crate::peer::{PeerBody, PeerMessage, RaftEntry, RaftMessage, RaftMessageKind};
+use crate::log::entry::KIND_DATA;
+use crate::protocol::membership::{Membership, MembershipChange, PeerId};
+use crate::protocol::peer::{PeerBody, PeerMessage, RaftEntry, RaftMessage, RaftMessageKind};
 
 /// Further kinds of entries in the log. FORMAT.md lists them.
 const KIND_CONF_CHANGE_V1: u8 = 1;

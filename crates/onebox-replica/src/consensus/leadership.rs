@@ -10,7 +10,7 @@ use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
 use super::Consensus;
-use crate::membership::{Membership, PeerId};
+use crate::protocol::membership::{Membership, PeerId};
 
 /// Derives the election timeout of each term from the replica's seed.
 pub(super) struct ElectionTimeout {

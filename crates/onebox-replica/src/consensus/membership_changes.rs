@@ -5,7 +5,7 @@ use raft::StateRole;
 
 use super::{Consensus, convert};
 use crate::limits::{MEMBERS_MAX, PROMOTION_LAG_MAX};
-use crate::membership::{MembershipChange, PeerId};
+use crate::protocol::membership::{MembershipChange, PeerId};
 
 impl Consensus {
     /// Proposes a membership change. Returns the index of the entry that begins it.

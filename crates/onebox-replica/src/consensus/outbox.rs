@@ -7,7 +7,7 @@ use onebox_store::LogIndex;
 use onebox_store::log::{Batch, HardState, LogEntry};
 
 use super::{ENTRY_OVERHEAD_BYTES, PersistBatch};
-use crate::peer::PeerMessage;
+use crate::protocol::peer::PeerMessage;
 
 /// The number of messages that may wait for a sync. So many messages wait only while the disk
 /// hangs. Each further message then replaces the oldest one, which is obsolete. Raft tolerates lost

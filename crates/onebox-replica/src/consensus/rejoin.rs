@@ -17,8 +17,8 @@ use onebox_service::mutant::mutant;
 use raft::StateRole;
 
 use super::Consensus;
-use crate::membership::PeerId;
-use crate::peer::{PeerBody, PeerMessage, RaftMessage, RaftMessageKind};
+use crate::protocol::membership::PeerId;
+use crate::protocol::peer::{PeerBody, PeerMessage, RaftMessage, RaftMessageKind};
 
 /// The rejoins of this replica and of its peers.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use raft::{GetEntriesContext, RaftState, StorageError};
 
 use super::convert::{conf_state, raft_entry};
 use crate::limits::Limits;
-use crate::membership::Membership;
+use crate::protocol::membership::Membership;
 
 /// The cache holds at most one entry per this many bytes of its size limit. This bounds the number
 /// of entries without data.

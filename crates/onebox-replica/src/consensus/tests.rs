@@ -8,7 +8,7 @@ use onebox_store::{Disk, LogHash, NodeId};
 use raft::{GetEntriesContext, Storage};
 
 use super::*;
-use crate::membership::MembershipChange;
+use crate::protocol::membership::MembershipChange;
 
 const ENTRIES: u64 = 20;
 

@@ -1,7 +1,7 @@
 //! Rejects Raft messages that no correct replica sends. raft-rs trusts its input, and panics on
 //! such messages.
 
-use crate::peer::{RaftMessage, RaftMessageKind};
+use crate::protocol::peer::{RaftMessage, RaftMessageKind};
 
 /// The highest term and log index in a message. raft-rs adds to both without an overflow check.
 const NUMBER_MAX: u64 = 1 << 62;

@@ -4,8 +4,8 @@ use onebox_service::Time;
 use onebox_store::LogIndex;
 
 use super::Executor;
-use crate::effect::StopReason;
-use crate::entry::{Entry, EntryHeader, Private, Record};
+use crate::log::entry::{Entry, EntryHeader, Private, Record};
+use crate::protocol::stop_reason::StopReason;
 
 impl Executor {
     /// Seals an entry whose records `each` applies with [`Executor::apply_one`]. Returns the

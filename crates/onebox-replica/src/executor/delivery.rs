@@ -18,15 +18,17 @@ use onebox_service::timer::TimerId;
 use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
 use prost::Message;
 
-use super::{ExecutionOutcome, Executor, done, platform_record, request_seed};
-use crate::delivery::inboxes::OpenInbox;
-use crate::delivery::{
-    CommandError, LoggedKeyspace, RowChanges, Scope, outboxes, refuse, shortened, subscriptions,
+use super::platform_record;
+use super::{ExecutionOutcome, Executor, done, request_seed};
+use crate::capabilities::deliveries::inboxes::OpenInbox;
+use crate::capabilities::deliveries::{
+    CommandError, Scope, outboxes, refuse, shortened, subscriptions,
 };
-use crate::entry::{NewRecord, RecordKind};
-use crate::erasure;
 use crate::limits::SUBSCRIPTIONS_MAX;
-use crate::{quotas, requests};
+use crate::log::entry::NewRecord;
+use crate::log::record_kind::RecordKind;
+use crate::log::row_changes::{LoggedKeyspace, RowChanges};
+use crate::tenants::{directory, quotas};
 
 /// A message or a followed event.
 struct Incoming<'i> {
@@ -50,13 +52,13 @@ impl Executor {
         disk_is_low: bool,
     ) -> Result<ExecutionOutcome, Fault> {
         let refused = |refusal| Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
-        let Some(tenant) = requests::tenant(&self.state, tenant_name)? else {
-            if let Some(erased) = erasure::refusal(&self.state, tenant_name)?
+        let Some(tenant) = directory::tenant(&self.state, tenant_name)? else {
+            if let Some(erased) = directory::erased_refusal(&self.state, tenant_name)?
                 && let Some(response) = skip_messages(body, &erased)
             {
                 return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response.encode_to_vec())));
             }
-            return refused(requests::absent_tenant(&self.state, tenant_name)?);
+            return refused(directory::absent_tenant(&self.state, tenant_name)?);
         };
         if let Some(redirect) = self.check_pause(tenant, tenant_name) {
             return refused(redirect);

@@ -8,8 +8,9 @@ use onebox_service::{Fault, Format, format};
 use onebox_store::LogIndex;
 
 use super::{Executor, cannot_apply};
-use crate::effect::StopReason;
-use crate::entry::{Entry, EntryHeader, RecordKind};
+use crate::log::entry::{Entry, EntryHeader};
+use crate::log::record_kind::RecordKind;
+use crate::protocol::stop_reason::StopReason;
 
 impl Executor {
     /// Returns the active format, which may not be committed yet.

@@ -1,4 +1,4 @@
-//! Executes and applies the records of [migrations](crate::migration).
+//! Executes and applies the records of [migrations](crate::capabilities::migrations).
 
 use onebox_service::attempt::Reply;
 use onebox_service::execute::{Context, RecordedEvents};
@@ -9,9 +9,10 @@ use onebox_store::LogIndex;
 use prost::Message;
 
 use super::{Executor, cannot_apply, platform_record, stop_reason};
-use crate::effect::StopReason;
-use crate::entry::{NewRecord, RecordKind};
 use crate::limits::MIGRATION_PROBLEM_BYTES_MAX;
+use crate::log::entry::NewRecord;
+use crate::log::record_kind::RecordKind;
+use crate::protocol::stop_reason::StopReason;
 
 /// The tenant and the method under which the watchdog reports a step. No tenant can have this name.
 const WATCHED_STEP: (&str, &str) = ("(migration)", "migration step");

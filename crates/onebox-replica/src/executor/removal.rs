@@ -1,14 +1,16 @@
 //! Executes and applies the records that erase tenants and delete their rows.
 
 use onebox_service::execute::RecordedEvents;
+use onebox_service::row_numbers;
 use onebox_service::{Fault, Keyspace, TenantId, Time};
 use prost::Message;
 
 use super::{Executor, platform_record};
-use crate::entry::{NewRecord, Record, RecordKind};
-use crate::erasure;
-use crate::rows::{self, index};
-use crate::tenant_removal::{self, Reason};
+use crate::capabilities::erasure;
+use crate::log::entry::{NewRecord, Record};
+use crate::log::record_kind::RecordKind;
+use crate::log::rows::{self};
+use crate::tenants::tenant_removal::{self, Reason};
 
 /// The request of a record of the kind [`RecordKind::Removal`]. Absent fields have no effect.
 #[derive(Clone, PartialEq, Message)]
@@ -33,7 +35,8 @@ impl Executor {
     /// Erases the tenants that a partial state lacks, in the first entry of a new timeline.
     pub(super) fn erase_unreadable_tenants(&mut self) -> Result<(), Fault> {
         for TenantId(id) in self.erasures.unreadable().clone() {
-            let name = self.state.get(&rows::key(TenantId::PLATFORM, index::TENANT_NAME, &id))?;
+            let name =
+                self.state.get(&rows::key(TenantId::PLATFORM, row_numbers::TENANT_NAME, &id))?;
             let name = name.map(|name| String::from_utf8_lossy(&name).into_owned());
             self.change_removal(&RemovalChange { name, erased: Some(id), finished: Some(id) })?;
         }

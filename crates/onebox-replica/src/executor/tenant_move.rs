@@ -9,10 +9,14 @@ use onebox_service::{Fault, Refusal, TenantId, added_index, version};
 use prost::Message;
 
 use super::{Executor, platform_record};
-use crate::delivery::{CommandError, LoggedKeyspace, RowChanges};
-use crate::entry::{NewRecord, RecordKind};
-use crate::tenant_move::source::Source;
-use crate::tenant_move::{Batch, Context, MoveCommand, Residence, Step, destination, import};
+use crate::capabilities::deliveries::CommandError;
+use crate::capabilities::moves::source::Source;
+use crate::capabilities::moves::{
+    Batch, Context, MoveCommand, Residence, Step, destination, import,
+};
+use crate::log::entry::NewRecord;
+use crate::log::record_kind::RecordKind;
+use crate::log::row_changes::{LoggedKeyspace, RowChanges};
 
 impl Executor {
     /// Returns the response, which is the next command of a mover.

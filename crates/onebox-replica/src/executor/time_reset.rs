@@ -11,9 +11,10 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Fault, TenantId, Time};
 
 use super::{Executor, platform_record};
-use crate::entry::{NewRecord, RecordKind};
 use crate::limits::{SUBSCRIPTIONS_MAX, TIME_RESET_KEYS_MAX};
-use crate::requests::{self, Retention};
+use crate::log::entry::{NewRecord, Retention};
+use crate::log::record_kind::RecordKind;
+use crate::tenants::directory;
 
 impl Executor {
     /// Executes a step in the open entry. Returns the tenant of the next step, if there is one.
@@ -24,7 +25,7 @@ impl Executor {
         let record = platform_record(RecordKind::ResetTime, &self.without_session());
         self.push_record(NewRecord { tenant, ..record }, key.as_ref(), &RecordedEvents::default());
         let next = TenantId(tenant.0 + u64::from(is_complete));
-        Ok((next <= requests::last_tenant(&self.state)?).then_some(next))
+        Ok((next <= directory::last_tenant(&self.state)?).then_some(next))
     }
 
     /// Writes the rows of a step. Returns true if the tenant needs no further step.

@@ -11,8 +11,9 @@ use onebox_service::{Event, Fault, Refusal, TenantId};
 use prost::Message;
 
 use super::{Executor, platform_record};
-use crate::entry::{NewRecord, RecordKind};
-use crate::quotas;
+use crate::log::entry::NewRecord;
+use crate::log::record_kind::RecordKind;
+use crate::tenants::quotas;
 
 impl Executor {
     /// Returns the cost of all requests so far. The unit is one row.

@@ -10,9 +10,11 @@ use onebox_store::LogIndex;
 use prost::Message;
 
 use super::invalid;
-use crate::entry::{NewRecord, RecordKind};
-use crate::executor::{Executor, fingerprint, platform_record};
-use crate::requests::{self, Retention};
+use crate::executor::platform_record;
+use crate::executor::{Executor, fingerprint};
+use crate::log::entry::{NewRecord, Retention};
+use crate::log::record_kind::RecordKind;
+use crate::tenants::directory;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct OldEntry {
@@ -151,7 +153,7 @@ impl Converter {
         let record = match old.kind {
             0 => return self.add_call(old, record(RecordKind::Call)),
             1 => {
-                requests::apply_tenant(&mut executor.state, name()?, TenantId(number()?))
+                directory::apply_tenant(&mut executor.state, name()?, TenantId(number()?))
                     .map_err(Failure::Fault)?;
                 record(RecordKind::CreateTenant)
             }
@@ -176,7 +178,7 @@ impl Converter {
                     .map_err(Failure::Fault);
             }
             6 => {
-                requests::apply_placement(&mut executor.state, name()?, number()? as u32)
+                directory::apply_placement(&mut executor.state, name()?, number()? as u32)
                     .map_err(Failure::Fault)?;
                 record(RecordKind::PlaceTenant)
             }

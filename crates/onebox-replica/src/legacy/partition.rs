@@ -15,9 +15,9 @@ use onebox_store::{Disk, LogIndex, NodeId, Term};
 use super::entry::OldEntry;
 use super::invalid;
 use crate::consensus::membership_after;
-use crate::entry::KIND_DATA;
-use crate::membership::{Membership, PeerId};
-use crate::survivor::{LogEnd, have_quorum, most_complete};
+use crate::copies::survivor::{LogEnd, have_quorum, most_complete};
+use crate::log::entry::KIND_DATA;
+use crate::protocol::membership::{Membership, PeerId};
 
 /// The files of one replica.
 #[derive(Debug)]

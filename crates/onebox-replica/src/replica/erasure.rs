@@ -1,14 +1,16 @@
-//! Runs the steps of [erasures](crate::erasure) and of other removals of tenants.
+//! Runs the steps of [erasures](crate::capabilities::erasure) and of other removals of tenants.
 
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Fault, FaultKind, Keyspace, TenantId, added_index};
 use prost::Message;
 
 use super::Replica;
-use crate::effect::{Job, Notice};
-use crate::erasure::{self, ErasureCommand, ErasureStatus};
-use crate::input::{Clock, Token};
-use crate::tenant_removal;
+use super::job::Job;
+use crate::capabilities::erasure::{self, ErasureCommand, ErasureStatus};
+use crate::protocol::caller::Token;
+use crate::protocol::clock::Clock;
+use crate::protocol::notice::Notice;
+use crate::tenants::tenant_removal;
 
 /// Ticks until the next attempt to write the keyring: five seconds by default.
 const KEYRING_RETRY_TICKS: u64 = 100;

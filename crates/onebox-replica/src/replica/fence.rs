@@ -6,12 +6,14 @@
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Fault};
 
+use super::input::Input;
 use super::{Replica, STOPPED};
 use crate::archive::archiver::Archiver;
-use crate::effect::StopReason;
-use crate::erasure::ErasureCommand;
-use crate::input::{Clock, Consistency, Input, Read};
-use crate::timeline::FENCED;
+use crate::capabilities::erasure::ErasureCommand;
+use crate::capabilities::timelines::FENCED;
+use crate::protocol::caller::{Consistency, Read};
+use crate::protocol::clock::Clock;
+use crate::protocol::stop_reason::StopReason;
 
 impl Replica {
     /// Returns true if the input was rejected. A linearizable read would miss the writes of the new

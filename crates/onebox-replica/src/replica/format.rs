@@ -11,10 +11,12 @@ use onebox_service::{Code, Fault, FaultKind, Format, Time, format};
 use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE};
 use onebox_store::{Disk, format_file};
 
+use super::reads::HeldResponse;
 use super::{Bootstrap, Replica, STOPPED};
-use crate::effect::{Notice, StopReason};
-use crate::input::{Clock, Token};
-use crate::reads::HeldResponse;
+use crate::protocol::caller::Token;
+use crate::protocol::clock::Clock;
+use crate::protocol::notice::Notice;
+use crate::protocol::stop_reason::StopReason;
 
 /// The formats of a replica.
 pub(super) struct Formats {

@@ -5,9 +5,10 @@ use onebox_service::attempt::Reply;
 use onebox_service::function::registry::{FunctionCommand, Registry};
 
 use super::Replica;
+use super::reads::HeldResponse;
 use super::tenants::done;
-use crate::input::{Clock, Token};
-use crate::reads::HeldResponse;
+use crate::protocol::caller::Token;
+use crate::protocol::clock::Clock;
 
 impl Replica {
     pub(super) fn command_function(

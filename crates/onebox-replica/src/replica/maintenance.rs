@@ -4,11 +4,13 @@ use onebox_service::FaultKind;
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
 
+use super::job::{Job, JobDone};
 use super::{Replica, Role};
-use crate::durability::{Durability, UncleanFile};
-use crate::effect::{JobDone, Notice, StopReason};
+use crate::consensus::durability::{Durability, UncleanFile};
 use crate::limits::MEMORY_QUORUM_VOTERS_MIN;
-use crate::peer::PeerBody;
+use crate::protocol::notice::Notice;
+use crate::protocol::peer::PeerBody;
+use crate::protocol::stop_reason::StopReason;
 
 impl Replica {
     /// Starts the jobs that are due.
@@ -46,7 +48,9 @@ impl Replica {
         let upload_until = uploads.then_some(committed);
         if let Some(archiver) = &mut self.archiver {
             let (state, reader) = (&mut self.executor.state, self.consensus.reader());
-            self.effects.jobs.extend(archiver.next_job(state, reader, upload_until, ticks));
+            self.effects
+                .jobs
+                .extend(archiver.next_job(state, reader, upload_until, ticks).map(Job::Archive));
         }
     }
 
@@ -60,7 +64,9 @@ impl Replica {
         }
         let is_wanted = self.should_acknowledge_unsynced();
         let should_exist = is_wanted || self.consensus.has_acknowledged_unsynced();
-        self.effects.jobs.extend(self.unclean_file.change(should_exist, self.ticks));
+        if self.unclean_file.change(should_exist, self.ticks) {
+            self.effects.jobs.push(Job::SetUncleanFile { should_exist });
+        }
         let is_allowed = is_wanted && self.unclean_file == UncleanFile::Durable;
         self.consensus.set_acknowledges_unsynced(is_allowed);
     }
@@ -142,7 +148,9 @@ impl Replica {
             JobDone::Import(written) => match self.snapshot_receiver.written(written, self.ticks) {
                 Ok(None) => {
                     self.request_snapshot_chunk();
-                    self.effects.jobs.extend(self.snapshot_receiver.next_job(self.node, ticks));
+                    self.effects
+                        .jobs
+                        .extend(self.snapshot_receiver.next_job(self.node, ticks).map(Job::Import));
                 }
                 Ok(Some(notice)) => notices.push(notice),
                 Err(stop) => self.stop(stop),
@@ -158,7 +166,7 @@ impl Replica {
                     .extend(step.corrupt_entries().map(|fault| self.jobs.log_scrub_failed(fault)));
                 let archiver = self.archiver.as_mut().expect("the archiver has started the job");
                 let trim = archiver.finish_job(*step, self.consensus.reader(), notices, ticks);
-                self.effects.jobs.extend(trim);
+                self.effects.jobs.extend(trim.map(Job::TrimHistory));
             }
             JobDone::ReadArchive(read) => match self.archive_reader.finish_job(*read) {
                 Ok((to, chunk)) => self.send(to, PeerBody::EntriesChunk(chunk)),

@@ -1,4 +1,4 @@
-//! Admits the commands of [migrations](crate::migration), and runs their background steps.
+//! Admits the commands of [migrations](crate::capabilities::migrations), and runs their background steps.
 
 use onebox_service::attempt::Reply;
 use onebox_service::execute::Context;
@@ -6,12 +6,13 @@ use onebox_service::{ANONYMOUS, Code, Fault};
 use prost::Message;
 
 use super::Replica;
-use crate::delivery::CommandError;
-use crate::effect::Notice;
-use crate::input::{Clock, Read, Token};
-use crate::migration::{Listing, MigrationCommand, Verb, commands};
-use crate::reads::HeldResponse;
-use crate::requests;
+use super::reads::HeldResponse;
+use crate::capabilities::deliveries::CommandError;
+use crate::capabilities::migrations::{Listing, MigrationCommand, Verb, commands};
+use crate::protocol::caller::{Read, Token};
+use crate::protocol::clock::Clock;
+use crate::protocol::notice::Notice;
+use crate::tenants::directory;
 
 impl Replica {
     pub(super) fn command_migration(
@@ -102,7 +103,7 @@ impl Replica {
         if self.is_leader()
             && self.executor.service.schema().info(read.method).read_only
             && self.executor.comparison.selects(true)
-            && let Some(tenant) = requests::tenant(&self.executor.state, &read.tenant)?
+            && let Some(tenant) = directory::tenant(&self.executor.state, &read.tenant)?
         {
             let (now, budget) = (self.clock.last(), self.limits.budget);
             let context = Context { tenant, now, seed: 0, budget, caller: &ANONYMOUS };

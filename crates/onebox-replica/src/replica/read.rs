@@ -6,12 +6,13 @@ use onebox_service::{Code, Fault, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 
+use super::effect::Query;
+use super::reads::HeldResponse;
 use super::{Replica, Role};
-use crate::effect::Query;
 use crate::executor::ExecutionOutcome;
-use crate::input::{Clock, Consistency, Read, Token};
-use crate::reads::HeldResponse;
-use crate::samples::Sampler;
+use crate::protocol::caller::{Consistency, Read, Token};
+use crate::protocol::clock::Clock;
+use crate::writer::samples::Sampler;
 
 impl Replica {
     pub(super) fn admit_read(&mut self, read: Read) {

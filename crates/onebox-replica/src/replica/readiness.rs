@@ -1,7 +1,8 @@
 //! Decides whether a replica is fit to serve clients.
 
 use super::{Replica, Status};
-use crate::{PeerId, timeline};
+use crate::PeerId;
+use crate::capabilities::timelines;
 
 /// Entries that a follower may lack and still be ready.
 const LAG_ENTRIES_MAX: u64 = 1_000;
@@ -42,7 +43,7 @@ impl Replica {
         if let Some(micros) = status.sync_stall {
             return Readiness::DiskHangs(micros);
         }
-        if let Ok(Some(_)) = timeline::fenced(self.view()) {
+        if let Ok(Some(_)) = timelines::fenced(self.view()) {
             return Readiness::Fenced;
         }
         if status.accepts_writes {

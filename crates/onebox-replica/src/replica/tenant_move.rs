@@ -1,14 +1,15 @@
-//! Admits the commands of [a move](crate::tenant_move), and selects the time of their responses.
+//! Admits the commands of [a move](crate::capabilities::moves), and selects the time of their responses.
 
 use onebox_service::Time;
 use onebox_service::attempt::Reply;
 use prost::Message;
 
 use super::Replica;
-use crate::delivery::CommandError;
-use crate::input::{Clock, Token};
-use crate::reads::HeldResponse;
-use crate::tenant_move::{MoveCommand, Step};
+use super::reads::HeldResponse;
+use crate::capabilities::deliveries::CommandError;
+use crate::capabilities::moves::{MoveCommand, Step};
+use crate::protocol::caller::Token;
+use crate::protocol::clock::Clock;
 
 impl Replica {
     pub(super) fn command_move(&mut self, clock: Clock, token: Token, command: MoveCommand) {

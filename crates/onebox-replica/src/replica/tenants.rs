@@ -9,18 +9,19 @@ use onebox_service::usage::{
 use onebox_service::{Fault, Format, Refusal, TenantId};
 use prost::Message;
 
+use super::reads::HeldResponse;
 use super::{Replica, STOPPED};
-use crate::effect::StopReason;
-use crate::input::{Clock, Consistency, Read, Token};
 use crate::limits::{REQUEST_COST, SUBSCRIPTIONS_MAX};
-use crate::reads::HeldResponse;
-use crate::{quotas, requests};
+use crate::protocol::caller::{Consistency, Read, Token};
+use crate::protocol::clock::Clock;
+use crate::protocol::stop_reason::StopReason;
+use crate::tenants::{directory, quotas};
 
 impl Replica {
     /// Counts a read. Returns its refusal if the tenant sends too many requests.
     pub(super) fn check_read_rate(&mut self, read: &Read) -> Result<Option<Refusal>, Fault> {
         let name = &read.tenant;
-        let Some(tenant) = requests::tenant(&self.executor.state, name)? else { return Ok(None) };
+        let Some(tenant) = directory::tenant(&self.executor.state, name)? else { return Ok(None) };
         let refusal = match read.consistency {
             Consistency::Rerun => None,
             Consistency::Linearizable | Consistency::AtLeast(_) => {
@@ -52,9 +53,9 @@ impl Replica {
         let state = &self.executor.state;
         let tenant = match &change.tenant {
             None => TenantId::PLATFORM,
-            Some(name) => match requests::tenant(state, name)? {
+            Some(name) => match directory::tenant(state, name)? {
                 Some(tenant) => tenant,
-                None => return Ok((Reply::Refused(requests::absent_tenant(state, name)?), false)),
+                None => return Ok((Reply::Refused(directory::absent_tenant(state, name)?), false)),
             },
         };
         let old = quotas::own(state, tenant)?;
@@ -79,7 +80,7 @@ impl Replica {
 
     fn usage_report(&mut self, query: &UsageQuery) -> Result<UsageReport, Fault> {
         let after = query.after.as_deref().unwrap_or_default();
-        let mut names = requests::tenant_names(&self.executor.state, after, REPORTED_TENANTS_MAX)?;
+        let mut names = directory::tenant_names(&self.executor.state, after, REPORTED_TENANTS_MAX)?;
         if query.has_default_tenant && after < "default" {
             names.push("default".to_owned());
             names.sort_unstable();
@@ -99,7 +100,7 @@ impl Replica {
     /// Returns `None` if the creation of the tenant was undone.
     fn usage_of(&mut self, name: &str) -> Result<Option<TenantUsage>, Fault> {
         let state = &self.executor.state;
-        let Some(tenant) = requests::tenant(state, name)? else { return Ok(None) };
+        let Some(tenant) = directory::tenant(state, name)? else { return Ok(None) };
         let row = self.executor.requests.tenants.get(state, tenant)?;
         Ok(Some(TenantUsage {
             queued: self.leader().map_or(0, |leader| leader.queue.len_of(name)) as u64,

@@ -15,24 +15,26 @@ use onebox_service::buggify::{self, buggify};
 use onebox_service::execute::BYTES_PER_COST;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Time, added_index};
+use onebox_store::LogIndex;
 use onebox_store::log::Appended;
-use onebox_store::{LogIndex, Term};
 
+use super::effect::{AppliedEntry, Effects};
+use super::leader::{Leader, SealedEntry};
+use super::reads::HeldResponse;
 use super::{Replica, Role, STOPPED};
-use crate::clock::{JumpLimits, LogClock};
-use crate::confirmation::unconfirmed_reply;
+use crate::capabilities::timelines;
 use crate::consensus::{CommittedEntry, CommittedPayload};
-use crate::divergence::Divergence;
-use crate::effect::{AppliedEntry, Effects, Notice, StopReason};
-use crate::encryption::decrypt_entry;
 use crate::executor::{ExecutionOutcome, FiredTimer};
-use crate::fair_queue::{Queued, Size};
-use crate::input::{Clock, Token};
-use crate::leader::{Leader, SealedEntry};
+use crate::health::confirmation::unconfirmed_reply;
+use crate::health::log_clock::{JumpLimits, LogClock};
 use crate::limits::{CLOCK_JUMP_MAX, REQUEST_COST, SHARED_TURN_COST_MAX};
-use crate::reads::HeldResponse;
-use crate::slow_requests::SlowRequest;
-use crate::timeline;
+use crate::log::encryption::decrypt_entry;
+use crate::protocol::caller::Token;
+use crate::protocol::clock::Clock;
+use crate::protocol::notice::Notice;
+use crate::protocol::slow_requests::SlowRequest;
+use crate::protocol::stop_reason::StopReason;
+use crate::tenants::fair_queue::{Queued, Size};
 
 /// Ticks without a write after which a frame marks the end of the log: one second by default.
 const END_MARKER_TICKS: u64 = 20;
@@ -140,7 +142,7 @@ impl Replica {
         }
         let now = self.log_time(clock);
         if self.executor.next_due_timer(now).map_err(StopReason::Fault)?.is_none()
-            || timeline::is_paused(&self.executor.state).map_err(StopReason::Fault)?
+            || timelines::is_paused(&self.executor.state).map_err(StopReason::Fault)?
         {
             return Ok(());
         }
@@ -294,7 +296,7 @@ impl Replica {
         }
     }
 
-    /// Holds the response of a request without an effect: see [`crate::reads`].
+    /// Holds the response of a request without an effect: see [`crate::replica::reads`].
     pub(super) fn hold(&mut self, response: HeldResponse) {
         if let Role::Leader(leader) = &mut self.role {
             leader.hold(response, !self.executor.is_empty());
@@ -544,59 +546,7 @@ impl Replica {
         Ok((time, difference))
     }
 
-    /// Handles an entry after which the state differs from the state that the log requires.
-    ///
-    /// # Errors
-    /// The replica must stop, because it has no peers to compare its state with.
-    fn diverge_from_log(
-        &mut self,
-        at: LogIndex,
-        (term, time): (Term, Time),
-        what: String,
-    ) -> Result<(), StopReason> {
-        if self.consensus.is_sole_voter() {
-            let advice = self.divergence_advice();
-            return Err(StopReason::Diverged { at, what: format!("{what}; {advice}") });
-        }
-        if !self.executor.is_partial() {
-            self.comparison.diverged(at, self.executor.state.digest(), self.ticks);
-        }
-        let mut divergence = Divergence::new(at, self.is_replaying(), self.ticks);
-        divergence.uncommitted = Some((term, time));
-        self.diverge(divergence, what);
-        Ok(())
-    }
-
-    /// Stops using the state, and requests a snapshot.
-    pub(super) fn diverge(&mut self, divergence: Divergence, what: String) {
-        let at = divergence.at;
-        self.role = Role::AwaitingSnapshot(Some(divergence));
-        self.consensus.await_snapshot();
-        self.snapshot_sender.clear();
-        self.snapshot_receiver.discard();
-        self.reject_position_reads("the state of this node diverged");
-        self.effects.notices.push(Notice::Diverged { at, what });
-        self.require_snapshot(at);
-    }
-
-    /// Returns what an operator can do if no peer has the correct state.
-    fn divergence_advice(&self) -> String {
-        let changed_apply = "if an apply function was changed, restore it and make the change in a \
-             new version of apply (see docs/upgrades.md), or start with an empty --data, which \
-             discards all data";
-        let (events_from, ..) = self.consensus.events();
-        let otherwise = if self.executor.state.checkpoint_applied().index == LogIndex(0) {
-            // The state was built from the first entry on. Building it again gives the same result.
-            "test this machine's memory"
-        } else if events_from <= LogIndex(1) {
-            "move checkpoint.redb away and start this node again, which rebuilds it from all events"
-        } else {
-            "restore a backup, because this node lacks the events to rebuild checkpoint.redb"
-        };
-        format!("{changed_apply}; otherwise {otherwise}")
-    }
-
-    fn is_replaying(&self) -> bool {
+    pub(super) fn is_replaying(&self) -> bool {
         matches!(self.role, Role::Replaying { .. })
     }
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use onebox_replica::Limits;
-use onebox_replica::census::{Census, Stuck};
-use onebox_replica::dispatcher::{Action, Completion, Dispatcher, DispatcherConfig};
+use onebox_replica::capabilities::deliveries::census::{Census, Stuck};
+use onebox_replica::capabilities::deliveries::dispatcher::{
+    Action, Completion, Dispatcher, DispatcherConfig,
+};
 use onebox_replica::limits::{CENSUS_ROWS_PER_STEP_MAX, RETURNED_MESSAGES_MAX};
 use onebox_service::delivery::{
     CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, Operation, ProgressAction,

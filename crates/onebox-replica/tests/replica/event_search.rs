@@ -1,10 +1,10 @@
 //! A reader of events skips the entries that cannot have events of its tenant.
 
 use onebox_replica::Limits;
-use onebox_replica::event_search::{
+use onebox_replica::capabilities::events::{
     EventPosition, PageRequest, PageSearch, SearchStep, SearchedReplica,
 };
-use onebox_replica::tenant_move::Residence;
+use onebox_replica::capabilities::moves::Residence;
 use onebox_service::TenantId;
 use onebox_store::LogIndex;
 

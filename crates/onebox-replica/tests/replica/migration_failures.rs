@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use onebox_replica::migration::{Listing, MigrationCommand, TenantReplay, Verb};
+use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, TenantReplay, Verb};
 use onebox_replica::{Input, Limits};
 use onebox_service::attempt::Reply;
 use onebox_service::function::registry::{self, FunctionCommand};

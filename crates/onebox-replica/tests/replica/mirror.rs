@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use onebox_replica::archive::RebuildOptions;
-use onebox_replica::limits::MIRROR_REPLAY_BYTES_MAX;
-use onebox_replica::mirror::{
+use onebox_replica::copies::RebuildOptions;
+use onebox_replica::copies::mirror::{
     Cluster, Commit, Database, Header, Mirror, Row, Source, Target, Tenants,
 };
+use onebox_replica::limits::MIRROR_REPLAY_BYTES_MAX;
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest};
 use onebox_replica::{Limits, ReplicaConfig, TimelineId};
 use onebox_service::Time;

@@ -2,7 +2,7 @@
 //! encoded, and other bytes cause no panic.
 
 use onebox_replica::entry::{Entry, EntryHeader, EntryWriter, NewRecord, RecordKind};
-use onebox_replica::event_search::{EventCursor, EventPosition};
+use onebox_replica::capabilities::events::{EventCursor, EventPosition};
 use onebox_replica::request_ids::{RequestIds, RequestOwner};
 use onebox_replica::{Membership, TimelineId};
 use onebox_service::attempt::{RequestId, Sequence, SessionId};

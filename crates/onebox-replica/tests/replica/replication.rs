@@ -10,8 +10,8 @@ mod snapshot_window;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use onebox_replica::copies::restore::{EntriesCheck, RestoredPartition};
 use onebox_replica::peer::{EntriesRequest, PeerBody, RaftEntry, RaftMessageKind, SnapshotRequest};
-use onebox_replica::restore::{EntriesCheck, RestoredPartition};
 use onebox_replica::{
     AckPolicy, Bootstrap, Durability, Input, Limits, MembershipChange, Notice, PeerId, PeerMessage,
     StopReason, Token,

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use fastrand::Rng;
-use onebox_replica::archive::follower::{Follower, Primary, convert_to_replica};
-use onebox_replica::archive::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
-use onebox_replica::archive::{ArchiveConfig, Descriptor, verify};
-use onebox_replica::timeline::Fence;
+use onebox_replica::archive::{ArchiveConfig, Descriptor};
+use onebox_replica::capabilities::timelines;
+use onebox_replica::capabilities::timelines::Fence;
+use onebox_replica::copies::second_site::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
+use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
+use onebox_replica::copies::verify;
 use onebox_replica::{
     AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, PeerId, ReplicaConfig,
-    TimelineId, timeline,
+    TimelineId,
 };
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::enable_mutant;
@@ -308,7 +310,7 @@ fn run(seed: u64) -> Result<(), String> {
         return Err("the archive lacks entries".to_owned());
     }
     pass(&mut sites.primary.harness, 3);
-    let is_fenced = timeline::fenced(sites.primary.harness.replica.view()).unwrap().is_some();
+    let is_fenced = timelines::fenced(sites.primary.harness.replica.view()).unwrap().is_some();
     assert!(is_fenced || sites.store.get(&fence) == Ok(None), "the archived fence is ignored");
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Tests of a partition whose log time is set back.
 
+use onebox_replica::capabilities::timelines;
 use onebox_replica::limits::TIME_RESET_KEYS_MAX;
-use onebox_replica::{Input, Limits, timeline};
+use onebox_replica::{Input, Limits};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, TenantId, Time};
 
@@ -25,7 +26,7 @@ pub(crate) fn reset(harness: &mut Harness) -> usize {
         harness.run_until_idle();
         Ok(harness.reply(token).expect("every step gets a reply").clone())
     };
-    assert_eq!(timeline::reset_time(step), Ok(()));
+    assert_eq!(timelines::reset_time(step), Ok(()));
     steps
 }
 

@@ -1,6 +1,6 @@
 //! Tests of timers: when requests execute, and what happens after failures.
 
-use onebox_replica::timer_commands::{TimerAction, TimerCommand, TimerList};
+use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
 use onebox_replica::{EndedTimeline, Input, Limits, TimelineId};
 use onebox_service::Code;
 use onebox_service::attempt::Reply;

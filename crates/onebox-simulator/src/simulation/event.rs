@@ -1,8 +1,8 @@
 //! The events of a run, and the packets that machines and gateways exchange.
 
-use onebox_replica::dispatcher::{Action, Completion};
-use onebox_replica::migration::MigrationCommand;
-use onebox_replica::tenant_move::MoveCommand;
+use onebox_replica::capabilities::deliveries::dispatcher::{Action, Completion};
+use onebox_replica::capabilities::migrations::MigrationCommand;
+use onebox_replica::capabilities::moves::MoveCommand;
 use onebox_replica::{PeerMessage, SlowRequest};
 use onebox_service::Outcome;
 use onebox_service::attempt::{Attempt, RequestId};

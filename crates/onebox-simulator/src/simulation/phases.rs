@@ -1,8 +1,9 @@
 //! The phases of a run. First, faults are injected. Then the cluster must recover while clients
 //! continue. Then all replicas must catch up. Finally, the whole run is checked.
 
+use onebox_replica::Bootstrap;
+use onebox_replica::capabilities::timelines;
 use onebox_replica::limits::REQUEST_RESTART_AFTER;
-use onebox_replica::{Bootstrap, timeline};
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Format, added_index, version};
 
@@ -192,7 +193,7 @@ impl Simulation {
                     && running.has_all_events()
                     && upgraded
                     && status.format == Format::NEWEST
-                    && timeline::is_paused(running.replica.view()) == Ok(false)
+                    && timelines::is_paused(running.replica.view()) == Ok(false)
                     && !status.is_rejoining
                     && matches!(fill, Ok(None))
                     && migration.is_ok_and(|migration| migration.stage() == Stage::Idle)

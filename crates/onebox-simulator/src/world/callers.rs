@@ -1,7 +1,7 @@
 //! The parties that wait for the reply of a replica, and the reply as it travels through the
 //! network.
 
-use onebox_replica::dispatcher::TaskId;
+use onebox_replica::capabilities::deliveries::dispatcher::TaskId;
 use onebox_service::Time;
 use onebox_service::attempt::{Reply, RequestId};
 use onebox_store::LogIndex;

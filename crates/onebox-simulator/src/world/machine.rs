@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use onebox_client::home_partition;
-use onebox_replica::archive::fetch_missing_state;
-use onebox_replica::dispatcher::Dispatcher;
+use onebox_replica::capabilities::deliveries::dispatcher::Dispatcher;
+use onebox_replica::copies::fetch_missing_state;
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
 use onebox_replica::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use onebox_gateway::Health;
-use onebox_replica::api_keys::ApiKey;
+use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_replica::{EndedTimeline, EndedTimelines, TimelineId};
 use onebox_service::Time;
 use onebox_service::attempt::Reply;

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use onebox_replica::tenant_move::residences_version;
-use onebox_replica::timeline::Fence;
+use onebox_replica::capabilities::moves::residences_version;
+use onebox_replica::capabilities::timelines::Fence;
 use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Format, Time};

@@ -50,7 +50,7 @@ impl PartitionHandle {
     /// Fails if the state that readers see has erased a tenant.
     pub(crate) fn check_not_erased(&self, tenant: &str) -> Result<(), Refusal> {
         let Some(view) = self.published_view() else { return Ok(()) };
-        let erased = onebox_replica::erasure::refusal(&view, tenant);
+        let erased = onebox_replica::erased_refusal(&view, tenant);
         erased.map_err(crate::partition::event_feed::unreadable)?.map_or(Ok(()), Err)
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onebox_gateway::Health;
-use onebox_replica::api_keys::ApiKey;
+use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_replica::{EndedTimelines, Membership, PeerId};
 use onebox_store::LogIndex;
 

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use onebox_gateway::Health;
-use onebox_replica::api_keys::{self, ApiKey};
+use onebox_replica::capabilities::api_keys::{self, ApiKey};
+use onebox_replica::capabilities::timelines;
 use onebox_replica::turn::take_turn;
-use onebox_replica::{
-    EndedTimelines, Input, Membership, PeerId, Readiness, Replica, Status, timeline,
-};
+use onebox_replica::{EndedTimelines, Input, Membership, PeerId, Readiness, Replica, Status};
 use onebox_store::{Disk, Term};
 
 use super::PartitionReport;
@@ -116,7 +115,7 @@ impl ReplicaHost {
         }
         self.effects.handle.events.find_tenants(view);
         let is_paused =
-            self.replica.has_started_paused() || timeline::is_paused(view).unwrap_or(false);
+            self.replica.has_started_paused() || timelines::is_paused(view).unwrap_or(false);
         let ended_timelines = EndedTimelines::read(view).unwrap_or_default();
         let version = api_keys::version(view).unwrap_or(self.api_keys.0);
         if version != self.api_keys.0
@@ -149,7 +148,7 @@ impl ReplicaHost {
             Readiness::DiskHangs(micros) => {
                 format!("the disk hangs: a sync of the log began {} s ago", micros / 1_000_000)
             }
-            Readiness::Fenced => timeline::FENCED.to_owned(),
+            Readiness::Fenced => timelines::FENCED.to_owned(),
             Readiness::Removed => {
                 "removed from its cluster: stop this node, or add it with cluster add".to_owned()
             }

@@ -8,9 +8,10 @@ use std::time::Duration;
 use onebox_gateway::{
     Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Page, Pending, RequestOutcome,
 };
-use onebox_replica::api_keys::{self, ApiKey};
-use onebox_replica::archive::follower::{Follower, Lag};
-use onebox_replica::{EndedTimelines, Query, TimelineId, Token, absent_tenant, timeline};
+use onebox_replica::capabilities::api_keys::{self, ApiKey};
+use onebox_replica::capabilities::timelines;
+use onebox_replica::copies::second_site::{Follower, Lag};
+use onebox_replica::{EndedTimelines, Query, TimelineId, Token, absent_tenant};
 use onebox_service::delivery::EventsPage;
 use onebox_service::{Budget, Caller, Code, Fault, Refusal, Service};
 use onebox_store::LogIndex;
@@ -58,7 +59,7 @@ impl Published {
         if last.is_none() {
             lag.primary_error = Some("not connected yet".to_owned());
         }
-        let (version, is_fenced) = (api_keys::version(&view)?, timeline::fenced(&view)?.is_some());
+        let (version, is_fenced) = (api_keys::version(&view)?, timelines::fenced(&view)?.is_some());
         let api_keys = match last.filter(|last| last.api_keys.0 == version) {
             Some(last) => last.api_keys.clone(),
             None => (version, api_keys::read(&view)?.into()),

@@ -5,12 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onebox_replica::TimelineId;
-use onebox_replica::archive::generator::Generator;
-use onebox_replica::archive::{Archive, CompactionOptions, Descriptor, RebuildOptions};
-pub use onebox_replica::archive::{
-    Compacted, CompactedStream, Compaction, CompactionError, CompactionProgress, Cut, Moment,
+pub use onebox_replica::archive::Cut;
+use onebox_replica::archive::{Archive, Descriptor};
+use onebox_replica::copies::generator::Generator;
+pub use onebox_replica::copies::{
+    Compacted, CompactedStream, Compaction, CompactionError, CompactionProgress, Moment,
     StreamManifest,
 };
+use onebox_replica::copies::{CompactionOptions, RebuildOptions};
 use onebox_service::{Fault, Service};
 use onebox_store::{LogIndex, NodeId};
 

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onebox_replica::TimelineId;
-use onebox_replica::archive::{ArchivedState, Moment, Progress, RebuildOptions};
-use onebox_replica::replay::{self, Origin, Scope, Selection};
-pub use onebox_replica::replay::{Change, Detail, ReplayId, Report, Skip};
+use onebox_replica::copies::replay::{self, Origin, Scope, Selection};
+pub use onebox_replica::copies::replay::{Change, Detail, ReplayId, Report, Skip};
+use onebox_replica::copies::{ArchivedState, Moment, Progress, RebuildOptions};
 use onebox_service::{Fault, Service, Time};
 use onebox_store::{LogIndex, NodeId};
 

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use onebox_replica::archive::{
-    self, ArchivedCopy, ArchivedState, Moment, Progress, RebuildOptions, Verified,
+use onebox_replica::copies::consistent_cut::Ties;
+use onebox_replica::copies::{
+    ArchivedCopy, ArchivedState, Moment, Progress, RebuildOptions, Verified,
 };
-use onebox_replica::consistent_cut::Ties;
 use onebox_replica::{Bootstrap, EndedTimeline, Membership, PeerId};
 use onebox_service::{Fault, Service, Time};
 use onebox_store::NodeId;
@@ -178,7 +178,7 @@ pub fn verify(
     let verify = |(partition, archive): (u32, _)| {
         let disk = Folder::of_partition(&scratch.join(partition.to_string()), &keyring, partition)?;
         let progress = &mut |step| progress(partition, step);
-        archive::verify(archive, &disk, service, options.clone(), since, progress)
+        onebox_replica::copies::verify(archive, &disk, service, options.clone(), since, progress)
     };
     let verified: Result<_, Fault> = (0..).zip(from.partitions).map(verify).collect();
     verified.map_err(|fault| fault.to_string())

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use onebox_replica::archive::Progress;
-use onebox_replica::consistent_cut::{PartitionCopy, Ties};
+use onebox_replica::copies::Progress;
+use onebox_replica::copies::RowsCheck;
+use onebox_replica::copies::consistent_cut::{PartitionCopy, Ties};
+use onebox_replica::copies::restore::{EntriesCheck, RestoredPartition};
 use onebox_replica::encryption::decrypt_rows;
 use onebox_replica::peer::EntriesChunk;
-use onebox_replica::restore::{EntriesCheck, RestoredPartition, RowsCheck};
 use onebox_service::{Fault, FaultKind, Schema};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;

@@ -1,12 +1,12 @@
 //! Fetches the rows and the log entries of all partitions from a node, and writes them to a backup
-//! file or an archive. [`onebox_replica::backup`] decides what to read.
+//! file or an archive. [`onebox_replica::copies::backup`] decides what to read.
 
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use onebox_replica::archive::{CheckpointUpload, Descriptor, EntriesUpload};
-use onebox_replica::backup::{BackupFetch, OldEntries, Part};
+use onebox_replica::copies::backup::{BackupFetch, OldEntries, Part};
 use onebox_replica::encryption::encrypt_rows;
 use onebox_service::{Fault, Format, Schema};
 use onebox_store::LogIndex;

@@ -7,9 +7,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use onebox_replica::restore::RestoredPartition;
-use onebox_replica::survivor::{LogEnd, Survivor, have_quorum, most_complete};
-use onebox_replica::{EndedTimeline, Input, PeerId, timeline};
+use onebox_replica::capabilities::timelines;
+use onebox_replica::copies::restore::RestoredPartition;
+use onebox_replica::copies::survivor::{LogEnd, Survivor, have_quorum, most_complete};
+use onebox_replica::{EndedTimeline, Input, PeerId};
 use onebox_service::{Service, Time};
 use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;
@@ -193,7 +194,7 @@ impl RecoveryPlan {
             let mut replica =
                 new.begin_timeline(service, number, EndedTimeline { id: ended, last })?;
             if reason == RecoveryReason::LogTimeAhead {
-                timeline::reset_time(|tenant| {
+                timelines::reset_time(|tenant| {
                     replica.execute(|token| Input::ResetTime(token, tenant))
                 })?;
             }

@@ -7,8 +7,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use onebox_replica::archive::Progress;
-use onebox_replica::restore::RestoredPartition;
+use onebox_replica::copies::Progress;
+use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Replica};
 use onebox_service::{Schema, Service};
 use onebox_store::Disk;

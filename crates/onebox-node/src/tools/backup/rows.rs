@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::sync::Arc;
 
-use onebox_replica::archive::Progress;
-use onebox_replica::backup::{BackupFetch, OldEntries, Part};
-use onebox_replica::consistent_cut::{PartitionCopy, Ties};
-use onebox_replica::restore::RestoredPartition;
+use onebox_replica::copies::Progress;
+use onebox_replica::copies::backup::{BackupFetch, OldEntries, Part};
+use onebox_replica::copies::consistent_cut::{PartitionCopy, Ties};
+use onebox_replica::copies::restore::RestoredPartition;
 use onebox_service::{Fault, FaultKind, Service};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;

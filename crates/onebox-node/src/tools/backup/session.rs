@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use onebox_replica::backup::{self, BackupFetch, Part};
+use onebox_replica::copies::backup::{self, BackupFetch, Part};
 use onebox_replica::peer::EntriesChunk;
 use onebox_service::{Format, Schema};
 use onebox_store::LogIndex;

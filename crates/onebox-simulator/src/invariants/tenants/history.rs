@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use onebox_replica::delivery::RowChanges;
+use onebox_replica::RowChanges;
+use onebox_replica::capabilities::events::EventCursor;
 use onebox_replica::entry::{Private, Record, RecordKind};
-use onebox_replica::event_search::EventCursor;
 use onebox_service::delivery::{ParkedEvent, Subscription};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::Outbox;

@@ -1,6 +1,6 @@
 //! Delivers the messages between machines, and between gateways and machines.
 
-use onebox_replica::dispatcher::Completion;
+use onebox_replica::capabilities::deliveries::dispatcher::Completion;
 use onebox_replica::peer::PeerBody;
 use onebox_replica::{Input, PeerMessage, Read, Token};
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};

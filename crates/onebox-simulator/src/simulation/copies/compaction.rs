@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::Bootstrap;
-use onebox_replica::archive::{
-    CheckpointName, Compacted, CompactedStream, Compaction, CompactionError, CompactionOptions,
-    CompactionProgress, Moment,
+use onebox_replica::archive::CheckpointName;
+use onebox_replica::copies::{
+    Compacted, CompactedStream, Compaction, CompactionError, CompactionOptions, CompactionProgress,
+    Moment,
 };
 use onebox_service::{Fault, TenantId};
 use onebox_store::LogIndex;

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use onebox_replica::archive::Progress;
-use onebox_replica::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
-use onebox_replica::tenant_move::{MoveCommand, Phase};
+use onebox_replica::capabilities::moves::{MoveCommand, Phase};
+use onebox_replica::copies::Progress;
+use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
 use onebox_service::delivery::Inbox;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::Outbox;

@@ -6,7 +6,7 @@
 mod copies;
 mod rewind;
 
-use onebox_replica::consistent_cut::{self, Cluster, ConsistentCut};
+use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
     AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Membership, TimelineId,

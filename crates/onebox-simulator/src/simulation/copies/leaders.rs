@@ -2,7 +2,7 @@
 //! as far as the present leader has it.
 
 use onebox_replica::PeerId;
-use onebox_replica::archive::follower::Primary;
+use onebox_replica::copies::second_site::Primary;
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 

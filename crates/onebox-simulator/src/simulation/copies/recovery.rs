@@ -7,10 +7,11 @@
 
 use std::sync::Arc;
 
+use onebox_replica::capabilities::timelines;
+use onebox_replica::copies::restore::RestoredPartition;
+use onebox_replica::copies::survivor::{LogEnd, Survivor, most_complete};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_replica::restore::RestoredPartition;
-use onebox_replica::survivor::{LogEnd, Survivor, most_complete};
-use onebox_replica::{Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId, timeline};
+use onebox_replica::{Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::{Service, Time, buggify};
 use onebox_store::memory::{CrashKind, MemoryDisk};
@@ -208,7 +209,7 @@ impl Lost<'_> {
     fn check_time_reset(&self, recovered: &mut LoneReplica, held: LogIndex) -> Result<(), String> {
         let not_after = Time(recovered.running().replica.status().time.0 - 1);
         recovered.machine.clock_ahead = -TIME_RESET;
-        timeline::reset_time(|tenant| recovered.send(|token| Input::ResetTime(token, tenant)))?;
+        timelines::reset_time(|tenant| recovered.send(|token| Input::ResetTime(token, tenant)))?;
         let time = recovered.running().replica.status().time.0;
         if time > recovered.machine.wall_time(recovered.now) {
             return Err(format!("log time {time} is still ahead of the clock"));

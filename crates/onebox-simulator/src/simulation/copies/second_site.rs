@@ -2,9 +2,9 @@
 //! follower compares the rows of each entry with the hashes in the log.
 
 use onebox_replica::Bootstrap;
-use onebox_replica::archive::follower::Follower;
-use onebox_replica::archive::promotion::{DataLoss, take_over};
-use onebox_replica::survivor::Survivor;
+use onebox_replica::copies::second_site::Follower;
+use onebox_replica::copies::second_site::promotion::{DataLoss, take_over};
+use onebox_replica::copies::survivor::Survivor;
 use onebox_service::{Fault, Time, buggify};
 use onebox_store::NodeId;
 

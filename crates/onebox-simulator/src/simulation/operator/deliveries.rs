@@ -5,7 +5,7 @@
 //! injected, any action can also fail, or time out and take effect later.
 
 use onebox_replica::Input;
-use onebox_replica::dispatcher::{Action, Completion};
+use onebox_replica::capabilities::deliveries::dispatcher::{Action, Completion};
 use onebox_service::Address;
 use onebox_service::attempt::Command;
 use onebox_service::delivery::{

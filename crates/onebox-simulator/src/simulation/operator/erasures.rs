@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onebox_replica::erasure::{ErasureCommand, ErasureStatus};
+use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
 use onebox_replica::{Input, PeerId};
 use onebox_service::attempt::Reply;
 use onebox_store::LogIndex;

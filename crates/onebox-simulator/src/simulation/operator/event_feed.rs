@@ -1,11 +1,11 @@
 //! Searches the events of a tenant on one machine, as its node does for webhooks and for other
 //! services. The search decides from the state of the replica, and reads the recorded log.
 
-use onebox_replica::dispatcher::TaskId;
-use onebox_replica::event_search::{
+use onebox_replica::capabilities::deliveries::dispatcher::TaskId;
+use onebox_replica::capabilities::events::{
     EventCursor, EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica,
 };
-use onebox_replica::tenant_move::{Location, Residence};
+use onebox_replica::capabilities::moves::{Location, Residence};
 use onebox_replica::{EndedTimelines, Replica};
 use onebox_service::delivery::{CommittedEvent, EventsPage, ReadEvents};
 use onebox_service::{Code, Outcome, Refusal};
@@ -92,8 +92,10 @@ impl Simulation {
                 self.at(self.now + POLL_INTERVAL, Event::Search(search));
             }
             (Some(page), Reader::Webhook(origin)) => {
-                let completion =
-                    page.map_or_else(Into::into, onebox_replica::dispatcher::Completion::Read);
+                let completion = page.map_or_else(
+                    Into::into,
+                    onebox_replica::capabilities::deliveries::dispatcher::Completion::Read,
+                );
                 self.schedule_completion(origin, completion);
             }
             (Some(page), Reader::SecondService(task, incarnation)) => {

@@ -2,8 +2,9 @@
 //! directions, cancels it, and finishes it after the last fault at the latest.
 
 use onebox_replica::Input;
+use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
+use onebox_replica::copies::{Added, Feeder};
 use onebox_replica::entry::KIND_DATA;
-use onebox_replica::migration::{Added, Feeder, Listing, MigrationCommand, Verb};
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 use onebox_service::migration::progress::{Phase as TenantPhase, Stage};

@@ -4,8 +4,8 @@
 use std::ops::ControlFlow;
 
 use onebox_replica::Input;
-use onebox_replica::tenant_move::mover::{COMMAND_TIME_MAX, MoverStep};
-use onebox_replica::tenant_move::{MoveCommand, Step, is_moving};
+use onebox_replica::capabilities::moves::mover::{COMMAND_TIME_MAX, MoverStep};
+use onebox_replica::capabilities::moves::{MoveCommand, Step, is_moving};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Keyspace, Outcome, keyspace};
 use prost::Message;

@@ -3,7 +3,8 @@
 //!
 //! The previous release is this code with an older `format_max`. The process tests run the real one.
 
-use onebox_replica::{Input, timeline};
+use onebox_replica::Input;
+use onebox_replica::capabilities::timelines;
 use onebox_service::Format;
 
 use crate::plan::faults::Fault;
@@ -49,7 +50,7 @@ impl Simulation {
     pub(crate) fn operate_format(&mut self, partition: usize) {
         let Some(leader) = self.leader(partition) else { return };
         let running = self.machines[leader.machine].running(partition).expect("a leader runs");
-        let is_paused = timeline::is_paused(running.replica.view()) != Ok(false);
+        let is_paused = timelines::is_paused(running.replica.view()) != Ok(false);
         let is_current = running.replica.status().format == Format::NEWEST;
         let (has_faults, may_pause) = (self.phase == Phase::Faults, self.injects(Fault::Restart));
         let random = &mut self.release_upgrade.random;

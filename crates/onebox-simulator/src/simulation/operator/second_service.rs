@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use onebox_client::NodeChoice;
-use onebox_replica::dispatcher::{Action, Completion, TaskId};
+use onebox_replica::capabilities::deliveries::dispatcher::{Action, Completion, TaskId};
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::{AckPolicy, Bootstrap, Durability, Input};
 use onebox_service::attempt::Command;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use onebox_replica::archive::{ArchivedCopy, ArchivedState, Moment, Progress, RebuildOptions};
-use onebox_replica::consistent_cut::{PartitionCopy, Ties};
-use onebox_replica::restore::RestoredPartition;
-use onebox_replica::survivor::{Survivor, most_complete};
+use onebox_replica::copies::consistent_cut::{PartitionCopy, Ties};
+use onebox_replica::copies::restore::RestoredPartition;
+use onebox_replica::copies::survivor::{Survivor, most_complete};
+use onebox_replica::copies::{ArchivedCopy, ArchivedState, Moment, Progress, RebuildOptions};
 use onebox_replica::{Membership, PeerId};
 use onebox_service::Fault;
 use onebox_store::keys::Keys;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use onebox_replica::archive::follower::Primary;
-use onebox_replica::erasure;
-use onebox_replica::mirror::Source;
+use onebox_replica::copies::mirror::Source;
+use onebox_replica::copies::second_site::Primary;
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest, SnapshotRow};
 use onebox_service::{Keyspace, TenantId, keyspace};
 use onebox_store::LogIndex;
@@ -41,9 +40,11 @@ impl<'s> Expected<'s> {
         let mut expected = Expected::default();
         let checker = &simulation.partitions[partition].checker;
         let erased = checker.erased.names.iter().map(String::as_str);
-        expected
-            .erased
-            .extend(erased.filter(|name| erasure::refusal(state, name).expect(READABLE).is_some()));
+        expected.erased.extend(
+            erased.filter(|name| {
+                onebox_replica::erased_refusal(state, name).expect(READABLE).is_some()
+            }),
+        );
         for (&id, tenant) in &checker.ids {
             let name = &simulation.tenants.all[*tenant].name;
             if onebox_replica::tenant(state, name).expect(READABLE) != Some(id) {

@@ -1,0 +1,54 @@
+//! The rules for the rows of subscriptions, outboxes and inboxes.
+//!
+//! Only the leader runs this code. The log contains the rows that a command wrote, and the other
+//! replicas write the same rows. These changes are not events: otherwise the acknowledgement of an
+//! event would be the next event of its subscription.
+
+pub mod census;
+pub mod dispatcher;
+pub(crate) mod inboxes;
+pub(crate) mod outboxes;
+pub(crate) mod subscriptions;
+
+use onebox_service::{Code, Fault, Refusal, TenantId, Time};
+
+use crate::limits::DELIVERY_ERROR_BYTES_MAX;
+
+/// The reason why a command failed.
+#[derive(Debug)]
+pub(crate) enum CommandError {
+    /// The command has written nothing.
+    Refused(Refusal),
+    Fault(Fault),
+}
+
+impl From<Fault> for CommandError {
+    fn from(fault: Fault) -> CommandError {
+        CommandError::Fault(fault)
+    }
+}
+
+pub(crate) fn refuse<T>(code: Code, message: impl Into<String>) -> Result<T, CommandError> {
+    Err(CommandError::Refused(Refusal::platform(code, message)))
+}
+
+/// The tenant and the log time of a command, and the name of the row that it concerns.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Scope<'s> {
+    pub(crate) tenant: TenantId,
+    pub(crate) name: &'s str,
+    pub(crate) now: Time,
+}
+
+impl Scope<'_> {
+    /// Returns the epoch after this one. It grows with log time, so that a row that was created
+    /// again, or restored from a backup, does not repeat an epoch.
+    fn next_epoch(self, epoch: u64) -> u64 {
+        (epoch + 1).max(self.now.0)
+    }
+}
+
+/// Returns the beginning of an error, for a row.
+pub(crate) fn shortened(error: &str) -> String {
+    error[..error.floor_char_boundary(DELIVERY_ERROR_BYTES_MAX)].to_owned()
+}

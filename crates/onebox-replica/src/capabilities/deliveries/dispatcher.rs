@@ -1,0 +1,353 @@
+//! Delivers the messages, webhooks and followed events of a partition.
+//!
+//! The dispatcher is a pure state machine beside the replica. It finds its work in the published
+//! state, and returns [`Action`]s, which its host performs. Each outbox, webhook and followed
+//! service of a tenant is one task, with at most one action in progress.
+//!
+//! A host polls the dispatcher while its replica leads. That only avoids duplicate work: several
+//! dispatchers may run at once, and any may stop at any time, because all progress is in the log.
+
+mod follow;
+mod outbox;
+mod slots;
+mod webhook;
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use onebox_service::delivery::{
+    BATCH_MAX, CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, ReadEvents,
+    Subscription,
+};
+use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
+use onebox_service::keyspace::{self, PLATFORM_TABLE};
+use onebox_service::{Address, Fault, Keyspace, Refusal, Service, TenantId};
+use onebox_store::state::{SeenWrites, View};
+
+use self::slots::Slots;
+use super::shortened;
+use crate::capabilities::moves::Residence;
+use crate::capabilities::timelines;
+use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX};
+use crate::log::rows;
+use crate::tenants::directory;
+
+/// Microseconds until the first retry. Each further retry waits twice as long.
+const RETRY_FIRST: u64 = 100_000;
+/// Microseconds after which a task that waits checks for commands of operators.
+const CHECK_INTERVAL: u64 = 500_000;
+/// Milliseconds for which a read waits for new events.
+const WAIT_MS: u32 = 1_000;
+/// With more tasks than actions in progress, reads do not wait, because they would block other
+/// tasks. An idle task then sleeps for this many microseconds per task.
+const CROWDED_SLEEP: u64 = 1_000;
+
+/// The settings of a dispatcher.
+#[derive(Debug, Clone, Copy)]
+pub struct DispatcherConfig {
+    /// Messages or events in one batch.
+    pub batch_max: usize,
+    /// Microseconds between two attempts to reach a service.
+    pub service_retry_max: u64,
+    /// Microseconds between two attempts to reach a webhook, or a tenant that does not exist.
+    pub slow_retry_max: u64,
+}
+
+impl Default for DispatcherConfig {
+    fn default() -> DispatcherConfig {
+        DispatcherConfig {
+            batch_max: BATCH_MAX,
+            service_retry_max: 5_000_000,
+            slow_retry_max: 60_000_000,
+        }
+    }
+}
+
+/// Identifies a task.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TaskId {
+    /// The kind of work.
+    pub kind: TaskKind,
+    /// The tenant.
+    pub tenant: TenantId,
+    /// The name of the outbox, the subscription or the followed service.
+    pub name: String,
+}
+
+/// The kinds of tasks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TaskKind {
+    /// Delivers the messages of an outbox.
+    Outbox,
+    /// Delivers the events of a subscription.
+    Webhook,
+    /// Reads and executes the events of another service.
+    Follow,
+}
+
+/// Work for the host. The host must complete each action once, if necessary after a timeout.
+#[derive(Debug, Clone)]
+pub enum Action {
+    /// Sends a command to the leader of a tenant.
+    Execute(Address, DeliveryCommand),
+    /// Reads the events of a tenant.
+    Read(Address, ReadEvents),
+    /// Sends an event to a webhook.
+    Post {
+        /// The URL.
+        url: String,
+        /// The key for the signature.
+        secret: String,
+        /// The event.
+        event: CommittedEvent,
+    },
+}
+
+/// The result of an [`Action`].
+#[derive(Debug, Clone)]
+pub enum Completion {
+    /// The command succeeded.
+    Executed(DeliveryResponse),
+    /// The events.
+    Read(EventsPage),
+    /// The receiver has accepted the event.
+    Posted,
+    /// The receiver is working, and has rejected the event for this reason.
+    Rejected(String),
+    /// The action failed for this reason. It may have taken effect, or may still do so.
+    Failed(String),
+}
+
+impl From<Refusal> for Completion {
+    fn from(refusal: Refusal) -> Completion {
+        Completion::Failed(shortened(&format!("{}: {}", refusal.code.name(), refusal.message)))
+    }
+}
+
+/// The dispatcher of one partition. See the module's documentation.
+pub struct Dispatcher {
+    config: DispatcherConfig,
+    service: &'static str,
+    followed: &'static [(&'static str, &'static str)],
+    /// The newest tenant that follows the other services.
+    last_tenant: TenantId,
+    seen: SeenWrites,
+    /// The key at which the search for active rows continues. `None` for the first key.
+    search_from: Option<Vec<u8>>,
+    /// The tasks of each kind have their own limit, so that hanging webhooks delay no messages.
+    queues: BTreeMap<TaskKind, Queue>,
+}
+
+#[derive(Default)]
+struct Queue {
+    tasks: BTreeMap<TaskId, Box<dyn Task>>,
+    slots: Slots,
+}
+
+trait Task: Send {
+    /// Returns the next step.
+    fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault>;
+    /// Receives the result of the last action.
+    fn complete(&mut self, now: u64, completion: Completion);
+}
+
+enum Step {
+    Perform(Box<Action>),
+    SleepUntil(u64),
+    End,
+}
+
+struct TaskContext<'c> {
+    now: u64,
+    state: &'c dyn Keyspace,
+    tenant: TenantId,
+    name: &'c str,
+    /// The service and the tenant of the task.
+    own: Address,
+    config: DispatcherConfig,
+    wait_ms: u32,
+}
+
+impl TaskContext<'_> {
+    /// Sends a command to the tenant of the task.
+    fn execute(&self, command: DeliveryCommand) -> Step {
+        Step::Perform(Box::new(Action::Execute(self.own.clone(), command)))
+    }
+
+    /// Reads the next events of this tenant's name from a service.
+    fn read(&self, service: &str, after: &str, types: &[String]) -> Step {
+        let (limit, wait_ms) = (self.config.batch_max as u32, self.wait_ms);
+        let read = ReadEvents { after: after.to_owned(), types: types.to_vec(), limit, wait_ms };
+        Step::Perform(Box::new(Action::Read(Address::new(service, &self.own.tenant), read)))
+    }
+}
+
+/// The delay after consecutive failures.
+#[derive(Debug, Default)]
+struct Backoff {
+    failures: u32,
+    failed_at: u64,
+}
+
+impl Backoff {
+    fn fail(&mut self, now: u64) {
+        *self = Backoff { failures: self.failures.saturating_add(1), failed_at: now };
+    }
+
+    /// Returns the time of the next attempt, unless it has come.
+    fn waits_until(&self, now: u64, delay_max: u64) -> Option<u64> {
+        let delay = RETRY_FIRST << self.failures.checked_sub(1)?.min(32);
+        Some(self.failed_at + delay.min(delay_max)).filter(|until| *until > now)
+    }
+}
+
+impl Dispatcher {
+    /// Creates a dispatcher without tasks. `has_default_tenant` is true in the home partition of
+    /// the tenant `default`.
+    pub fn new(
+        service: &dyn Service,
+        config: DispatcherConfig,
+        has_default_tenant: bool,
+    ) -> Dispatcher {
+        Dispatcher {
+            config,
+            service: service.schema().name,
+            followed: service.followed_events(),
+            last_tenant: if has_default_tenant { TenantId::PLATFORM } else { TenantId::DEFAULT },
+            seen: SeenWrites::default(),
+            search_from: None,
+            queues: BTreeMap::new(),
+        }
+    }
+
+    /// Passes the actions that are due to `perform`. `now` is the uptime in microseconds. `state`
+    /// must contain only committed entries.
+    ///
+    /// # Errors
+    /// The fault of reading a row. The next poll continues.
+    pub fn poll(
+        &mut self,
+        now: u64,
+        state: &View,
+        perform: &mut dyn FnMut(TaskId, Action),
+    ) -> Result<(), Fault> {
+        if timelines::is_paused(state)? {
+            return Ok(());
+        }
+        self.find_tenants(now, state)?;
+        self.find_active_rows(now, state)?;
+        for (kind, Queue { tasks, slots }) in &mut self.queues {
+            let is_crowded = tasks.len() > ACTIONS_IN_PROGRESS_MAX;
+            // The tasks of the other kinds keep their slots while they wait for events.
+            while let Some(id) = slots.take(now, is_crowded || *kind == TaskKind::Outbox) {
+                let mut step = || {
+                    let tenant = &directory::tenant_name(state, id.tenant)?;
+                    let context = TaskContext {
+                        now,
+                        state,
+                        tenant: id.tenant,
+                        name: &id.name,
+                        own: Address::new(self.service, tenant),
+                        config: self.config,
+                        wait_ms: if is_crowded { 0 } else { WAIT_MS },
+                    };
+                    match crate::is_removed(state, id.tenant)? {
+                        true => Ok(Step::End),
+                        false if Residence::of(state, id.tenant)?.is_suspended => {
+                            Ok(Step::SleepUntil(now + RETRY_FIRST))
+                        }
+                        false => tasks.get_mut(&id).expect("a due task exists").step(&context),
+                    }
+                };
+                let step = step();
+                if !matches!(step, Ok(Step::Perform(_))) {
+                    slots.release(id.tenant);
+                }
+                match step {
+                    Ok(Step::Perform(action)) => perform(id, *action),
+                    Ok(Step::SleepUntil(due)) => slots.sleep_until(due, id),
+                    Ok(Step::End) => drop(tasks.remove(&id)),
+                    Err(fault) => {
+                        slots.sleep_until(now, id);
+                        return Err(fault);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Receives the result of an action. The next poll continues its task.
+    ///
+    /// # Panics
+    /// If this dispatcher does not have the task.
+    pub fn complete(&mut self, now: u64, id: TaskId, completion: Completion) {
+        let queue = self.queues.entry(id.kind).or_default();
+        let task = queue.tasks.get_mut(&id).expect("a task with an action in progress exists");
+        let is_idle = matches!(&completion, Completion::Read(page) if page.events.is_empty());
+        task.complete(now, completion);
+        let sleeps = is_idle && queue.tasks.len() > ACTIONS_IN_PROGRESS_MAX;
+        let sleep = if sleeps { CROWDED_SLEEP * queue.tasks.len() as u64 } else { 0 };
+        queue.slots.release(id.tenant);
+        queue.slots.sleep_until(now + sleep, id);
+    }
+
+    /// Lets each new tenant follow the other services.
+    fn find_tenants(&mut self, now: u64, state: &dyn Keyspace) -> Result<(), Fault> {
+        let last = directory::last_tenant(state)?;
+        let known = std::mem::replace(&mut self.last_tenant, last);
+        for tenant in (known.0 + 1..=last.0).map(TenantId) {
+            for (source, _) in self.followed {
+                let name = (*source).to_owned();
+                self.add_task(now, TaskId { kind: TaskKind::Follow, tenant, name });
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the rows that new entries have activated, and searches the next part of the index. The
+    /// search finds the work of earlier leaders, and writes that were flushed between two polls.
+    fn find_active_rows(&mut self, now: u64, state: &View) -> Result<(), Fault> {
+        let mut head = Vec::new();
+        keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, ACTIVE, &mut head);
+        let end = keyspace::end_of_prefix(head.clone());
+        let task_of = |key: &[u8]| {
+            let (index, tenant, name): (u32, u64, String) = rows::unpack(&key[head.len()..]);
+            let is_webhook = index == Subscription::INDEX;
+            let kind = if is_webhook { TaskKind::Webhook } else { TaskKind::Outbox };
+            TaskId { kind, tenant: TenantId(tenant), name }
+        };
+        for key in state.new_keys(&mut self.seen, (&head, &end)) {
+            self.add_task(now, task_of(key));
+        }
+        let from = self.search_from.take().unwrap_or_else(|| head.clone());
+        let mut count = 0;
+        state.scan(&from, &end, &mut |key, _| {
+            if count == ACTIVE_ROWS_PER_POLL_MAX {
+                self.search_from = Some(key.to_vec());
+                return ControlFlow::Break(());
+            }
+            count += 1;
+            self.add_task(now, task_of(key));
+            ControlFlow::Continue(())
+        })
+    }
+
+    fn add_task(&mut self, now: u64, id: TaskId) {
+        let queue = self.queues.entry(id.kind).or_default();
+        if queue.tasks.contains_key(&id) {
+            return;
+        }
+        let task: Box<dyn Task> = match id.kind {
+            TaskKind::Outbox => Box::<outbox::OutboxTask>::default(),
+            TaskKind::Webhook => Box::<webhook::WebhookTask>::default(),
+            TaskKind::Follow => {
+                let events = self.followed.iter().filter(|(source, _)| *source == id.name);
+                let types = events.map(|(_, event)| (*event).to_owned()).collect();
+                Box::new(follow::FollowTask::new(now, types))
+            }
+        };
+        queue.tasks.insert(id.clone(), task);
+        queue.slots.sleep_until(now, id);
+    }
+}

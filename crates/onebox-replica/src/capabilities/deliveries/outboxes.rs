@@ -1,0 +1,180 @@
+//! The sender's side of messages: stores receipts, sends replies, and executes the commands of
+//! operators.
+//!
+//! Invariant: a message leaves its outbox only with a receipt of its destination, or because an
+//! operator returns it. The same entry adds its reply to an outbox, so there is exactly one reply.
+
+use onebox_service::delivery::{Delivered, DeliveryResponse, is_parked};
+use onebox_service::delivery_rows::{DeliveryRow, deactivate};
+use onebox_service::message::{MessageSent, Outbox, Receipt};
+use onebox_service::mutant::mutant;
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal};
+
+use super::inboxes::RESTORED;
+use super::{CommandError, Scope, refuse, shortened};
+use crate::limits::RETURNED_MESSAGES_MAX;
+
+/// Stores the result of a delivery. `service` is the name of this service.
+pub(crate) fn store_receipts(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    service: &str,
+    Delivered { outbox: before, receipts }: Delivered,
+) -> Result<DeliveryResponse, CommandError> {
+    let outbox = find(space, scope)?;
+    // Otherwise another node has delivered the same batch.
+    if (outbox.epoch, outbox.delivered) == (before.epoch, before.delivered) {
+        let outbox = Outbox { error: shortened(&before.error), ..outbox };
+        complete(space, scope, service, outbox, &receipts)?;
+    }
+    Ok(DeliveryResponse::default())
+}
+
+/// Removes the messages of these receipts, stores the outbox, and sends the replies.
+fn complete(
+    space: &mut dyn KeyspaceMut,
+    Scope { tenant, name, now }: Scope<'_>,
+    service: &str,
+    mut outbox: Outbox,
+    receipts: &[Receipt],
+) -> Result<Outbox, Fault> {
+    let mut replies = Vec::new();
+    for receipt in receipts {
+        let key = (name, outbox.delivered + 1);
+        let message = MessageSent::get(space, tenant, &key)?;
+        let Some(message) = message.filter(|_| receipt.number == key.1) else { break };
+        MessageSent::delete(space, tenant, &key)?;
+        outbox.delivered += 1;
+        replies.extend(message.into_reply(service, receipt));
+    }
+    if outbox.delivered == outbox.sent || mutant("outbox with messages deactivated") {
+        deactivate::<Outbox>(space, tenant, name)?;
+    }
+    outbox.put(space, tenant, &name)?;
+    if mutant("replies out of order") {
+        replies.reverse();
+    }
+    // The replies come last, because they can belong to the same outbox.
+    replies.into_iter().try_for_each(|reply| reply.enqueue(space, tenant, now))?;
+    Ok(outbox)
+}
+
+/// Marks messages as skipped. Only the destination has the record of whether it has executed them,
+/// so they stay in the outbox. A tenant that does not exist has executed none.
+pub(crate) fn skip(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    service: &str,
+    number: u64,
+) -> Result<DeliveryResponse, CommandError> {
+    let outbox = find_with_message(space, scope, number)?;
+    if outbox.lacks_tenant() {
+        return give_back(space, scope, service, number);
+    }
+    let error = if is_parked(&outbox.error) { String::new() } else { outbox.error };
+    store(space, scope, Outbox { skipped: number, error, ..outbox })
+}
+
+/// Refuses the first waiting messages up to a number in the name of their destination.
+///
+/// Removes the empty outbox of a missing tenant. Any other destination may have an inbox, and a
+/// [consistent cut](crate::copies::consistent_cut) needs the outbox as the cause of its messages.
+pub(crate) fn give_back(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    service: &str,
+    number: u64,
+) -> Result<DeliveryResponse, CommandError> {
+    let outbox = find_with_message(space, scope, number)?;
+    if number <= outbox.delivered {
+        return Ok(response(outbox));
+    }
+    if !outbox.lacks_tenant() && (outbox.error.is_empty() || outbox.to.service == service) {
+        let message = format!(
+            "cannot return the messages to {}: the destination may have executed them, and can \
+             tell; use `messages skip`",
+            outbox.to
+        );
+        return refuse(Code::FailedPrecondition, message);
+    }
+    let last = number.min(outbox.delivered + RETURNED_MESSAGES_MAX);
+    let refusal = Refusal::platform(Code::Aborted, "an operator has returned the message");
+    let receipts = (outbox.delivered + 1..=last).map(|it| Receipt::of(it, Err(refusal.clone())));
+    let receipts = Vec::from_iter(receipts);
+    // In a new epoch, the destination continues after the returned messages.
+    let mut outbox = Outbox { epoch: scope.next_epoch(outbox.epoch), before_epoch: last, ..outbox };
+    let is_obsolete = last == outbox.sent && outbox.lacks_tenant();
+    if last == outbox.sent || (last == number && is_parked(&outbox.error)) {
+        outbox.error.clear();
+    }
+    let outbox = complete(space, scope, service, outbox, &receipts)?;
+    if is_obsolete {
+        outbox.remove(space, scope.tenant)?;
+    }
+    Ok(response(outbox))
+}
+
+/// Lets the dispatcher try a parked outbox again.
+pub(crate) fn retry(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+) -> Result<DeliveryResponse, CommandError> {
+    match find(space, scope)? {
+        outbox if is_parked(&outbox.error) => {
+            store(space, scope, Outbox { error: String::new(), ..outbox })
+        }
+        outbox => Ok(response(outbox)),
+    }
+}
+
+/// Begins a new epoch. The destination then executes all waiting messages, possibly a second time.
+pub(crate) fn reset(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+) -> Result<DeliveryResponse, CommandError> {
+    let outbox = find(space, scope)?;
+    if !outbox.error.ends_with(RESTORED) {
+        let message = format!(
+            "cannot reset the outbox {}: its destination has not reported a restore, and a reset \
+             can execute messages twice",
+            outbox.to
+        );
+        return refuse(Code::FailedPrecondition, message);
+    }
+    let (epoch, before_epoch) = (scope.next_epoch(outbox.epoch), outbox.delivered);
+    store(space, scope, Outbox { epoch, before_epoch, error: String::new(), ..outbox })
+}
+
+fn find(
+    space: &dyn Keyspace,
+    Scope { tenant, name, .. }: Scope<'_>,
+) -> Result<Outbox, CommandError> {
+    let missing = || refuse(Code::NotFound, format!("the tenant has no outbox for {name:?}"));
+    Outbox::get(space, tenant, &name)?.map_or_else(missing, Ok)
+}
+
+fn find_with_message(
+    space: &dyn Keyspace,
+    scope: Scope<'_>,
+    number: u64,
+) -> Result<Outbox, CommandError> {
+    let outbox = find(space, scope)?;
+    if number > outbox.sent {
+        let message = format!("the last message to {} has the number {}", outbox.to, outbox.sent);
+        return refuse(Code::OutOfRange, message);
+    }
+    Ok(outbox)
+}
+
+fn store(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    outbox: Outbox,
+) -> Result<DeliveryResponse, CommandError> {
+    outbox.put(space, scope.tenant, &scope.name)?;
+    Ok(response(outbox))
+}
+
+fn response(outbox: Outbox) -> DeliveryResponse {
+    DeliveryResponse { outboxes: vec![outbox], ..DeliveryResponse::default() }
+}

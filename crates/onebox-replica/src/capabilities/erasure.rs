@@ -1,0 +1,155 @@
+//! Erases a tenant: blocks its name, [removes](crate::tenants::tenant_removal) its rows, and destroys its key.
+//!
+//! Invariant: a replica destroys a key only when its checkpoint contains the end of the removal. A
+//! normal start therefore never needs a destroyed key.
+//!
+//! A restore or a rebuild begins earlier, and skips the rows and records of the tenant. Such a state
+//! is *partial*. The rows of all other tenants are correct, but the digest differs from that of the
+//! original state. The states are equal again at the end of the removal. A partial state is never
+//! sent to a peer or an archive.
+
+use std::collections::BTreeSet;
+
+use onebox_service::mutant::mutant;
+use onebox_service::row_numbers;
+use onebox_service::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId, Time};
+use onebox_store::state::{CHECKPOINT_FILE, State};
+use prost::Message;
+
+use super::moves::MoveCommand;
+use crate::log::rows::{self};
+use crate::tenants::tenant_removal::{self, Reason};
+
+const PLATFORM: TenantId = TenantId::PLATFORM;
+
+/// An admin command. Its response is an [`ErasureStatus`].
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ErasureCommand {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+    /// True begins the erasure, on the leader. False reads the committed status, on any replica.
+    #[prost(bool, tag = "2")]
+    pub begins: bool,
+}
+
+/// The progress of an erasure on one replica.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ErasureStatus {
+    /// The log time at which the erasure began; 0 if it has not begun.
+    #[prost(fixed64, tag = "1")]
+    pub began_at: u64,
+    /// The ids that the tenant has had in this partition.
+    #[prost(uint64, repeated, tag = "2")]
+    pub ids: Vec<u64>,
+    /// The rows are deleted, and this node has destroyed the keys.
+    #[prost(bool, tag = "3")]
+    pub is_complete: bool,
+    /// The id of this node's keyring; 0 for none.
+    #[prost(fixed64, tag = "4")]
+    pub keyring: u64,
+    /// The tenant is leaving this partition.
+    #[prost(bool, tag = "5")]
+    pub is_moving: bool,
+}
+
+/// Returns the time and the ids of an erasure. Before an erasure, returns the present ids.
+pub(crate) fn status(space: &dyn Keyspace, name: &str) -> Result<ErasureStatus, Fault> {
+    if let Some(row) = space.get(&rows::key(PLATFORM, row_numbers::ERASED_NAME, &name))? {
+        return Ok(ErasureStatus::decode(&row[..]).expect("rows of the platform are valid"));
+    }
+    let names = rows::all::<u64>(space, row_numbers::TENANT_NAME)?.into_iter();
+    let ids = names.filter(|(_, other)| other == name.as_bytes()).map(|(id, _)| id).collect();
+    // A restore can leave an arrival without its source, so only a departure counts.
+    let is_moving = MoveCommand::first(space)?.is_some_and(|next| next.state.name == name);
+    Ok(ErasureStatus { ids, is_moving, ..ErasureStatus::default() })
+}
+
+/// Blocks a name, and begins the removal of all its ids. Does nothing if the name is blocked.
+pub(crate) fn begin(space: &mut dyn KeyspaceMut, name: &str, now: Time) -> Result<(), Fault> {
+    let ErasureStatus { began_at: 0, ids, .. } = status(space, name)? else { return Ok(()) };
+    ids.iter()
+        .try_for_each(|id| tenant_removal::begin_for(space, TenantId(*id), Reason::Erased))?;
+    rows::delete(space, PLATFORM, row_numbers::TENANT, &name)?;
+    let row = ErasureStatus { began_at: now.0, ids, ..ErasureStatus::default() };
+    rows::put(space, PLATFORM, row_numbers::ERASED_NAME, &name, &row.encode_to_vec())
+}
+
+/// Returns the key of the row that marks the end of a removal after an erasure.
+pub(crate) fn erased_key(tenant: TenantId) -> Vec<u8> {
+    rows::key(PLATFORM, row_numbers::ERASED, &tenant.0)
+}
+
+/// The differences between the erased tenants of a state and the destroyed keys of its keyring.
+#[derive(Debug, Default)]
+pub(crate) struct Erasures {
+    /// The key is destroyed, and the state is before the end of the removal.
+    unreadable: BTreeSet<TenantId>,
+    /// The key is destroyed, and only the checkpoint is before the end of the removal.
+    unflushed: BTreeSet<TenantId>,
+    /// The removal has ended, and the key exists.
+    obsolete: BTreeSet<TenantId>,
+}
+
+impl Erasures {
+    /// Compares a state that was just opened with its keyring.
+    pub(crate) fn read(state: &State) -> Result<Erasures, Fault> {
+        let erased = rows::all::<u64>(state, row_numbers::ERASED)?;
+        let erased: BTreeSet<_> = erased.into_iter().map(|(id, _)| TenantId(id)).collect();
+        let destroyed: BTreeSet<_> = state.keys().destroyed().collect();
+        let (unreadable, obsolete) = (&destroyed - &erased, &erased - &destroyed);
+        for tenant in &unreadable {
+            if state.snapshot().has_unreadable_rows(*tenant)? {
+                let detail = format!(
+                    "it has rows of {tenant}, whose key is destroyed; if the keyring is from a \
+                     node of this cluster, move the file away and restart"
+                );
+                return Err(Fault::new(FaultKind::Corruption, "open", CHECKPOINT_FILE, detail));
+            }
+        }
+        Ok(Erasures { unreadable, obsolete, ..Erasures::default() })
+    }
+
+    /// Returns the tenants that a partial state lacks.
+    pub(crate) fn unreadable(&self) -> &BTreeSet<TenantId> {
+        &self.unreadable
+    }
+
+    pub(crate) fn is_state_partial(&self) -> bool {
+        !self.unreadable.is_empty()
+    }
+
+    pub(crate) fn is_checkpoint_partial(&self) -> bool {
+        self.is_state_partial() || !self.unflushed.is_empty()
+    }
+
+    /// Records the end of a removal. Its entry may still be undone.
+    pub(crate) fn removed(&mut self, tenant: TenantId) {
+        match self.unreadable.remove(&tenant) {
+            true => self.unflushed.insert(tenant),
+            false => self.obsolete.insert(tenant),
+        };
+    }
+
+    /// Returns the tenants whose keys can be destroyed now. Requests a flush for the others.
+    pub(crate) fn destroyable(&mut self, state: &mut State) -> Result<Vec<TenantId>, Fault> {
+        let mut tenants = Vec::new();
+        for tenant in &self.obsolete | &self.unflushed {
+            let key = erased_key(tenant);
+            if state.snapshot().contains(&key)? || mutant("key destroyed before the flush") {
+                tenants.extend((!self.unflushed.remove(&tenant)).then_some(tenant));
+            } else if state.get(&key)?.is_some() {
+                state.request_flush();
+            }
+        }
+        Ok(tenants)
+    }
+
+    pub(crate) fn destroyed(&mut self, tenants: &[TenantId]) {
+        self.obsolete.retain(|tenant| !tenants.contains(tenant));
+    }
+
+    pub(crate) fn has_obsolete_key(&self, tenant: TenantId) -> bool {
+        self.obsolete.contains(&tenant)
+    }
+}

@@ -1,0 +1,123 @@
+//! Runs [migrations](onebox_service::migration) on the leader of a partition: the commands of
+//! operators, and their responses.
+//!
+//! ```text
+//! operator ── Start, Switch, Back, Cancel, Finish ──► goals ──► the leader logs steps ──► replicas
+//! Feeder ── Replay: the earlier events of a rebuild ──────────►
+//! ```
+//!
+//! Every command may be repeated. All progress is in rows, so a new leader continues the work.
+
+pub(crate) mod commands;
+pub(crate) mod comparison;
+pub(crate) mod recent_events;
+pub(crate) mod schedule;
+
+use onebox_service::migration::progress::{PartitionProgress, TenantProgress};
+use onebox_service::migration::step::Replay;
+use prost::{Enumeration, Message};
+
+pub use self::comparison::Compared;
+
+/// An admin command. The response to `List` is a [`Listing`]. The other responses are empty.
+#[derive(Clone, PartialEq, Message)]
+pub struct MigrationCommand {
+    /// A [`Verb`].
+    #[prost(enumeration = "Verb", tag = "1")]
+    pub verb: i32,
+    /// For `Switch` and `Back`: the id of a tenant, or 0 for all. For `List`: the first id.
+    #[prost(uint64, tag = "2")]
+    pub tenant: u64,
+    /// For `Start`: the limit of the background work. 0 keeps the limit, or selects the default.
+    #[prost(uint32, tag = "3")]
+    pub rows_per_second: u32,
+    /// For `Finish`: the microseconds until the old rows are deleted.
+    #[prost(uint64, tag = "4")]
+    pub wipe_after: u64,
+    /// For `Replay`: the events.
+    #[prost(message, repeated, tag = "5")]
+    pub replays: Vec<TenantReplay>,
+    /// For `Start`: the version that the operator expects, or 0. The leader's build may lack it.
+    #[prost(uint32, tag = "6")]
+    pub version: u32,
+    /// For `Switch`: the operator has checked that the active functions work with the new tables.
+    #[prost(bool, tag = "7")]
+    pub accepts_functions: bool,
+}
+
+/// The kinds of commands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
+#[repr(i32)]
+pub enum Verb {
+    /// Queries the progress.
+    List = 0,
+    /// Begins the pending migration, or changes its rate.
+    Start = 1,
+    /// Selects the new tables.
+    Switch = 2,
+    /// Selects the old tables.
+    Back = 3,
+    /// Selects the old tables for all tenants, and deletes the new rows.
+    Cancel = 4,
+    /// Activates the version, and sets the time at which the old rows are deleted.
+    Finish = 5,
+    /// Applies earlier events. The leader ignores events that do not continue a tenant's position.
+    Replay = 6,
+}
+
+impl From<Verb> for MigrationCommand {
+    fn from(verb: Verb) -> MigrationCommand {
+        MigrationCommand { verb: verb as i32, ..MigrationCommand::default() }
+    }
+}
+
+/// Earlier events of one tenant.
+#[derive(Clone, PartialEq, Message)]
+pub struct TenantReplay {
+    /// The id of the tenant.
+    #[prost(uint64, tag = "1")]
+    pub tenant: u64,
+    /// The events.
+    #[prost(message, required, tag = "2")]
+    pub replay: Replay,
+}
+
+/// The progress of a partition and of some of its tenants.
+#[derive(Clone, PartialEq, Message)]
+pub struct Listing {
+    /// The active version of `apply`.
+    #[prost(uint32, tag = "1")]
+    pub active_version: u32,
+    /// The row of the partition.
+    #[prost(message, required, tag = "2")]
+    pub partition: PartitionProgress,
+    /// The requests that this leader has run with both versions.
+    #[prost(message, required, tag = "3")]
+    pub compared: Compared,
+    /// The tenants, ascending by id.
+    #[prost(message, repeated, tag = "4")]
+    pub tenants: Vec<ListedTenant>,
+    /// The first id of the next page; 0 after the last page.
+    #[prost(uint64, tag = "5")]
+    pub next: u64,
+    /// The background work waits for disk space.
+    #[prost(bool, tag = "6")]
+    pub is_disk_low: bool,
+}
+
+/// The progress of a tenant.
+#[derive(Clone, PartialEq, Message)]
+pub struct ListedTenant {
+    /// The id in this partition.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The name.
+    #[prost(string, tag = "2")]
+    pub name: String,
+    /// The progress. `None` for an id that was erased or has moved away.
+    #[prost(message, optional, tag = "3")]
+    pub progress: Option<TenantProgress>,
+    /// The number of the tenant's last event.
+    #[prost(uint64, tag = "4")]
+    pub last_event: u64,
+}

@@ -1,0 +1,210 @@
+//! Executes a [`MigrationCommand`] into the open entry.
+//!
+//! Invariant: a migration and a move of a tenant never overlap in a partition, and the version of a
+//! migration is activated only in a state in which all tenants have complete new tables.
+
+use onebox_service::function::registry::Registry;
+use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
+use onebox_service::migration::step::{Action, Replay};
+use onebox_service::migration::{Kind, Migration};
+use onebox_service::mutant::mutant;
+use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
+use prost::Message;
+
+use super::{ListedTenant, Listing, MigrationCommand, TenantReplay, Verb};
+use crate::capabilities::deliveries::CommandError;
+use crate::capabilities::moves;
+use crate::limits::{
+    MIGRATION_LISTED_MAX, MIGRATION_ROWS_PER_SECOND_DEFAULT, REPLAY_BYTES_MAX, REPLAY_EVENTS_MAX,
+};
+use crate::tenants::directory;
+use crate::{Executor, is_removed};
+
+/// Returns one page of the progress.
+pub(crate) fn list(executor: &mut Executor, first: u64) -> Result<Listing, Fault> {
+    let (state, first) = (&executor.state, first.max(TenantId::DEFAULT.0));
+    let last = directory::last_tenant(state)?.0;
+    let end = first.saturating_add(MIGRATION_LISTED_MAX).min(last + 1);
+    let mut tenants = Vec::new();
+    for tenant in (first..end).map(TenantId) {
+        let progress = TenantProgress::read(state, tenant)?.unwrap_or_default();
+        tenants.push(ListedTenant {
+            id: tenant.0,
+            name: directory::tenant_name(state, tenant)?,
+            progress: (!is_removed(state, tenant)?).then_some(progress),
+            last_event: executor.requests.tenants.get(state, tenant)?.map_or(0, |it| it.last_event),
+        });
+    }
+    Ok(Listing {
+        active_version: version::active(state)?,
+        partition: PartitionProgress::read(state)?,
+        compared: executor.comparison.result().clone(),
+        tenants,
+        next: if end > last { 0 } else { end },
+        is_disk_low: false,
+    })
+}
+
+/// Returns the first tenant whose row meets a condition. Skips removed tenants.
+pub(super) fn find_tenant(
+    space: &dyn Keyspace,
+    is_match: impl Fn(Option<TenantProgress>) -> bool,
+) -> Result<Option<TenantId>, Fault> {
+    for tenant in (TenantId::DEFAULT.0..=directory::last_tenant(space)?.0).map(TenantId) {
+        if is_match(TenantProgress::read(space, tenant)?) && !is_removed(space, tenant)? {
+            return Ok(Some(tenant));
+        }
+    }
+    Ok(None)
+}
+
+fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
+    Err(CommandError::Refused(Refusal::platform(Code::FailedPrecondition, message)))
+}
+
+/// Executes any command but `List`. `check_support` checks that all members support a version.
+pub(crate) fn execute(
+    executor: &mut Executor,
+    command: MigrationCommand,
+    check_support: impl Fn(u32) -> Result<(), String>,
+) -> Result<(), CommandError> {
+    if command.version > version::active(&executor.state)? {
+        check_support(command.version).or_else(refused)?;
+    }
+    let row = PartitionProgress::read(&executor.state)?;
+    let pending = Migration::pending(executor.service.schema(), &executor.state)?;
+    if let (Verb::Switch, Stage::Running, Some(migration)) = (command.verb(), row.stage(), pending)
+        && !command.accepts_functions
+    {
+        check_functions(&executor.state, migration)?;
+    }
+    let wipe_at = executor.entry_time().0.saturating_add(command.wipe_after);
+    let for_all = |stage: Stage, wants_new| PartitionProgress {
+        stage: stage as i32,
+        wants_new,
+        epoch: row.epoch + 1,
+        ..row.clone()
+    };
+    let new = match (command.verb(), row.stage(), pending) {
+        (Verb::List, ..) | (Verb::Cancel, Stage::Idle, _) | (_, Stage::Idle, None) => return Ok(()),
+        (Verb::Finish, Stage::Finished, _) => PartitionProgress { wipe_at, ..row },
+        (_, Stage::Finished, _) => {
+            return refused(format!(
+                "the migration to version {} is finished, and its old rows are not wiped yet; \
+                 `migrate finish --wipe-after 1s` wipes them",
+                row.version
+            ));
+        }
+        (_, _, None) => {
+            return refused("this build lacks the migration; use the build that has it");
+        }
+        (Verb::Start, stage, Some(migration)) => {
+            check_support(migration.version).or_else(refused)?;
+            let row = match stage {
+                Stage::Idle => begin(executor, migration)?,
+                Stage::Cancelling => for_all(Stage::Running, false),
+                Stage::Running | Stage::Finished => row,
+            };
+            let rate = Some(command.rows_per_second).filter(|rate| *rate > 0);
+            PartitionProgress { rows_per_second: rate.unwrap_or(row.rows_per_second), ..row }
+        }
+        (Verb::Cancel, ..) => for_all(Stage::Cancelling, false),
+        (_, Stage::Idle | Stage::Cancelling, _) => {
+            return refused("the migration is not running; run `migrate start`");
+        }
+        (verb @ (Verb::Switch | Verb::Back), ..) if command.tenant == 0 => {
+            for_all(Stage::Running, verb == Verb::Switch)
+        }
+        (verb @ (Verb::Switch | Verb::Back), ..) => {
+            let tenant = existing(executor, command.tenant)?;
+            let tenant = tenant.map_or_else(|| refused("the tenant does not exist"), Ok)?;
+            executor.take_migration_step(tenant, Action::Choose(verb == Verb::Switch))?;
+            return Ok(());
+        }
+        (Verb::Replay, _, Some(migration)) => return replay(executor, migration, command.replays),
+        (Verb::Finish, _, Some(migration)) => {
+            check_support(migration.version).or_else(refused)?;
+            finish(executor, migration)?;
+            PartitionProgress { stage: Stage::Finished as i32, wipe_at, ..row }
+        }
+    };
+    executor.take_migration_step(TenantId::PLATFORM, Action::Partition(new))?;
+    Ok(())
+}
+
+/// Refuses the switch of a rebuild while modules are active. A module names its tables only when it
+/// runs, so nobody but its author can tell whether it reads a replaced one.
+fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), CommandError> {
+    let registry = Registry::read(space)?;
+    let methods = Vec::from_iter(registry.serving().into_keys()).join(", ");
+    let tables = Vec::from_iter(migration.old_tables().map(|table| table.name)).join(", ");
+    if migration.kind != Kind::Rebuild || methods.is_empty() || tables.is_empty() {
+        return Ok(());
+    }
+    refused(format!(
+        "the functions of {methods} fail after the switch if they read {tables}; roll them back, or \
+         push modules that work with both versions and add --force (see docs/rebuild.md#functions)"
+    ))
+}
+
+fn existing(executor: &Executor, id: u64) -> Result<Option<TenantId>, Fault> {
+    let ids = TenantId::DEFAULT.0..=directory::last_tenant(&executor.state)?.0;
+    Ok((ids.contains(&id) && !is_removed(&executor.state, TenantId(id))?).then_some(TenantId(id)))
+}
+
+fn begin(executor: &Executor, migration: Migration) -> Result<PartitionProgress, CommandError> {
+    let (state, version) = (&executor.state, migration.version);
+    if version::active(state)? + 1 < version {
+        return refused(format!("run `cluster activate` first, for version {}", version - 1));
+    }
+    if added_index::next_fill(executor.service.schema(), state)?.is_some() {
+        return refused("an index is being filled; retry later");
+    }
+    if moves::has_unfinished_move(state, |_| true)? {
+        return refused("a tenant is moving; wait for the move, or cancel it");
+    }
+    Ok(PartitionProgress {
+        stage: Stage::Running as i32,
+        version,
+        epoch: 1,
+        rows_per_second: MIGRATION_ROWS_PER_SECOND_DEFAULT,
+        old_tables: migration.old_tables().map(|table| table.id).collect(),
+        ..PartitionProgress::default()
+    })
+}
+
+fn finish(executor: &mut Executor, migration: Migration) -> Result<(), CommandError> {
+    let is_behind = |row: Option<TenantProgress>| {
+        let row = row.unwrap_or_default();
+        let is_early = mutant("migration finished too early") && row.uses_new_tables();
+        row.phase() != Phase::Switched && !is_early
+    };
+    if let Some(tenant) = find_tenant(&executor.state, is_behind)? {
+        let name = directory::tenant_name(&executor.state, tenant)?;
+        return refused(format!("tenant {name:?} has not switched; run `migrate switch`"));
+    }
+    Ok(executor.activate_version(migration.version)?)
+}
+
+fn replay(
+    executor: &mut Executor,
+    migration: Migration,
+    replays: Vec<TenantReplay>,
+) -> Result<(), CommandError> {
+    let events: usize = replays.iter().map(|it| it.replay.events.len()).sum();
+    let bytes: usize = replays.iter().map(Message::encoded_len).sum();
+    let bytes_max = 2 * REPLAY_BYTES_MAX + executor.limits.budget.bytes_max as usize;
+    if events.max(replays.len()) > REPLAY_EVENTS_MAX || bytes > bytes_max {
+        return refused(format!("the command has {events} events in {bytes} bytes; send fewer"));
+    }
+    for TenantReplay { tenant, replay } in replays {
+        let Some(tenant) = existing(executor, tenant)? else { continue };
+        let row = TenantProgress::read(&executor.state, tenant)?.unwrap_or_default();
+        let is_next = row.events == replay.from || mutant("earlier events applied twice");
+        if migration.kind == Kind::Rebuild && row.awaits_events() && is_next {
+            let is_last = replay.to.last_event == executor.last_event(tenant)?;
+            executor.take_migration_step(tenant, Action::Replay(Replay { is_last, ..replay }))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,177 @@
+//! Selects the background steps of a migration on the leader, and limits their rate.
+//!
+//! No result depends on this state: repeated passes over all tenants find the work again.
+
+use std::collections::BTreeSet;
+
+use onebox_service::migration::progress::{PartitionProgress, Stage, TenantProgress};
+use onebox_service::migration::step::{self, Action, Quantum, Work};
+use onebox_service::migration::{Kind, Migration};
+use onebox_service::{Fault, TenantId, Time};
+
+use super::commands::find_tenant;
+use crate::limits::REPLAY_EVENTS_MAX;
+use crate::tenants::directory;
+use crate::{Executor, is_removed};
+
+/// The tenants that a pass visits in one tick.
+const VISITS_PER_TICK: u64 = 256;
+/// Ticks between two passes: half a second by default.
+const PASS_PAUSE_TICKS: u64 = 10;
+/// The steps of one turn do the work of this many microseconds at the chosen rate.
+const TURN_MICROS: u64 = 50_000;
+/// A step counts as at least this many rows.
+const STEP_ROWS_MIN: u64 = 4;
+
+/// The schedule of one replica.
+#[derive(Debug, Default)]
+pub(crate) struct Schedule {
+    /// The tenants that may have work.
+    busy: BTreeSet<TenantId>,
+    /// The tenant of the last step. Tenants take turns.
+    last: u64,
+    /// The tenants that the current pass has visited.
+    visited: u64,
+    /// The tick from which the next visits may run.
+    visit_at: u64,
+    /// The uptime from which the next steps may run.
+    step_at: u64,
+}
+
+/// The migration of a partition at one moment.
+pub(crate) struct Current {
+    partition: PartitionProgress,
+    kind: Option<Kind>,
+}
+
+impl Current {
+    /// Returns the log time before which there is no work.
+    pub(crate) fn begins_at(&self) -> Time {
+        Time(self.partition.wipe_at)
+    }
+}
+
+impl Schedule {
+    /// Returns true if a turn may have work.
+    pub(crate) fn is_due(&self, ticks: u64, uptime: u64) -> bool {
+        ticks >= self.visit_at || (!self.busy.is_empty() && uptime >= self.step_at)
+    }
+
+    /// Begins a new pass at once, because goals have changed.
+    pub(crate) fn restart(&mut self) {
+        (self.visited, self.visit_at) = (0, 0);
+    }
+
+    /// Waits for the next tick, because no work is possible.
+    pub(crate) fn wait(&mut self, ticks: u64) {
+        *self = Schedule { visit_at: ticks + 1, ..Schedule::default() };
+    }
+
+    /// Returns the migration that is in progress, and prepares the executor for it.
+    pub(crate) fn current(
+        &mut self,
+        executor: &mut Executor,
+        ticks: u64,
+    ) -> Result<Option<Current>, Fault> {
+        let partition = PartitionProgress::read(&executor.state)?;
+        let stage = partition.stage();
+        let pending = Migration::pending(executor.service.schema(), &executor.state)?;
+        let kind = pending.map(|migration| migration.kind);
+        let is_rebuilding = stage == Stage::Running && kind == Some(Kind::Rebuild);
+        executor.recent_events.set_active(is_rebuilding);
+        executor.comparison.set_active(is_rebuilding);
+        if stage == Stage::Idle {
+            self.wait(ticks);
+            return Ok(None);
+        }
+        Ok(Some(Current { partition, kind }))
+    }
+
+    /// Visits tenants and executes steps, in the open entry. Returns true if the migration ended.
+    pub(crate) fn run(
+        &mut self,
+        executor: &mut Executor,
+        current: &Current,
+        (ticks, uptime): (u64, u64),
+    ) -> Result<bool, Fault> {
+        if ticks >= self.visit_at && self.visit(executor, current, ticks)? {
+            return end_if_complete(executor, current);
+        }
+        if uptime < self.step_at {
+            return Ok(false);
+        }
+        let (limits, rate) = (executor.limits, u64::from(current.partition.rows_per_second.max(1)));
+        let rows_max = (rate * TURN_MICROS / 1_000_000).clamp(1, limits.index_fill_rows_max.into());
+        let bytes_max = limits.index_fill_bytes_max.min(limits.entry_bytes_max as u32);
+        let mut rows = 0;
+        while rows < rows_max
+            && executor.open_bytes() < limits.entry_bytes_max
+            && let Some(&tenant) =
+                self.busy.range(TenantId(self.last + 1)..).next().or(self.busy.first())
+        {
+            self.last = tenant.0;
+            let quantum = Quantum { rows_max: (rows_max - rows) as u32, bytes_max };
+            match next_action(executor, current, tenant, quantum)? {
+                Some(action) => {
+                    rows +=
+                        (executor.take_migration_step(tenant, action)? as u64).max(STEP_ROWS_MIN);
+                }
+                None => drop(self.busy.remove(&tenant)),
+            }
+        }
+        self.step_at = uptime + rows * 1_000_000 / rate;
+        Ok(false)
+    }
+
+    /// Visits the next tenants. Returns true at the end of a pass, if no tenant has work.
+    fn visit(
+        &mut self,
+        executor: &mut Executor,
+        current: &Current,
+        ticks: u64,
+    ) -> Result<bool, Fault> {
+        let last = directory::last_tenant(&executor.state)?.0;
+        let (first, end) = (self.visited + 1, last.min(self.visited + VISITS_PER_TICK));
+        for tenant in (first..=end).map(TenantId) {
+            let smallest = Quantum { rows_max: 1, bytes_max: 1 };
+            if next_action(executor, current, tenant, smallest)?.is_some() {
+                self.busy.insert(tenant);
+            }
+        }
+        let is_complete = end == last;
+        self.visited = if is_complete { 0 } else { end };
+        self.visit_at = ticks + if is_complete { PASS_PAUSE_TICKS } else { 1 };
+        Ok(is_complete && self.busy.is_empty())
+    }
+}
+
+/// Returns the next step of a tenant, if one is possible now.
+fn next_action(
+    executor: &mut Executor,
+    current: &Current,
+    tenant: TenantId,
+    quantum: Quantum,
+) -> Result<Option<Action>, Fault> {
+    let row = TenantProgress::read(&executor.state, tenant)?;
+    let work = step::next_work(current.kind, &current.partition, row.as_ref());
+    if work.is_none() || is_removed(&executor.state, tenant)? {
+        return Ok(None);
+    }
+    if work != Some(Work::AwaitEvents) {
+        return Ok(Some(Action::Advance(quantum)));
+    }
+    let (from, last) = (row.unwrap_or_default().events, executor.last_event(tenant)?);
+    let quantum = Quantum { rows_max: quantum.rows_max.min(REPLAY_EVENTS_MAX as u32), ..quantum };
+    Ok(executor.recent_events.replay(tenant, from, last, quantum).map(Action::Replay))
+}
+
+/// Removes the row of a cancelled or wiped migration, once no tenant has a row.
+fn end_if_complete(executor: &mut Executor, current: &Current) -> Result<bool, Fault> {
+    if current.partition.stage() == Stage::Running
+        || find_tenant(&executor.state, |row| row.is_some())?.is_some()
+    {
+        return Ok(false);
+    }
+    let end = Action::Partition(PartitionProgress::default());
+    executor.take_migration_step(TenantId::PLATFORM, end).map(|_| true)
+}

@@ -1,0 +1,120 @@
+//! The commands with which operators list, retry and cancel timers.
+
+use std::ops::ControlFlow;
+
+use onebox_service::attempt::Reply;
+use onebox_service::timer::{self, Timer, TimerCancelled, TimerId, TimerRetried};
+use onebox_service::{Code, Event, EventId, Fault, Refusal, TenantId};
+use prost::Message;
+
+use crate::executor::Executor;
+use crate::tenants::directory;
+
+/// Timers in one response.
+pub const TIMERS_LISTED_MAX: usize = 200;
+/// Timers that one command reads. Other requests wait meanwhile.
+pub const TIMERS_READ_MAX: usize = 5_000;
+
+/// A command about the timers of one tenant.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerCommand {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+    /// A [`TimerAction`].
+    #[prost(enumeration = "TimerAction", tag = "2")]
+    pub action: i32,
+    /// The id of the timer, 16 bytes. For a list, the id after which it continues.
+    #[prost(bytes = "vec", tag = "3")]
+    pub id: Vec<u8>,
+    /// Lists only timers whose last attempt failed.
+    #[prost(bool, tag = "4")]
+    pub only_failed: bool,
+}
+
+/// The action of a [`TimerCommand`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum TimerAction {
+    /// Returns a [`TimerList`].
+    List = 0,
+    /// Executes a request that has failed again.
+    Retry = 1,
+    /// Removes the timer.
+    Cancel = 2,
+}
+
+/// Some timers of a tenant, sorted by id.
+#[derive(Clone, PartialEq, Message)]
+pub struct TimerList {
+    /// The timers.
+    #[prost(message, repeated, tag = "1")]
+    pub timers: Vec<Timer>,
+    /// The id after which the list continues. Empty at its end.
+    #[prost(bytes = "vec", tag = "2")]
+    pub continues_after: Vec<u8>,
+}
+
+impl TimerCommand {
+    fn timer(&self) -> TimerId {
+        TimerId(self.id[..].try_into().map_or(0, u128::from_be_bytes))
+    }
+
+    /// Returns the tenant, or the reply if this partition does not have it.
+    pub(crate) fn find_tenant(
+        &self,
+        executor: &Executor,
+    ) -> Result<Result<TenantId, Reply>, Fault> {
+        if let Some(partition) = directory::placement(executor.state(), &self.tenant)? {
+            let refusal = Refusal::wrong_partition(&self.tenant, partition);
+            return Ok(Err(Reply::Refused(refusal)));
+        }
+        let found = directory::tenant(executor.state(), &self.tenant)?;
+        Ok(found.ok_or_else(|| {
+            let message = format!("the tenant {:?} does not exist", self.tenant);
+            Reply::refused(Code::NotFound, message)
+        }))
+    }
+
+    /// Returns the timers after the id in this command.
+    pub(crate) fn list(&self, executor: &Executor, tenant: TenantId) -> Result<Vec<u8>, Fault> {
+        let mut list = TimerList::default();
+        let from =
+            if self.id.is_empty() { TimerId(0) } else { TimerId(self.timer().0.saturating_add(1)) };
+        let mut read = 0;
+        timer::list(executor.state(), tenant, from, &mut |timer| {
+            read += 1;
+            let id = TimerId::of(&timer.request.clone().unwrap_or_default());
+            if !self.only_failed || timer.failures > 0 {
+                list.timers.push(timer);
+            }
+            if list.timers.len() < TIMERS_LISTED_MAX && read < TIMERS_READ_MAX {
+                return ControlFlow::Continue(());
+            }
+            list.continues_after = id.0.to_be_bytes().to_vec();
+            ControlFlow::Break(())
+        })?;
+        Ok(list.encode_to_vec())
+    }
+
+    /// Returns the event that executes the command, or the reply if it is not possible.
+    pub(crate) fn event(
+        &self,
+        executor: &Executor,
+        tenant: TenantId,
+    ) -> Result<Result<(EventId, Vec<u8>), Reply>, Fault> {
+        let Some(timer) = timer::get(executor.state(), tenant, self.timer())? else {
+            let message = "there is no timer with this id; it may have fired or been cancelled";
+            return Ok(Err(Reply::refused(Code::NotFound, message)));
+        };
+        let request = timer.request;
+        Ok(if self.action == TimerAction::Cancel as i32 {
+            Ok((TimerCancelled::ID, TimerCancelled { request }.encode_to_vec()))
+        } else if timer.failures == 0 {
+            let message = "the request of this timer has not failed; it executes at its time";
+            Err(Reply::refused(Code::FailedPrecondition, message))
+        } else {
+            Ok((TimerRetried::ID, TimerRetried { request }.encode_to_vec()))
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! Gives up the original entries that a compacted stream stands for.
+//!
+//! Invariant: the *cut* exists before the first object is deleted, and readers ignore all objects
+//! before the cut. An interrupted deletion thus leaves a correct archive. The stream, its
+//! checkpoint and the chunk with the last entry of that checkpoint stay.
+
+use onebox_service::delivery::Subscription;
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::mutant::mutant;
+use onebox_service::{Fault, TenantId, keyspace};
+use onebox_store::LogIndex;
+use onebox_store::keys::{Keys, owner_of};
+use prost::Message;
+
+use super::stream::{CompactedStream, manifest_name, parts_folder};
+use super::{Compaction, CompactionError};
+use crate::TimelineId;
+use crate::archive::Cut;
+use crate::archive::objects::{self, newest_first};
+use crate::archive::{Archive, CheckpointName};
+use crate::copies::archived_state::Moment;
+use crate::limits::DELETED_OBJECTS_PER_LISTING;
+
+impl Compaction<'_> {
+    /// Returns the cut before the newest stream up to a moment. Verifies this stream, its
+    /// checkpoint and all later entries first. Returns the present cut if no further entries can be
+    /// given up.
+    ///
+    /// # Errors
+    /// The verification failed, another timeline needs the entries, or a fault occurred.
+    pub fn plan_cut(&mut self, until: Moment) -> Result<Option<Cut>, CompactionError> {
+        let archive = &mut self.archive;
+        let manifest = archive.own_stream(|name| Ok(until.includes(name.index, name.time)))?;
+        let Some(manifest) = manifest else { return Ok(archive.cut.clone()) };
+        let index = manifest.checkpoint().index;
+        let (chunk, _) = archive.chunk(index)?.ok_or_else(|| archive.missing_chunk(index))?;
+        let cut = Cut {
+            last: chunk.first().0 - 1,
+            hash: chunk.hash_before.0.to_le_bytes().to_vec(),
+            checkpoint: index.0,
+            stream: manifest.number,
+        };
+        if cut.last < archive.descriptor.first || archive.cut.as_ref() == Some(&cut) {
+            return Ok(archive.cut.clone());
+        }
+        archive.check_children(&cut)?;
+        let end = archive.end()?.index;
+        archive.check_chunks(index, end)?;
+        let stream = CompactedStream::of(archive, &self.scratch.keys(), manifest)?;
+        self.verify_again(&stream).map(|()| Some(cut))
+    }
+}
+
+impl Archive {
+    /// Fails if a restored cluster reads entries, checkpoints or streams before the cut.
+    fn check_children(&self, cut: &Cut) -> Result<(), Fault> {
+        let own = TimelineId(self.descriptor.timeline);
+        for other in crate::archive::timelines(&*self.store, self.descriptor.partition)? {
+            let (timeline, first) = (TimelineId(other.timeline), other.first);
+            if first <= cut.checkpoint
+                && Archive::with_parent(&self.store, other)?.parent() == Some(own)
+            {
+                let detail = format!(
+                    "timeline {timeline} continues this timeline at entry {first}, and needs the \
+                     older entries; give up the originals of that timeline first, or move its \
+                     objects out of the archive"
+                );
+                return Err(self.fault("give up the originals of", detail));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the named subscriptions in the newest checkpoint, each with its tenant.
+    ///
+    /// # Errors
+    /// The store failed, or the checkpoint is damaged.
+    pub fn subscriptions(&self, keys: &Keys) -> Result<Vec<(TenantId, Subscription)>, Fault> {
+        let Some(name) = self.own_checkpoints(1)?.pop() else { return Ok(Vec::new()) };
+        let (manifest, mut found) = (self.manifest(name)?, Vec::new());
+        for part in 0..manifest.parts.len() {
+            for row in self.rows(keys, &manifest, part)?.rows {
+                let tenant = owner_of(&row.key);
+                let head =
+                    keyspace::key(tenant, keyspace::PLATFORM_TABLE, Subscription::INDEX, &());
+                if tenant != TenantId::PLATFORM && row.key.starts_with(&head) {
+                    found.extend(Subscription::decode(row.value).map(|row| (tenant, row)));
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Creates a cut from [`Compaction::plan_cut`], and deletes the entries, samples, checkpoints
+    /// and streams before it. `progress` receives the number of deleted objects, which is also
+    /// returned.
+    ///
+    /// # Errors
+    /// Another timeline needs the entries, or the store failed. A repeated call continues the
+    /// deletion.
+    pub fn give_up(&mut self, cut: &Cut, progress: &mut dyn FnMut(u64)) -> Result<u64, Fault> {
+        // A timeline may have begun since the plan.
+        if self.cut.as_ref() != Some(cut) {
+            self.check_children(cut)?;
+        }
+        let name = format!("cuts/{}-{}", newest_first(LogIndex(cut.stream)), cut.stream);
+        objects::create(&*self.store, &self.descriptor.path(&name), &cut.encode_to_vec())?;
+        self.adopt(cut.clone());
+        let mut deletion = Deletion { archive: self, count: 0, progress };
+        let is_too_much = mutant("entries after the cut deleted");
+        let first_kept = LogIndex(cut.last + 1 + u64::from(is_too_much));
+        // Names with this prefix and `~` sort after the first kept object, and before older ones.
+        let before = |kept: LogIndex| format!("{}~", newest_first(kept));
+        deletion.delete("entries", &before(first_kept), |_| true)?;
+        let sample_end = format!("{:020}", first_kept.0);
+        deletion.delete("samples", "", |name| name < sample_end.as_str())?;
+        // The name of a manifest leads to its parts, so the parts are deleted first.
+        let (store, descriptor) = (&self.store, &self.descriptor);
+        let older = before(cut.oldest_state());
+        for name in store.list(&descriptor.path("checkpoints"), &older, usize::MAX)? {
+            let Some(CheckpointName { index, .. }) = CheckpointName::parse(&name) else { continue };
+            deletion.delete(&format!("rows/{index}"), "", |_| true)?;
+            deletion.delete_object(&descriptor.path(&format!("checkpoints/{name}")))?;
+        }
+        let older = before(LogIndex(cut.stream));
+        for name in store.list(&descriptor.path("streams"), &older, usize::MAX)? {
+            let Some(number) = name.split_once('-').and_then(|it| it.1.parse().ok()) else {
+                continue;
+            };
+            deletion.delete(&parts_folder(number), "", |_| true)?;
+            deletion.delete_object(&manifest_name(descriptor, number))?;
+        }
+        Ok(deletion.count)
+    }
+}
+
+struct Deletion<'d> {
+    archive: &'d Archive,
+    count: u64,
+    progress: &'d mut dyn FnMut(u64),
+}
+
+impl Deletion<'_> {
+    /// Deletes the objects of a folder after a name, up to the first object that must stay.
+    fn delete(
+        &mut self,
+        folder: &str,
+        after: &str,
+        is_obsolete: impl Fn(&str) -> bool,
+    ) -> Result<(), Fault> {
+        let (folder, mut after) = (self.archive.descriptor.path(folder), after.to_owned());
+        loop {
+            let names = self.archive.store.list(&folder, &after, DELETED_OBJECTS_PER_LISTING)?;
+            let is_last = names.len() < DELETED_OBJECTS_PER_LISTING;
+            for name in names {
+                if !is_obsolete(&name) {
+                    return Ok(());
+                }
+                self.delete_object(&format!("{folder}/{name}"))?;
+                after = name;
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    fn delete_object(&mut self, name: &str) -> Result<(), Fault> {
+        self.archive.store.delete(name)?;
+        self.count += 1;
+        (self.progress)(self.count);
+        Ok(())
+    }
+}

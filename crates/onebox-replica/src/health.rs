@@ -1,0 +1,13 @@
+//! Decides whether the clock, the disk, the state and the peers of a replica can be trusted.
+
+pub(crate) mod ack_policy;
+pub(crate) mod clock_skew;
+pub(crate) mod confirmation;
+pub(crate) mod disk_space;
+pub(crate) mod divergence;
+pub(crate) mod log_clock;
+pub(crate) mod lost_checkpoint;
+pub(crate) mod peers;
+pub(crate) mod state_comparison;
+pub(crate) mod sync_stall;
+pub(crate) mod versions;

@@ -1,0 +1,84 @@
+//! The kinds of records: the one list of their numbers and formats.
+
+use onebox_service::Format;
+
+/// The kinds of records. The numbers are part of the log format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RecordKind {
+    /// Calls a method of the service.
+    Call = 0,
+    /// Creates a tenant. `request` is its name, `response` its id (8 bytes, big endian).
+    CreateTenant = 1,
+    /// Opens a session. `response` is its id (8 bytes, big endian).
+    OpenSession = 2,
+    /// Renews a session.
+    TouchSession = 3,
+    /// Withdraws a request that has not taken effect. It can no longer take effect.
+    Withdraw = 4,
+    /// Activates a version of the service's apply functions. `request` is the version (4 bytes, big
+    /// endian).
+    ActivateVersion = 5,
+    /// Assigns a tenant to another partition. `request` is its name, `response` the partition's
+    /// number (8 bytes, big endian).
+    PlaceTenant = 6,
+    /// Begins a timeline. `request` is the timeline that ends, see
+    /// [`EndedTimeline`](crate::EndedTimeline).
+    BeginTimeline = 7,
+    /// Resumes outgoing work.
+    ResumeOutgoing = 8,
+    /// Stores the refusal of a call with an idempotency key. `response` is the encoded refusal.
+    Refuse = 9,
+    /// Creates or removes an API key. `request` is an encoded [`ApiKey`](crate::capabilities::api_keys::ApiKey).
+    SetApiKey = 10,
+    /// Executes the request of a timer. The first event states whether it succeeded.
+    Timer = 11,
+    /// Adds older rows of a tenant to an index. `request` is an encoded
+    /// [`FillStep`](onebox_service::added_index::FillStep).
+    FillIndex = 12,
+    /// Writes rows of subscriptions and messages. `request` contains the encoded
+    /// [`RowChanges`](crate::capabilities::deliveries::RowChanges).
+    Delivery = 13,
+    /// Executes a message or a followed event. `sequence` is its number, and `caller` its sender.
+    Received = 14,
+    /// Sets log time back, or adapts rows of a tenant to the earlier time.
+    ResetTime = 15,
+    /// Ends all writes of a timeline, because a second site continues it.
+    Fence = 16,
+    /// Replaces the own limits of a tenant. `request` is an encoded
+    /// [`Quota`](onebox_service::usage::Quota).
+    SetQuota = 17,
+    /// Begins the erasure of a tenant, or ends the removal of its rows.
+    Removal = 18,
+    /// Deletes a range of rows of a tenant that was erased or has moved away.
+    RemoveRows = 19,
+    /// Writes the platform's rows about a move. `request` contains the encoded
+    /// [`RowChanges`](crate::capabilities::deliveries::RowChanges).
+    MoveTenant = 20,
+    /// Writes rows of a tenant that arrives from another partition. `request` is a batch.
+    ImportRows = 21,
+    /// A step of a migration. `request` is an encoded
+    /// [`Step`](onebox_service::migration::step::Step).
+    Migrate = 22,
+    /// Stores, activates or deactivates a module. `request` is an encoded
+    /// [`FunctionCommand`](onebox_service::function::registry::FunctionCommand).
+    Function = 23,
+    /// Activates a format. `request` is the format (4 bytes, big endian).
+    ActivateFormat = 24,
+    /// Pauses outgoing work.
+    PauseOutgoing = 25,
+}
+
+impl RecordKind {
+    /// Returns the first format with this kind of record.
+    #[must_use]
+    pub fn format(self) -> Format {
+        use RecordKind::*;
+        match self {
+            Call | CreateTenant | OpenSession | TouchSession | Withdraw | ActivateVersion
+            | PlaceTenant | BeginTimeline | ResumeOutgoing | Refuse | SetApiKey | Timer
+            | FillIndex | Delivery | Received | ResetTime | Fence | SetQuota | Removal
+            | RemoveRows | MoveTenant | ImportRows | Migrate | Function => Format::V3,
+            ActivateFormat | PauseOutgoing => Format::V4,
+        }
+    }
+}

@@ -1,0 +1,438 @@
+//! Schedules the jobs that run outside the turns of the replica: at most one job of each kind at a
+//! time.
+//!
+//! Responses never wait for a job. Execution pauses while too many rows wait for a flush.
+
+use std::sync::Arc;
+
+use onebox_service::buggify::buggify;
+use onebox_service::mutant::mutant;
+use onebox_service::{Fault, FaultKind};
+use onebox_store::LogIndex;
+use onebox_store::log::{Copied, HistoryCopy, LogReader, LogScrub, SegmentNumber};
+use onebox_store::state::{Flushed, Retired, ScrubJob, ScrubProgress, State, View};
+
+use super::admission::Queue;
+use super::job::Job;
+use crate::consensus::Consensus;
+use crate::executor::Executor;
+use crate::executor::prefetch::{PREFETCH_READS_MIN, PREFETCH_REQUESTS_MAX, PrefetchJob};
+use crate::limits::Limits;
+use crate::protocol::notice::Notice;
+
+/// Ticks after which a flush or a copy to the history is repeated if the disk was full: one second.
+const FLUSH_RETRY_TICKS: u64 = 20;
+/// Ticks after which a corrupt log is read again to copy its entries: one minute.
+const CORRUPT_LOG_RETRY_TICKS: u64 = 1_200;
+/// Rows of the checkpoint that are scrubbed per tick.
+const SCRUB_ROWS_PER_TICK: usize = 8_000;
+/// Flushes after which an unfinished scrub of the checkpoint is abandoned. Its read transaction
+/// keeps the checkpoint from reusing pages.
+const SCRUB_FLUSHES_MAX: u64 = 64;
+/// Ticks between two scrubs of the checkpoint: ten minutes.
+const SCRUB_PAUSE_TICKS: u64 = 12_000;
+/// Ticks between two scrubs of the log: four minutes.
+const LOG_SCRUB_PAUSE_TICKS: u64 = 4_800;
+/// Ticks between two segments of a log scrub: one second.
+const SEGMENT_SCRUB_TICKS: u64 = 20;
+
+/// The running jobs, and the ticks at which further jobs may start.
+#[derive(Default)]
+pub(crate) struct BackgroundJobs {
+    segment_bytes: u64,
+    flush: Flushes,
+    merging: bool,
+    prefetching: bool,
+    /// Lookups that read the checkpoint file, up to the last turn.
+    checkpoint_reads: u64,
+    preallocation: Preallocation,
+    shortening: LogShortening,
+    scrub: CheckpointScrub,
+    log_scrub: LogScrubs,
+}
+
+#[derive(Default)]
+struct Flushes {
+    running: bool,
+    completed: u64,
+    /// The running flush, while it waits for the sync of this entry.
+    held: Option<(LogIndex, Job)>,
+    /// The last flush failed because the disk was full. It is repeated at tick `retry_at`.
+    postponed: bool,
+    retry_at: u64,
+    /// Bytes added to the log since the last flush began.
+    log_bytes: u64,
+}
+
+/// The move of entries from the log to the history.
+#[derive(Default)]
+struct LogShortening {
+    /// A job copies entries to the history.
+    copying: bool,
+    /// A job removes log segments.
+    removing: bool,
+    /// The checkpoint position and the tick of the last search for removable segments.
+    searched_at: Option<(LogIndex, u64)>,
+    /// The last copy found no disk space, or a corrupt log. The next one may begin at this
+    /// tick.
+    retry_at: u64,
+    /// A peer needs the entries up to this one from the history.
+    requested: LogIndex,
+}
+
+/// The preallocation of the next log segment.
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum Preallocation {
+    #[default]
+    Missing,
+    Running,
+    /// The segment exists. The next log frame notifies the log writer.
+    Ready,
+}
+
+#[derive(Default)]
+struct CheckpointScrub {
+    running: bool,
+    next_at: u64,
+    /// The number of completed flushes when this scrub began.
+    began_at_flush: u64,
+    /// The scrub, between two of its jobs.
+    paused: Option<Box<ScrubJob>>,
+}
+
+#[derive(Default)]
+struct LogScrubs {
+    running: bool,
+    /// The tick at which the last scrub ended. 0 before the first scrub, because the start has
+    /// verified the entries that it replayed.
+    ended_at: u64,
+    /// The scrub, between two of its jobs.
+    paused: Option<Box<LogScrub>>,
+    /// A scrub found corruption, and no later scrub has found the log intact.
+    found_corruption: bool,
+}
+
+impl BackgroundJobs {
+    pub(crate) fn new(segment_bytes: u64) -> BackgroundJobs {
+        BackgroundJobs { segment_bytes, ..BackgroundJobs::default() }
+    }
+
+    /// Records bytes that were added to the log. Until the next flush, a restart must replay them.
+    pub(crate) fn add_log_bytes(&mut self, bytes: usize) {
+        self.flush.log_bytes += bytes as u64;
+    }
+
+    pub(crate) fn is_flushing(&self) -> bool {
+        self.flush.running
+    }
+
+    /// Returns true if the last flush failed because the disk was full.
+    pub(crate) fn is_flush_postponed(&self) -> bool {
+        self.flush.postponed
+    }
+
+    /// Returns true if the last scrub of the log found corruption.
+    pub(crate) fn is_log_corrupt(&self) -> bool {
+        self.log_scrub.found_corruption
+    }
+
+    /// Returns the job that writes a memtable to the checkpoint, if a flush is due.
+    pub(crate) fn flush(
+        &mut self,
+        state: &mut State,
+        synced: LogIndex,
+        limits: &Limits,
+        ticks: u64,
+    ) -> Option<Job> {
+        if self.flush.log_bytes > limits.log_replay_bytes_max {
+            self.flush.log_bytes = 0;
+            state.request_flush();
+        }
+        if state.dirty_bytes() > limits.dirty_bytes_max {
+            // Execution is paused until this flush ends. The state itself may not request it yet,
+            // because its memtables may grow larger than this limit.
+            state.request_flush();
+        }
+        if self.flush.running || ticks < self.flush.retry_at {
+            return None;
+        }
+        let job = state.begin_flush()?;
+        self.flush.running = true;
+        self.flush.log_bytes = 0;
+        self.flush.held = Some((state.applied().index, Job::Flush(Box::new(job))));
+        self.release_flush(synced)
+    }
+
+    /// Returns the held flush once its entries are synced. A start requires that the log reaches
+    /// the checkpoint. The history and the snapshots end at or before the checkpoint.
+    pub(crate) fn release_flush(&mut self, synced: LogIndex) -> Option<Job> {
+        let is_early = mutant("checkpoint ahead of the synced log");
+        self.flush.held.take_if(|(last, _)| *last <= synced || is_early).map(|(_, job)| job)
+    }
+
+    /// Records a successful flush. Returns the memory to free.
+    pub(crate) fn flushed(&mut self, flushed: Flushed, state: &mut State) -> Retired {
+        (self.flush.running, self.flush.postponed) = (false, false);
+        self.flush.completed += 1;
+        state.flushed(flushed)
+    }
+
+    /// Records that a flush failed because the disk was full. Returns a notice, unless the flush
+    /// before it failed too.
+    pub(crate) fn flush_postponed(
+        &mut self,
+        fault: Fault,
+        state: &mut State,
+        ticks: u64,
+    ) -> Option<Notice> {
+        self.flush.running = false;
+        self.flush.retry_at = ticks + FLUSH_RETRY_TICKS;
+        state.flush_failed();
+        let is_first = !std::mem::replace(&mut self.flush.postponed, true);
+        is_first.then_some(Notice::FlushPostponed(fault))
+    }
+
+    /// Returns the job that merges sorted runs of rows, if a merge is due.
+    pub(crate) fn merge(&mut self, state: &mut State) -> Option<Job> {
+        if self.merging {
+            return None;
+        }
+        let job = state.merge_job()?;
+        self.merging = true;
+        Some(Job::Merge(job))
+    }
+
+    pub(crate) fn merged(&mut self) {
+        self.merging = false;
+    }
+
+    /// Returns the job that preallocates a log segment, unless a preallocated segment exists.
+    pub(crate) fn preallocate_segment(&mut self) -> Option<Job> {
+        if self.preallocation != Preallocation::Missing {
+            return None;
+        }
+        self.preallocation = Preallocation::Running;
+        Some(Job::PreallocateSegment { segment_bytes: self.segment_bytes })
+    }
+
+    /// Records the end of the preallocation. If it failed, the log writer creates its next segment
+    /// itself.
+    pub(crate) fn preallocated(&mut self, succeeded: bool) {
+        self.preallocation = if succeeded { Preallocation::Ready } else { Preallocation::Missing };
+    }
+
+    /// Returns true for the first call after each preallocation. The caller then notifies the log
+    /// writer.
+    pub(crate) fn take_preallocated(&mut self) -> bool {
+        let is_ready = self.preallocation == Preallocation::Ready;
+        if is_ready {
+            self.preallocation = Preallocation::Missing;
+        }
+        is_ready
+    }
+
+    /// Requests that the entries up to this one are copied, although the log keeps them.
+    pub(crate) fn request_history(&mut self, to: LogIndex) {
+        self.shortening.requested = self.shortening.requested.max(to);
+    }
+
+    /// Begins to remove segments that neither a restart nor a peer needs. Copies their entries
+    /// first.
+    pub(crate) fn shorten_log(
+        &mut self,
+        state: &State,
+        needed_after: (Option<LogIndex>, Option<LogIndex>),
+        consensus: &mut Consensus,
+        limits: &Limits,
+        ticks: u64,
+    ) -> Option<Job> {
+        let flushed = state.checkpoint_applied().index;
+        let shortening = &mut self.shortening;
+        let now = Some((flushed, ticks));
+        if shortening.copying || shortening.searched_at == now || ticks < shortening.retry_at {
+            return None;
+        }
+        shortening.searched_at = now;
+        let (copied, _) = consensus.reader().history().end();
+        let segments = removable_segments(flushed, needed_after, consensus, limits);
+        if buggify("segments stay a while", 4) {
+            return None;
+        }
+        let are_copied = consensus.reader().sealed_below(copied).len() >= segments.len();
+        if flushed > copied && (!are_copied || shortening.requested > copied) {
+            shortening.copying = true;
+            let (hash, has_peers) = (state.checkpoint_log_hash(), !consensus.is_sole_voter());
+            let job = HistoryCopy::new(consensus.reader(), flushed, hash, has_peers);
+            return Some(Job::CopyToHistory(Box::new(job)));
+        }
+        let is_only_copy = consensus.reader().overlaps_gap();
+        if shortening.removing || segments.is_empty() || !are_copied || is_only_copy {
+            return None;
+        }
+        shortening.removing = true;
+        consensus.reader().retire(&segments);
+        Some(Job::RemoveSegments(segments))
+    }
+
+    /// Records that entries were copied, and the corruption that was found in the log.
+    pub(crate) fn copied(&mut self, copied: Copied, reader: &mut LogReader) -> Option<Notice> {
+        (self.shortening.copying, self.shortening.searched_at) = (false, None);
+        reader.history_mut().add(copied.range);
+        copied.found.map(|fault| self.log_scrub_failed(fault))
+    }
+
+    /// Records that no entries could be copied. The log keeps them.
+    pub(crate) fn copy_failed(&mut self, fault: Fault, ticks: u64) -> Option<Notice> {
+        self.shortening.copying = false;
+        let is_corrupt = fault.kind == FaultKind::Corruption;
+        self.shortening.retry_at =
+            ticks + if is_corrupt { CORRUPT_LOG_RETRY_TICKS } else { FLUSH_RETRY_TICKS };
+        is_corrupt.then(|| self.log_scrub_failed(fault))
+    }
+
+    pub(crate) fn segments_removed(&mut self) {
+        self.shortening.removing = false;
+    }
+
+    /// Returns the job that prefetches the rows of queued requests, if this turn read many rows
+    /// from the checkpoint. Skips the requests of the next turn, which are executed before the job
+    /// could read their rows.
+    pub(crate) fn prefetch(
+        &mut self,
+        queue: Option<&Queue>,
+        executor: &Executor,
+        view: &View,
+        limits: &Limits,
+    ) -> Option<Job> {
+        let total = executor.state.checkpoint_reads();
+        let reads = total - std::mem::replace(&mut self.checkpoint_reads, total);
+        let queue = queue.filter(|queue| queue.len() > limits.turn_requests_max)?;
+        if self.prefetching || reads < PREFETCH_READS_MIN {
+            return None;
+        }
+        self.prefetching = true;
+        let upcoming = queue.upcoming(limits.turn_requests_max + PREFETCH_REQUESTS_MAX);
+        let commands =
+            upcoming.iter().skip(limits.turn_requests_max).map(|(_, attempt)| &attempt.command);
+        let commands = commands.filter(|command| !executor.is_slow(command)).cloned().collect();
+        Some(Job::Prefetch(PrefetchJob {
+            service: Arc::clone(&executor.service),
+            view: view.clone(),
+            commands,
+            budget: limits.budget,
+        }))
+    }
+
+    pub(crate) fn prefetched(&mut self) {
+        self.prefetching = false;
+    }
+
+    /// Begins the scrubs that are due. Their first jobs start with the next tick.
+    pub(crate) fn begin_scrubs(
+        &mut self,
+        state: &State,
+        reader: &LogReader,
+        is_replaying: bool,
+        ticks: u64,
+    ) {
+        let scrub = &mut self.scrub;
+        if !scrub.running && ticks >= scrub.next_at && !is_replaying {
+            scrub.running = true;
+            scrub.began_at_flush = self.flush.completed;
+            scrub.paused = Some(Box::new(state.scrub_job()));
+        }
+        let scrub = &mut self.log_scrub;
+        if !scrub.running
+            && (ticks >= scrub.ended_at + LOG_SCRUB_PAUSE_TICKS
+                || buggify("the log is scrubbed early", 1_024))
+        {
+            scrub.running = true;
+            scrub.paused = Some(Box::new(reader.scrub()));
+        }
+    }
+
+    /// Returns the next jobs of the running scrubs.
+    pub(crate) fn continue_scrubs(&mut self, ticks: u64) -> impl Iterator<Item = Job> {
+        let segment_is_due = ticks.is_multiple_of(SEGMENT_SCRUB_TICKS);
+        let log = if segment_is_due { self.log_scrub.paused.take() } else { None };
+        let rows = self.scrub.paused.take();
+        let rows = rows.map(|job| Job::Scrub { job, rows: SCRUB_ROWS_PER_TICK });
+        log.map(Job::ScrubLog).into_iter().chain(rows)
+    }
+
+    /// Records the progress of a checkpoint scrub.
+    pub(crate) fn scrubbed(
+        &mut self,
+        progress: ScrubProgress,
+        job: Box<ScrubJob>,
+        ticks: u64,
+    ) -> Option<Notice> {
+        let scrub = &mut self.scrub;
+        let notice = match progress {
+            ScrubProgress::Ongoing { .. }
+                if self.flush.completed - scrub.began_at_flush < SCRUB_FLUSHES_MAX =>
+            {
+                scrub.paused = Some(job);
+                return None;
+            }
+            ScrubProgress::Ongoing { .. } => None,
+            ScrubProgress::Sound { rows } => Some(Notice::Scrubbed { rows }),
+        };
+        scrub.running = false;
+        scrub.next_at = ticks + SCRUB_PAUSE_TICKS;
+        notice
+    }
+
+    /// Records the progress of a log scrub.
+    pub(crate) fn log_scrubbed(
+        &mut self,
+        result: Result<Option<Box<LogScrub>>, Fault>,
+        ticks: u64,
+    ) -> Option<Notice> {
+        let scrub = &mut self.log_scrub;
+        match result {
+            Ok(Some(job)) => {
+                scrub.paused = Some(job);
+                return None;
+            }
+            Ok(None) => scrub.found_corruption = false,
+            Err(_) => {}
+        }
+        (scrub.running, scrub.ended_at) = (false, ticks);
+        result.err().map(|fault| self.log_scrub_failed(fault))
+    }
+
+    pub(crate) fn log_scrub_failed(&mut self, fault: Fault) -> Notice {
+        self.log_scrub.found_corruption |= fault.kind == FaultKind::Corruption;
+        Notice::LogScrubFailed(fault)
+    }
+}
+
+/// Returns the segments whose rows are in the checkpoint and whose entries no peer needs. Also
+/// returns the oldest segments that peers need, if there are more of them than the limits allow.
+fn removable_segments(
+    flushed: LogIndex,
+    (receivers_need_after, archive_end): (Option<LogIndex>, Option<LogIndex>),
+    consensus: &mut Consensus,
+    limits: &Limits,
+) -> Vec<SegmentNumber> {
+    let mut segments = consensus.reader().sealed_below(flushed);
+    if segments.is_empty() || (consensus.is_sole_voter() && archive_end.is_none()) {
+        return segments;
+    }
+    let followers_need_after = consensus.match_index_min();
+    let needed_after =
+        [followers_need_after, receivers_need_after, archive_end].into_iter().flatten().min();
+    let not_needed =
+        consensus.reader().sealed_below(needed_after.unwrap_or(flushed).min(flushed)).len();
+    let kept_max = match (receivers_need_after, needed_after) {
+        (Some(_), _) => limits.log_segments_kept_for_snapshots.max(limits.log_segments_kept_max),
+        (None, Some(_)) => limits.log_segments_kept_max,
+        (None, None) => limits.log_segments_kept_by_followers,
+    };
+    let excess = segments.len().saturating_sub(kept_max);
+    // A follower also keeps segments for its peers: it may become the leader.
+    let is_leader = followers_need_after.is_some();
+    segments.truncate(if is_leader { not_needed.max(excess) } else { not_needed.min(excess) });
+    segments
+}

@@ -1,0 +1,128 @@
+//! Receives the messages of peers, and sends those of this replica.
+
+use onebox_service::buggify::buggify;
+use onebox_service::mutant::mutant;
+use onebox_service::{Fault, FaultKind, Format};
+use onebox_store::LogIndex;
+
+use super::job::Job;
+use super::{Replica, Role};
+use crate::protocol::clock::Clock;
+use crate::protocol::membership::PeerId;
+use crate::protocol::notice::Notice;
+use crate::protocol::peer::{PeerBody, PeerMessage, RaftMessageKind};
+use crate::protocol::stop_reason::StopReason;
+
+impl Replica {
+    pub(super) fn receive(&mut self, clock: Clock, message: Box<PeerMessage>) {
+        if message.to != self.consensus.id().0 || buggify("a message is not taken", 512) {
+            return;
+        }
+        if let Some(PeerBody::Raft(_)) = message.body
+            && let Err(fault) = self.executor.state.keys().check_id(message.keyring, "the message")
+        {
+            if self.is_joining() {
+                return self.stop(StopReason::Fault(fault));
+            }
+            let (from, what) = (PeerId(message.from), fault.to_string());
+            return self.effects.notices.push(Notice::InvalidPeerMessage { from, what });
+        }
+        if let Some(PeerBody::Raft(_)) = message.body
+            && Format::from_field(message.format_max) < self.formats.active
+        {
+            // The message may be a late one from before the sender's upgrade. Otherwise the node
+            // reports the build when it ends the connection.
+            return;
+        }
+        if self.lacks_writes(&message) && !mutant("old copy of the data accepted") {
+            let detail = "the log lacks durable writes: the data directory is an old copy, or the \
+                          disk has lost them; replace this node (see docs/operations.md)";
+            let fault = Fault::new(FaultKind::Corruption, "continue", "log/", detail);
+            return self.stop(StopReason::Fault(fault));
+        }
+        self.peers.record(&message, self.consensus.membership(), clock, self.ticks);
+        if self.ack_policy.build().is_some() {
+            self.confirmations.receive(&message, self.consensus.membership());
+        }
+        let from = PeerId(message.from);
+        let received = match message.body {
+            Some(PeerBody::Raft(message)) => {
+                let is_append = message.kind == RaftMessageKind::Append as i32;
+                if is_append && !self.can_take_entries() {
+                    // The leader sends the dropped entries again.
+                    return;
+                }
+                self.consensus.receive(from, message)
+            }
+            Some(PeerBody::SnapshotRequired(required)) => {
+                self.follow_shortened_log(from, required);
+                Ok(())
+            }
+            Some(PeerBody::LogPosition(position)) => {
+                self.consensus.resume_replication(from, LogIndex(position.commit_index));
+                Ok(())
+            }
+            Some(PeerBody::SnapshotRequest(request)) => {
+                self.serve_snapshot(from, request);
+                Ok(())
+            }
+            Some(PeerBody::SnapshotChunk(chunk)) => {
+                self.receive_snapshot_chunk(from, chunk);
+                Ok(())
+            }
+            Some(PeerBody::HistoryRequest(request)) => {
+                self.serve_history(from, request);
+                Ok(())
+            }
+            Some(PeerBody::HistoryBlock(block)) => {
+                let job = self.history_receiver.receive(from, block);
+                self.effects.jobs.extend(job.map(Job::WriteHistory));
+                Ok(())
+            }
+            Some(PeerBody::EntriesRequest(request)) => {
+                self.serve_entries(from, request);
+                Ok(())
+            }
+            Some(PeerBody::StateReport(report)) => self.receive_state_report(from, &report),
+            Some(PeerBody::EntriesChunk(_)) => {
+                Err("this replica has not requested any entries".to_owned())
+            }
+            None => Err("the kind of message is unknown to this version".to_owned()),
+        };
+        if let Err(what) = received {
+            self.effects.notices.push(Notice::InvalidPeerMessage { from, what });
+        }
+    }
+
+    /// Returns false while a follower has too many rows that are not in the checkpoint.
+    fn can_take_entries(&self) -> bool {
+        self.executor.state.dirty_bytes() <= self.limits.dirty_bytes_max
+            || matches!(self.role, Role::Leader(_) | Role::AwaitingSnapshot(_))
+    }
+
+    pub(super) fn send(&mut self, to: PeerId, body: PeerBody) {
+        self.effects.messages.push(PeerMessage::new(self.consensus.id(), to, body));
+    }
+
+    /// Sends the messages of the consensus, and adds the state of this replica to each of them.
+    pub(super) fn send_messages(&mut self, clock: Clock) {
+        self.effects.messages.extend(self.consensus.take_messages());
+        let newest_version = self.newest_version();
+        let applied = self.consensus.applied_index().0;
+        let unfit_to_lead = self.must_resign()
+            || self.consensus.is_rejoining()
+            || matches!(self.role, Role::AwaitingSnapshot(_))
+            || self.peers.clocks.is_skewed();
+        for message in &mut self.effects.messages {
+            message.sent_at = clock.wall.0;
+            message.keyring = self.executor.state.keys().id();
+            message.service_version_max = newest_version;
+            message.format_max = self.executor.format_max.to_field();
+            message.applied_index = applied;
+            message.execution = self.ack_policy.build().map(|_| self.confirmations.report());
+            message.declines_leadership = unfit_to_lead;
+            message.write_position = self.write_position.0;
+            message.known_write_position = self.peers.write_position(PeerId(message.to)).0;
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Requests and serves snapshots, blocks of the history, and entries for observers.
+
+use onebox_service::Fault;
+use onebox_store::{LogIndex, Term};
+
+use super::job::Job;
+use super::{Replica, Role};
+use crate::protocol::membership::PeerId;
+use crate::protocol::notice::Notice;
+use crate::protocol::peer::{
+    EntriesRequest, HistoryBlock, HistoryRequest, LogPosition, PeerBody, SnapshotChunk,
+    SnapshotRequest, SnapshotRequired,
+};
+use crate::protocol::stop_reason::StopReason;
+use crate::transfer::entries_transfer::EntriesRead;
+use crate::transfer::history_transfer::HistoryWritten;
+
+impl Replica {
+    // ---- snapshots ----
+
+    /// Handles the message of a leader whose log no longer has the entries that this replica needs.
+    pub(super) fn follow_shortened_log(&mut self, from: PeerId, log: SnapshotRequired) {
+        if log.first_index == 0
+            || Term(log.term) < self.consensus.term()
+            || self.consensus.leader() != Some(from)
+        {
+            return;
+        }
+        let committed = self.consensus.commit_index();
+        if committed.0 + 1 >= log.first_index && !matches!(self.role, Role::AwaitingSnapshot(_)) {
+            self.send(from, PeerBody::LogPosition(LogPosition { commit_index: committed.0 }));
+        } else {
+            let next = self.consensus.applied_index().next();
+            self.require_snapshot(next.max(LogIndex(log.first_index - 1)));
+        }
+    }
+
+    /// Requires a snapshot that contains entry `at_least`.
+    pub(super) fn require_snapshot(&mut self, at_least: LogIndex) {
+        let notice = self.snapshot_receiver.require(at_least, self.diverged_at().is_some());
+        self.effects.notices.extend(notice);
+    }
+
+    pub(super) fn diverged_at(&self) -> Option<LogIndex> {
+        match &self.role {
+            Role::AwaitingSnapshot(divergence) => divergence.as_ref().map(|diverged| diverged.at),
+            Role::Replaying { .. } | Role::Follower | Role::Leader(_) | Role::Stopped => None,
+        }
+    }
+
+    pub(super) fn continue_snapshot_transfers(&mut self) {
+        self.snapshot_sender.expire(self.ticks);
+        self.entries_sender.expire(self.ticks);
+        if matches!(self.role, Role::AwaitingSnapshot(_)) && self.consensus.leader().is_some() {
+            // The snapshot must reach the start of this replica's log. Otherwise installing the
+            // snapshot would remove entries that this replica has acknowledged.
+            let (applied, last) = (self.consensus.applied_index(), self.consensus.last_index());
+            self.require_snapshot(applied.next().min(last).max(LogIndex(1)));
+        }
+        if self.snapshot_receiver.is_request_due(self.ticks) {
+            self.request_snapshot_chunk();
+        }
+    }
+
+    pub(super) fn request_snapshot_chunk(&mut self) {
+        let leader = self.consensus.leader().filter(|leader| *leader != self.consensus.id());
+        let diverged_at = self.diverged_at();
+        let request = self.snapshot_receiver.next_request(leader, diverged_at, self.ticks);
+        if let Some((to, request)) = request {
+            self.send(to, PeerBody::SnapshotRequest(request));
+        }
+    }
+
+    pub(super) fn receive_snapshot_chunk(&mut self, from: PeerId, chunk: SnapshotChunk) {
+        let job = self.snapshot_receiver.receive(from, chunk, self.node, self.ticks);
+        if job.is_some()
+            && let Role::AwaitingSnapshot(Some(divergence)) = &mut self.role
+        {
+            divergence.record_progress(self.ticks);
+        }
+        self.effects.jobs.extend(job.map(Job::Import));
+    }
+
+    /// Sends a chunk of a snapshot to a peer.
+    ///
+    /// A leader sends snapshots even before the first entry of its term is committed. The commit
+    /// may require an acknowledgement from this peer. The snapshot contains only committed entries.
+    pub(super) fn serve_snapshot(&mut self, to: PeerId, request: SnapshotRequest) {
+        if self.may_send_snapshot(to, &request) {
+            self.snapshot_sender.request(to, request, self.ticks);
+            self.read_snapshot_chunk();
+        }
+    }
+
+    /// Returns true if a peer may receive this replica's state. A diverged peer receives the state
+    /// only after a majority has confirmed the state.
+    pub(super) fn may_send_snapshot(&mut self, to: PeerId, request: &SnapshotRequest) -> bool {
+        if matches!(self.role, Role::AwaitingSnapshot(_))
+            || self.executor.erasures.is_checkpoint_partial()
+        {
+            return false;
+        }
+        if request.diverged_at == 0 {
+            return true;
+        }
+        self.peers.diverged.record(to, self.ticks);
+        let own = (self.consensus.id(), self.consensus.applied_index());
+        let confirmed = self.peers.applied.majority(own, self.consensus.membership());
+        confirmed >= LogIndex(request.diverged_at)
+    }
+
+    /// Begins to read the next requested chunk, unless one is being read.
+    pub(super) fn read_snapshot_chunk(&mut self) {
+        let (state, bytes) = (&mut self.executor.state, self.limits.snapshot_chunk_bytes);
+        self.effects
+            .jobs
+            .extend(self.snapshot_sender.next_job(state, bytes, self.ticks).map(Job::ReadRows));
+    }
+
+    pub(super) fn snapshot_chunk_read(&mut self, to: PeerId, chunk: SnapshotChunk) {
+        self.snapshot_sender.chunk_read(to, &chunk, self.ticks);
+        self.send(to, PeerBody::SnapshotChunk(chunk));
+        self.read_snapshot_chunk();
+    }
+
+    // ---- history ----
+
+    /// Requests the next block of the missing history, unless this replica has to catch up first.
+    pub(super) fn request_history_block(&mut self) {
+        let is_busy = self.snapshot_receiver.progress().is_some();
+        if !self.has_readable_state() || is_busy || self.is_disk_low() {
+            return;
+        }
+        // Ask the leader last: it has the most work.
+        let (id, leader) = (self.consensus.id(), self.consensus.leader());
+        let mut peers: Vec<PeerId> = self.consensus.membership().peers();
+        peers.retain(|peer| *peer != id);
+        peers.sort_by_key(|peer| Some(*peer) == leader);
+        let reader = self.consensus.reader();
+        if let Some((to, request)) = self.history_receiver.next_request(reader, &peers, self.ticks)
+        {
+            self.send(to, PeerBody::HistoryRequest(request));
+        }
+    }
+
+    pub(super) fn history_block_written(&mut self, written: HistoryWritten) {
+        match self.history_receiver.written(written, self.ticks) {
+            Ok((range, notice)) => {
+                self.effects.notices.extend(notice);
+                if let Some(range) = range {
+                    let history = self.consensus.reader().history_mut();
+                    history.add(range);
+                    if history.missing() == 0 {
+                        self.effects.notices.push(Notice::HistoryComplete);
+                    }
+                }
+            }
+            Err(fault) => self.stop(StopReason::Fault(fault)),
+        }
+    }
+
+    /// Sends a block of the history to a peer.
+    ///
+    /// Recent entries are only in the log. They are copied first, and the peer repeats its
+    /// request.
+    pub(super) fn serve_history(&mut self, to: PeerId, request: HistoryRequest) {
+        let (last, applied) = (LogIndex(request.last), self.executor.state.applied().index);
+        if last > self.consensus.reader().history().end().0 && last <= applied {
+            self.jobs.request_history(last);
+            if last > self.executor.state.checkpoint_applied().index {
+                self.executor.state.request_flush();
+            }
+        }
+        self.history_sender.request(to, request);
+        self.read_history_block();
+    }
+
+    /// Begins to read the next requested block, unless one is being read.
+    pub(super) fn read_history_block(&mut self) {
+        self.effects
+            .jobs
+            .extend(self.history_sender.next_job(self.consensus.reader()).map(Job::ReadHistory));
+    }
+
+    pub(super) fn history_block_read(&mut self, read: Result<(PeerId, HistoryBlock), Fault>) {
+        self.history_sender.block_read();
+        match read {
+            Ok((to, block)) => self.send(to, PeerBody::HistoryBlock(block)),
+            Err(fault) => self.effects.notices.push(Notice::EntriesUnreadable(fault)),
+        }
+        self.read_history_block();
+    }
+
+    /// Sends committed entries to an observer. They are read from the disk, so they must be synced.
+    pub(super) fn serve_entries(&mut self, to: PeerId, request: EntriesRequest) {
+        let applied = self.consensus.applied_index();
+        let readable = applied.min(self.consensus.synced_index());
+        if readable.0 < request.from && request.from <= applied.0 {
+            return self.entries_sender.defer(to, request);
+        }
+        let (log, bytes) = (self.consensus.reader(), self.limits.snapshot_chunk_bytes);
+        if let Some(archiver) = &self.archiver
+            && let Some(missing) = log.missing().filter(|_| request.from < log.first().0)
+        {
+            let job = self.archive_reader.request(&archiver.config, (to, request), missing, bytes);
+            return self.effects.jobs.extend(job.map(Job::ReadArchive));
+        }
+        self.effects.jobs.extend(
+            self.entries_sender.request(to, request, (log, readable), bytes).map(Job::ReadEntries),
+        );
+    }
+
+    pub(super) fn entries_read(&mut self, read: EntriesRead) {
+        let (to, chunk) = self.entries_sender.chunk_read(read, self.ticks);
+        self.send(to, PeerBody::EntriesChunk(chunk));
+    }
+}

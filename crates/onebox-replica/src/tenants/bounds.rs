@@ -1,0 +1,54 @@
+//! Finds the part of the log that a reader of one tenant's events need not search.
+//!
+//! The log has no index by tenant. Two rows bound the search: the last entry before the tenant was
+//! created, and the number of its last event.
+
+use onebox_service::row_numbers;
+use onebox_service::{Fault, Format, KeyspaceMut, TenantId};
+use onebox_store::LogIndex;
+use onebox_store::state::View;
+use prost::Message;
+
+use crate::log::rows::{self};
+use crate::tenants::tenant_rows::TenantRows;
+
+/// The inputs in the record that creates a tenant.
+#[derive(Clone, Copy, PartialEq, Message)]
+struct CreationInputs {
+    #[prost(uint64, tag = "4")]
+    committed: u64,
+}
+
+/// Returns the inputs of a creation that follows the entry `committed`. Format 3 has none.
+pub(crate) fn creation_inputs(format: Format, LogIndex(committed): LogIndex) -> Vec<u8> {
+    if format < Format::V4 { Vec::new() } else { CreationInputs { committed }.encode_to_vec() }
+}
+
+/// Stores the inputs of a creation, if it has any.
+pub(crate) fn note_creation(
+    space: &mut dyn KeyspaceMut,
+    tenant: TenantId,
+    inputs: &[u8],
+) -> Result<(), Fault> {
+    match CreationInputs::decode(inputs).unwrap_or_default().committed {
+        0 => Ok(()),
+        last => rows::put(
+            space,
+            TenantId::PLATFORM,
+            row_numbers::CREATED_AFTER,
+            &tenant.0,
+            &last.to_be_bytes(),
+        ),
+    }
+}
+
+/// Returns an entry up to which a tenant has no event after its event `number`. The number 0 stands
+/// for any position.
+pub(crate) fn empty_until(view: &View, tenant: TenantId, number: u64) -> Result<LogIndex, Fault> {
+    let last_event = TenantRows::default().get(view, tenant)?.map_or(0, |row| row.last_event);
+    // A tenant that has moved away has events, but no row that counts them.
+    if last_event == number && !crate::is_removed(view, tenant)? {
+        return Ok(view.position().index);
+    }
+    Ok(LogIndex(rows::read_number(view, row_numbers::CREATED_AFTER, &tenant.0)?.unwrap_or(0)))
+}

@@ -1,0 +1,130 @@
+//! The names and ids of the tenants of a partition, and the refusals for names that it does not
+//! serve.
+
+use std::ops::ControlFlow;
+
+use onebox_service::row_numbers;
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, keyspace};
+use prost::Message;
+
+use super::tenant_removal::is_removed;
+use crate::log::counters::{Counter, read_counter, write_counter};
+use crate::log::rows::{key, put, read_number, unpack};
+
+/// Returns the id of a tenant, or `None` if this partition has no tenant of this name.
+///
+/// # Errors
+/// The fault of reading the tenant's row.
+pub fn tenant(space: &dyn Keyspace, name: &str) -> Result<Option<TenantId>, Fault> {
+    if name == "default" {
+        return Ok(Some(TenantId::DEFAULT));
+    }
+    Ok(read_number(space, row_numbers::TENANT, &name)?.map(TenantId))
+}
+
+/// Returns the id of the newest tenant.
+pub(crate) fn last_tenant(space: &dyn Keyspace) -> Result<TenantId, Fault> {
+    Ok(TenantId(read_counter(space, Counter::LastTenant)?).max(TenantId::DEFAULT))
+}
+
+/// Returns the id for a new tenant. A restore may have erased ids after the last one.
+pub(crate) fn next_tenant_id(space: &dyn Keyspace) -> Result<TenantId, Fault> {
+    let mut id = last_tenant(space)?.0 + 1;
+    while is_removed(space, TenantId(id))? {
+        id += 1;
+    }
+    Ok(TenantId(id))
+}
+
+/// Returns the name of a tenant that exists.
+pub(crate) fn tenant_name(space: &dyn Keyspace, tenant: TenantId) -> Result<String, Fault> {
+    let name = space.get(&key(TenantId::PLATFORM, row_numbers::TENANT_NAME, &tenant.0))?;
+    Ok(String::from_utf8_lossy(name.as_deref().unwrap_or(b"default")).into_owned())
+}
+
+/// Returns up to `count` names of tenants that follow `after`, except `default`.
+pub(crate) fn tenant_names(
+    space: &dyn Keyspace,
+    after: &str,
+    count: usize,
+) -> Result<Vec<String>, Fault> {
+    let head = key(TenantId::PLATFORM, row_numbers::TENANT, &());
+    let from = keyspace::end_of_prefix(key(TenantId::PLATFORM, row_numbers::TENANT, &after));
+    let mut names = Vec::new();
+    space.scan(&from, &keyspace::end_of_prefix(head.clone()), &mut |key, _| {
+        names.push(unpack(&key[head.len()..]));
+        if names.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    Ok(names)
+}
+
+/// Writes the rows of a new tenant.
+pub(crate) fn apply_tenant(
+    space: &mut dyn KeyspaceMut,
+    name: &str,
+    tenant: TenantId,
+) -> Result<(), Fault> {
+    put(space, TenantId::PLATFORM, row_numbers::TENANT, &name, &tenant.0.to_be_bytes())?;
+    put(space, TenantId::PLATFORM, row_numbers::TENANT_NAME, &tenant.0, name.as_bytes())?;
+    write_counter(space, Counter::LastTenant, tenant.0)
+}
+
+/// Returns the other partition to which a tenant is assigned, if this partition assigned it.
+pub(crate) fn placement(space: &dyn Keyspace, name: &str) -> Result<Option<u32>, Fault> {
+    let number = read_number(space, row_numbers::PLACEMENT, &name)?;
+    Ok(number.map(|number| u32::try_from(number).expect("partition numbers have 32 bits")))
+}
+
+/// Writes the rows of a tenant that is assigned to another partition.
+pub(crate) fn apply_placement(
+    space: &mut dyn KeyspaceMut,
+    name: &str,
+    partition: u32,
+) -> Result<(), Fault> {
+    put(
+        space,
+        TenantId::PLATFORM,
+        row_numbers::PLACEMENT,
+        &name,
+        &u64::from(partition).to_be_bytes(),
+    )?;
+    let placed = read_counter(space, Counter::PlacedTenants)?;
+    write_counter(space, Counter::PlacedTenants, placed + 1)
+}
+
+/// Returns the refusal for a tenant that is not in this partition. If the tenant is assigned to
+/// another partition, the refusal names it.
+///
+/// # Errors
+/// The fault of reading the tenant's assignment.
+pub fn absent_tenant(space: &dyn Keyspace, name: &str) -> Result<Refusal, Fault> {
+    if let Some(erased) = erased_refusal(space, name)? {
+        return Ok(erased);
+    }
+    Ok(match placement(space, name)? {
+        Some(partition) => Refusal::wrong_partition(name, partition),
+        None => Refusal::platform(
+            Code::NotFound,
+            format!("there is no tenant {name:?}; create it with POST /onebox/v1/tenants"),
+        ),
+    })
+}
+
+/// Returns the refusal for all requests that name an erased tenant. The name stays blocked, because
+/// late requests and API keys of the erased tenant would otherwise reach a new tenant.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn erased_refusal(space: &dyn Keyspace, name: &str) -> Result<Option<Refusal>, Fault> {
+    Ok(space.get(&key(TenantId::PLATFORM, row_numbers::ERASED_NAME, &name))?.map(|_| {
+        let message = format!("tenant {name:?} was erased, and its name cannot be used again");
+        Refusal::platform(Code::NotFound, message)
+    }))
+}
+
+/// Returns the number of ids that moves have left behind. They do not count as tenants.
+pub(crate) fn retired_ids(space: &dyn Keyspace) -> Result<u64, Fault> {
+    let row =
+        space.get(&key(TenantId::PLATFORM, row_numbers::RETIRED_IDS, &()))?.unwrap_or_default();
+    Ok(u64::decode(&row[..]).expect("the rows of the platform table are valid"))
+}

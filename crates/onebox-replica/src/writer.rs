@@ -1,0 +1,5 @@
+//! X
+
+pub(crate) mod reexecution;
+pub mod samples;
+pub mod watchdog;

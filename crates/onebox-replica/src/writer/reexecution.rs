@@ -1,0 +1,202 @@
+//! Runs the feature of a logged request again on a follower, and compares events and response with
+//! the record. [`confirmation`](crate::health::confirmation) counts the results.
+//!
+//! Invariant: a re-execution leaves the state unchanged. The follower then applies the logged
+//! events, whatever the result of the comparison.
+
+use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
+use onebox_service::buggify::buggify;
+use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::function::registry::{self, Registry};
+use onebox_service::function::{self};
+use onebox_service::timer::{self, Timer, TimerFired, TimerId};
+use onebox_service::{Fault, Keyspace, Schema, TenantId, Time};
+use prost::Message;
+
+use crate::executor::Executor;
+use crate::log::entry::{Private, Record};
+use crate::log::record_kind::RecordKind;
+use crate::requests::request_hashes::RequestHashes;
+
+/// The point of [`buggify`] at which a leader computes a response that no follower reproduces.
+pub const LEADER_DECIDES_WRONGLY: &str = "a leader decides wrongly";
+/// The end of such a response: a protobuf field with the highest number, which decoders skip.
+pub const WRONG_RESPONSE_SUFFIX: [u8; 6] = [0xf8, 0xff, 0xff, 0xff, 0x0f, 0x01];
+
+/// The inputs of a feature that the other fields of its record lack.
+#[derive(Clone, PartialEq, Message)]
+struct ExecutionInputs {
+    #[prost(fixed64, tag = "1")]
+    build: u64,
+    #[prost(fixed64, tag = "2")]
+    seed: u64,
+    /// The watchdog identifies a request by the name of its tenant.
+    #[prost(string, tag = "3")]
+    tenant_name: String,
+}
+
+/// A request whose logged result this replica has not reproduced.
+#[derive(Debug)]
+pub(crate) struct Unreproduced {
+    pub(crate) request: RequestHashes,
+    pub(crate) method: String,
+    /// `None` if the request was not executed, because it runs too long.
+    pub(crate) difference: Option<&'static str>,
+}
+
+/// The part of an executor that serves the ack policy `Executed`.
+#[derive(Debug, Default)]
+pub(crate) struct Reexecution {
+    /// The id of this build. `None` under other ack policies.
+    build: Option<u64>,
+    /// The results for the entry that is being applied. `None` if the entry is only applied.
+    unreproduced: Option<Vec<Unreproduced>>,
+}
+
+impl Reexecution {
+    pub(crate) fn new(build: Option<u64>) -> Reexecution {
+        Reexecution { build, unreproduced: None }
+    }
+
+    /// Encodes the inputs of a request for its record. Returns no bytes under other ack policies.
+    pub(crate) fn inputs(
+        &self,
+        tenant_name: &str,
+        context: &Context<'_>,
+        recorded: &RecordedEvents,
+    ) -> Vec<u8> {
+        // Otherwise a tenant could cause disputes, which fail the writes of other tenants.
+        let Some(build) = self.build.filter(|_| !recorded.has_run_script()) else {
+            return Vec::new();
+        };
+        let inputs =
+            ExecutionInputs { build, seed: context.seed, tenant_name: tenant_name.to_owned() };
+        inputs.encode_to_vec()
+    }
+
+    /// Sometimes changes the response of a leader, in simulations.
+    pub(crate) fn buggify_response(&self, response: &mut Vec<u8>) {
+        if self.build.is_some() && buggify(LEADER_DECIDES_WRONGLY, 256) {
+            response.extend(WRONG_RESPONSE_SUFFIX);
+        }
+    }
+
+    /// Enables the re-execution of the next applied entry.
+    pub(crate) fn begin_entry(&mut self) {
+        self.unreproduced = self.build.map(|_| Vec::new());
+    }
+
+    /// Returns the results since `begin_entry`, or `None` if the entry was only applied.
+    pub(crate) fn finish_entry(&mut self) -> Option<Vec<Unreproduced>> {
+        self.unreproduced.take()
+    }
+}
+
+/// Executes the request of a record again if the same build has executed it at the leader.
+///
+/// # Errors
+/// The fault of reading a row.
+pub(crate) fn check(
+    executor: &mut Executor,
+    now: Time,
+    record: &Record<'_>,
+    private: &Private<'_>,
+) -> Result<(), Fault> {
+    if executor.reexecution.unreproduced.is_none() || private.inputs.is_empty() {
+        return Ok(());
+    }
+    let is_refused = |inputs: &ExecutionInputs| {
+        let slow = &executor.slow_requests;
+        let reply = slow.reply_to(&inputs.tenant_name, record.method, private.request);
+        matches!(reply, Some(Reply::Refused(_)))
+    };
+    let difference = match ExecutionInputs::decode(private.inputs) {
+        Err(_) => Some("the logged inputs are invalid"),
+        Ok(inputs) if Some(inputs.build) != executor.reexecution.build => return Ok(()),
+        // The request would stop this follower again after each restart.
+        Ok(inputs) if is_refused(&inputs) => None,
+        Ok(inputs) => match find_difference(executor, now, inputs, record, private)? {
+            None => return Ok(()),
+            difference => difference,
+        },
+    };
+    let (request, method) = (RequestHashes::of(record, private), record.method.to_owned());
+    let results = executor.reexecution.unreproduced.get_or_insert_default();
+    results.push(Unreproduced { request, method, difference });
+    Ok(())
+}
+
+/// Runs the feature, undoes its writes, and describes how its result differs from the record.
+fn find_difference(
+    executor: &mut Executor,
+    now: Time,
+    inputs: ExecutionInputs,
+    record: &Record<'_>,
+    private: &Private<'_>,
+) -> Result<Option<&'static str>, Fault> {
+    let ExecutionInputs { build: _, seed, tenant_name } = inputs;
+    let (schema, tenant) = (executor.service.schema(), record.tenant);
+    let Some(method) = schema.method(record.method) else {
+        return Ok(Some("the method does not exist"));
+    };
+    let is_timer = record.kind == RecordKind::Timer;
+    let timer = if is_timer { fired_timer(executor, tenant, private)? } else { None };
+    if is_timer && timer.is_none() {
+        return Ok(Some("the timer does not exist"));
+    }
+    let caller = private.caller(record.caller);
+    let context = Context { tenant, now, seed, budget: executor.limits.budget, caller: &caller };
+    let (session, sequence) = (SessionId(record.session), Sequence(record.sequence));
+    let id = RequestId { session, sequence, not_after: now };
+    let (service, state) = (&*executor.service, &mut executor.state);
+    let (savepoint, mut events) = (state.savepoint(), RecordedEvents::default());
+    let result = loop {
+        executor.running.begin(&tenant_name, schema.info(method).name, private.request, Some(id));
+        let result = match &timer {
+            Some(timer) => execute::fire(service, method, timer, state, &context, &mut events),
+            None => {
+                execute::execute(service, method, private.request, state, &context, &mut events)
+            }
+        };
+        executor.running.end();
+        state.rollback_to(savepoint);
+        match &result {
+            Err(Failure::Refused(refusal)) if function::is_compiling(refusal) => {
+                compile_function(schema, record.method, state)?;
+            }
+            Ok(_) | Err(_) => break result,
+        }
+    };
+    let logged = private.events().map(|event| (event.id, event.data));
+    Ok(match result {
+        Err(Failure::Fault(fault)) => return Err(fault),
+        Err(Failure::Refused(_)) => Some("the feature refuses the request"),
+        Err(Failure::Bug(_)) => Some("the feature panics"),
+        Ok(_) if !events.iter().eq(logged) => Some("the events differ"),
+        // The record of a timer has no response.
+        Ok(response) if !is_timer && response != private.response => Some("the response differs"),
+        Ok(_) => None,
+    })
+}
+
+/// Compiles the active module of a method. The follower waits for the compilation, because it would
+/// otherwise confirm a result that it has not checked.
+fn compile_function(schema: &Schema, method: &str, space: &dyn Keyspace) -> Result<(), Fault> {
+    let id = Registry::read(space)?.serving()[method];
+    let runtime = function::runtime(schema)
+        .expect("a module waits for its compilation only in a build with a runtime");
+    // The next execution reports a failed compilation.
+    let _ = runtime.compile(&registry::code(space, id)?);
+    Ok(())
+}
+
+/// Returns the timer that the first event of a record names.
+fn fired_timer(
+    executor: &Executor,
+    tenant: TenantId,
+    private: &Private<'_>,
+) -> Result<Option<Timer>, Fault> {
+    let fired = private.events().next().and_then(|event| TimerFired::decode(event.data).ok());
+    let Some(request) = fired.and_then(|fired| fired.request) else { return Ok(None) };
+    timer::get(&executor.state, tenant, TimerId::of(&request))
+}
