@@ -7,4 +7,5 @@ pub(crate) mod delivery;
 pub(crate) mod limiter;
 pub(crate) mod limits;
 pub(crate) mod origins;
+mod setting_declaration;
 pub(crate) mod window;

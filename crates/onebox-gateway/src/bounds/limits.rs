@@ -11,9 +11,8 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use crate::bounds::origins::check_origins;
+use crate::declare_settings;
 
 /// The maximum size of a request head: request line and headers. The longest path and all onebox
 /// headers fit several times.
@@ -126,99 +125,75 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval of pings on an idle HTTP/2 connection, and the timeout of each ping.
 pub(crate) const H2_PING_INTERVAL: Duration = Duration::from_secs(20);
 
-/// The settings of the gateway.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct GatewaySettings {
-    /// The maximum size of a request body. Default 1 MiB, which fits thousands of items. Larger
-    /// requests would delay all others, because one thread executes all writes of a partition.
-    pub body_bytes_max: usize,
-    /// The maximum total size of all request bodies in flight. Default 64 MiB: 64 bodies of the
-    /// maximum size, or half a million bodies of 128 bytes.
-    pub bodies_in_flight_bytes_max: usize,
-    /// The maximum total size of all responses that clients have not received yet. Default 256 MiB:
-    /// dozens of the largest responses. Above the limit, the gateway rejects new calls, but still
-    /// sends the responses to writes that took effect.
-    pub responses_in_flight_bytes_max: usize,
-    /// The maximum number of calls in flight, without those of streams. Default 16,384, a quarter
-    /// of the default length of a replica's queue.
-    pub calls_in_flight_max: usize,
-    /// The maximum number of client connections. Default 2,048: larger numbers of clients usually
-    /// share a proxy.
-    pub connections_max: usize,
-    /// The maximum number of connections from one address. Default 1,024, so that one client cannot
-    /// take the connections of all others. A proxy may need more.
-    pub connections_per_address_max: usize,
-    /// The maximum number of concurrent calls on one HTTP/2 connection. Default 1,024, because a
-    /// proxy may send all its calls on one connection.
-    pub streams_per_connection_max: u32,
-    /// The timeout of a request that sets none, in milliseconds. Default 10 s: few users wait
-    /// longer.
-    pub request_timeout_default_ms: u64,
-    /// The longest timeout that a request may set, in milliseconds. Default 60 s, which is much
-    /// shorter than the time for which replicas keep the response to a request.
-    pub request_timeout_max_ms: u64,
-    /// The time that a connection may wait for its client, in milliseconds: for the first bytes,
-    /// for the next HTTP/1.1 request, and for the client to receive a whole response. Default 75 s.
-    /// Proxies commonly close idle connections after 60 s. They should close a connection before
-    /// the node does, because a request that arrives at a closed connection fails.
-    pub connection_idle_ms_max: u64,
-    /// The maximum time that a shutdown waits for calls in flight, in milliseconds. Default 10 s,
-    /// like the default timeout of a request.
-    pub drain_ms_max: u64,
-    /// The PEM file with the certificate that clients see, followed by those of its authorities.
-    /// Empty for clear text.
-    pub tls_certificate: String,
-    /// The PEM file with the private key of the certificate.
-    pub tls_key: String,
-    /// Whether clients on other machines may send requests in clear text.
-    pub clear_text: bool,
-    /// Whether requests need a token: `required` or `none`. Empty for the default, which is `none`
-    /// on loopback and `required` on other addresses.
-    pub authentication: String,
-    /// The file with the public keys that sign JWTs, as a JWK set. Empty for none.
-    pub jwt_keys: String,
-    /// The audience that JWTs must name. Required with `jwt_keys`: the keys may also sign tokens
-    /// for other services.
-    pub jwt_audience: String,
-    /// The issuer that JWTs must name. Empty for any. Without `jwt_keys`, the node fetches the
-    /// keys from this OpenID Connect provider.
-    pub jwt_issuer: String,
-    /// The public client with which the console logs in at `jwt_issuer`. Empty for none.
-    pub oidc_client_id: String,
-    /// The scopes that the console requests. Default `openid`.
-    pub oidc_scope: String,
-    /// The origins whose web pages may call the service: `*`, `none`, `local`, or a list. With
-    /// `local`, the node also rejects requests that name another host. Empty for `local` on
-    /// loopback, and otherwise `none`.
-    pub cors_origins: String,
-}
-
-impl Default for GatewaySettings {
-    fn default() -> GatewaySettings {
-        GatewaySettings {
-            body_bytes_max: 1024 * 1024,
-            bodies_in_flight_bytes_max: 64 * 1024 * 1024,
-            responses_in_flight_bytes_max: 256 * 1024 * 1024,
-            calls_in_flight_max: 16_384,
-            connections_max: 2_048,
-            connections_per_address_max: 1_024,
-            streams_per_connection_max: 1_024,
-            request_timeout_default_ms: 10_000,
-            request_timeout_max_ms: 60_000,
-            connection_idle_ms_max: 75_000,
-            drain_ms_max: 10_000,
-            tls_certificate: String::new(),
-            tls_key: String::new(),
-            clear_text: false,
-            authentication: String::new(),
-            jwt_keys: String::new(),
-            jwt_audience: String::new(),
-            jwt_issuer: String::new(),
-            oidc_client_id: String::new(),
-            oidc_scope: "openid".to_owned(),
-            cors_origins: String::new(),
-        }
+declare_settings! {
+    /// The settings of the gateway.
+    pub struct GatewaySettings in "gateway." {
+        /// PEM file with the certificate for clients, and those of its authorities; read again when
+        /// it changes
+        tls_certificate: String = String::new(),
+        /// PEM file with the private key of the certificate for clients
+        tls_key: String = String::new(),
+        /// true to accept requests from other machines without TLS, for example behind a proxy
+        clear_text: bool = false,
+        /// required or none: whether requests need an API key or a JWT; empty for none if `listen`
+        /// is on loopback, and otherwise required
+        authentication: String = String::new(),
+        /// file with the public keys of JWTs, as a JWK set; read again when it changes
+        jwt_keys: String = String::new(),
+        /// audience that JWTs must name; needed for JWTs
+        // The keys may also sign tokens for other services.
+        jwt_audience: String = String::new(),
+        /// issuer that JWTs must name; without jwt_keys, the URL of an OpenID Connect provider
+        // Empty for any issuer.
+        jwt_issuer: String = String::new(),
+        /// public client with which the console logs in at jwt_issuer
+        oidc_client_id: String = String::new(),
+        /// scopes that the console requests, separated by spaces
+        oidc_scope: String = "openid".to_owned(),
+        /// origins whose web pages may call the service, separated by commas; * for all, none for
+        /// none; local for those on this machine, which also rejects requests that name another
+        /// host; empty for local if `listen` is on loopback
+        // On other addresses, empty means `none`.
+        cors_origins: String = String::new(),
+        /// size of a request body
+        // The default fits thousands of items. Larger requests would delay all others, because one
+        // thread executes all writes of a partition.
+        body_bytes_max: usize = 1024 * 1024,
+        /// total size of the request bodies that are being received or executed
+        // 64 bodies of the maximum size, or half a million bodies of 128 bytes.
+        bodies_in_flight_bytes_max: usize = 64 * 1024 * 1024,
+        /// total size of the responses that clients have not received yet
+        // Dozens of the largest responses. Above the limit, the gateway rejects new calls, but
+        // still sends the responses to writes that took effect.
+        responses_in_flight_bytes_max: usize = 256 * 1024 * 1024,
+        /// number of requests in progress
+        // The calls of streams do not count. The default is a quarter of the default length of a
+        // replica's queue.
+        calls_in_flight_max: usize = 16_384,
+        /// number of client connections
+        // Larger numbers of clients usually share a proxy.
+        connections_max: usize = 2_048,
+        /// number of connections from one address
+        // One client must not take the connections of all others. A proxy may need more.
+        connections_per_address_max: usize = 1_024,
+        /// number of requests in progress on one HTTP/2 connection
+        // A proxy may send all its calls on one connection.
+        streams_per_connection_max: u32 = 1_024,
+        /// timeout in milliseconds of requests without Onebox-Timeout
+        // Few users wait longer.
+        request_timeout_default_ms: u64 = 10_000,
+        /// longest timeout in milliseconds that requests may set
+        // Much shorter than the time for which replicas keep the response to a request.
+        request_timeout_max_ms: u64 = 60_000,
+        /// milliseconds after which an idle client connection is closed
+        // Limits the wait for the first bytes, for the next HTTP/1.1 request, and for the client to
+        // receive a whole response. Proxies commonly close idle connections after 60 s. They should
+        // close a connection before the node does, because a request that arrives at a closed
+        // connection fails.
+        connection_idle_ms_max: u64 = 75_000,
+        /// milliseconds that a stopping node waits for requests in progress
+        // Like the default timeout of a request.
+        drain_ms_max: u64 = 10_000,
     }
 }
 

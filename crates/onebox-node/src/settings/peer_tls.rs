@@ -1,21 +1,20 @@
 //! The settings of TLS between nodes.
 
-use serde::{Deserialize, Serialize};
+use onebox_gateway::declare_settings;
 
-/// The certificate files of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct PeerTls {
-    /// The path of the certificate of the authority that signs the certificates of all nodes. Empty
-    /// for clear text.
-    pub authority: String,
-    /// The path of this node's certificate, for the host in its peer address.
-    pub certificate: String,
-    /// The path of the private key of this node's certificate.
-    pub key: String,
-    /// Names of hosts, separated by commas. Only nodes and admin clients with a certificate for one
-    /// of them may connect. Empty for the hosts in `peers` and the hosts of the known nodes.
-    pub names: String,
+declare_settings! {
+    /// The certificate files of a node. Without them, connections between nodes use clear text.
+    pub struct PeerTls in "peer_tls." {
+        /// PEM file with the certificate of the authority that signs the certificates of all nodes
+        authority: String = String::new(),
+        /// PEM file with this node's certificate; it must name the host of its peer address
+        certificate: String = String::new(),
+        /// PEM file with the private key of this node's certificate
+        key: String = String::new(),
+        /// hosts whose certificates may connect to this node, separated by commas; empty for the
+        /// hosts in peers and the hosts of the known nodes
+        names: String = String::new(),
+    }
 }
 
 impl PeerTls {
