@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 
 use onebox_node::Settings;
-use onebox_node::admin::{self, NewCluster};
+use onebox_node::admin::{self, Address, NewCluster};
 use onebox_service::Schema;
 
 use crate::{Process, Signal, free_addresses, this_program};
@@ -83,7 +83,7 @@ impl LocalNode {
     /// Returns an error while a node is starting, or if a peer already belongs to a cluster. This
     /// node then joins that cluster by itself. The caller should try again.
     pub fn create_cluster(&self, schema: &Schema, settings: &Settings) -> Result<(), String> {
-        let at = self.peer_listen.to_string();
+        let at = Address::peer(self.peer_listen.to_string());
         admin::status(schema, settings, &at, 0)
             .or_else(|_| admin::create_cluster(schema, settings, &at, NewCluster::default()))
             .map(drop)

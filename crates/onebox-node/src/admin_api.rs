@@ -1,4 +1,5 @@
-//! The admin API over HTTP, which the console uses. docs/console.md describes it.
+//! The admin API over HTTP, which the console and the command line use.
+//! docs/console.md describes it.
 //!
 //! Reads use a view on a thread of their own, and never the writer. Commands use the admin client,
 //! like the command line.
@@ -14,6 +15,7 @@ mod moves;
 mod overlay;
 mod problems;
 mod recorder;
+pub(crate) mod relay;
 pub(crate) mod report;
 
 use std::sync::{Arc, Mutex};
@@ -27,8 +29,9 @@ use tokio::sync::Semaphore;
 use self::actions::Action;
 use self::limits::{READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
+use self::relay::Relay;
 use self::report::{Cluster, Member};
-use crate::admin::{self, Command, TimerAction, TimerCommand};
+use crate::admin::{self, Address, Command, TimerAction, TimerCommand};
 use crate::machine::mutex::lock;
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::published::view_of;
@@ -52,6 +55,7 @@ pub struct Formats {
 pub(crate) struct AdminApi {
     partitions: Arc<Partitions>,
     peers: Arc<Peers>,
+    relay: Arc<Relay>,
     settings: Settings,
     formats: Formats,
     /// One for each partition.
@@ -84,6 +88,7 @@ impl AdminApi {
         Arc::new(AdminApi {
             partitions: Arc::clone(partitions),
             peers: Arc::clone(peers),
+            relay: Relay::new(partitions, peers),
             settings: settings.clone(),
             formats,
             recorders: partitions.all().map(|_| Arc::default()).collect(),
@@ -101,6 +106,13 @@ impl AdminApi {
             (false, "schema") => data::schema(self.schema()),
             (_, "move") => moves::handle(&self.partitions, &request).await?,
             (_, "functions") => self.functions(&request).await?,
+            (true, "relay") => return self.relay.relay(&request).await,
+            // A load balancer may send a poll to another node than the start of the run.
+            (_, "batch")
+                if relay::named_node(&request)?.is_some_and(|it| it != self.peers.local_node()) =>
+            {
+                return self.relay.forward(request).await;
+            }
             (_, "batch") => self.batch(&request).await?,
             (false, "rows") => self.read_tenant(request, data::rows).await?,
             (false, "changes") => self.read_tenant(request, data::changes).await?,
@@ -180,7 +192,8 @@ impl AdminApi {
     async fn command(self: Arc<Self>, request: AdminRequest) -> Result<(), Refusal> {
         let permit = self.commands.try_acquire();
         let _permit = permit.map_err(|_| rejected("another command is running; retry later"))?;
-        let (schema, settings, at) = (self.schema(), self.settings.clone(), self.address());
+        let (schema, settings, at) =
+            (self.schema(), self.settings.clone(), Address::peer(self.address()));
         let task = if request.name == "timers" {
             let command = timer_command(&request)?;
             tracing::info!(caller = request.caller, ?command, "executing an admin command");

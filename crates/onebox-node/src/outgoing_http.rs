@@ -195,6 +195,15 @@ pub(crate) fn pairs(setting: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Returns a client that trusts the authorities of the system, or those in `SSL_CERT_FILE`.
 pub fn new_client() -> HttpClient {
+    client_with(new_connector())
+}
+
+pub(crate) fn client_with(connector: HttpsConnector<HttpConnector>) -> HttpClient {
+    Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
+}
+
+/// Reads the certificates of the system, which takes a while.
+pub(crate) fn new_connector() -> HttpsConnector<HttpConnector> {
     let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(|error| {
         tracing::warn!(%error, "requests to https URLs fail; install the system's certificates");
         ClientConfig::builder().with_root_certificates(RootCertStore::empty())
@@ -202,8 +211,7 @@ pub fn new_client() -> HttpClient {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
-    let connector = HttpsConnector::from((tcp, tls.with_no_client_auth()));
-    Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
+    HttpsConnector::from((tcp, tls.with_no_client_auth()))
 }
 
 /// Returns the text of the innermost error. The outer errors of the client omit the reason.

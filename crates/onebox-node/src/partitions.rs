@@ -5,7 +5,7 @@
 //! belongs to its home partition, unless that partition has recorded a placement of the tenant in
 //! another partition. After moves, placements form a chain that ends at the tenant.
 
-pub(crate) mod event_requests;
+pub(crate) mod forwarded_requests;
 mod leader_balance;
 pub(crate) mod leader_commands;
 pub(crate) mod move_commands;
@@ -26,7 +26,7 @@ use onebox_store::LogIndex;
 use crate::access::client_ids::partition_of_request_id;
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
-use crate::partitions::event_requests::EventRequests;
+use crate::partitions::forwarded_requests::ForwardedRequests;
 use crate::partitions::node_report::Report;
 use crate::peers::wire::{PeerRequest, PeerResponse, ReplicaMessage, RequestBody};
 use crate::peers::{PeerHandler, Peers, Responder};
@@ -42,7 +42,7 @@ pub(crate) struct Partitions {
     /// The cached placements of tenants outside their home partition.
     placements: Mutex<HashMap<String, u32>>,
     peers: OnceLock<Arc<Peers>>,
-    pub(crate) event_requests: EventRequests,
+    pub(crate) forwarded_requests: ForwardedRequests,
     /// The state of the compilation of each stored module.
     pub(crate) module_states: Mutex<BTreeMap<String, String>>,
 }
@@ -53,7 +53,7 @@ impl Partitions {
             handles,
             placements: Mutex::default(),
             peers: OnceLock::new(),
-            event_requests: EventRequests::new(),
+            forwarded_requests: ForwardedRequests::new(),
             module_states: Mutex::default(),
         })
     }
@@ -187,7 +187,10 @@ impl PeerHandler for Partitions {
 
     fn handle_request(&self, responder: Responder, request: PeerRequest) {
         if let Some(RequestBody::Events(request)) = request.body {
-            return self.event_requests.handle(responder, request);
+            return self.forwarded_requests.read_events(responder, request);
+        }
+        if let Some(RequestBody::AdminOperation(operation)) = request.body {
+            return self.forwarded_requests.execute_operation(responder, operation);
         }
         if let (Some(RequestBody::Report(())), Some(peers)) = (&request.body, self.peers.get()) {
             let (number, reply) = (responder.number, Report::of(self, peers).reply());

@@ -10,9 +10,10 @@ mod connection;
 pub(crate) mod gateway_wire;
 mod incoming;
 pub(crate) mod network_threads;
-mod observers;
+pub(crate) mod observers;
 mod outdated;
 mod registry;
+mod relay;
 mod server;
 pub(crate) mod tls;
 pub(crate) mod wire;
@@ -29,13 +30,12 @@ use prost::Message;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc};
 
-pub(crate) use self::connection::{
-    AdminResponse, ObserverConnection, fetch_hello, send_admin_request,
-};
+pub(crate) use self::connection::{AdminResponse, ClientStream, fetch_hello, send_admin_request};
 use self::observers::Observers;
 use self::outdated::OutdatedClients;
 pub(crate) use self::outdated::release_of;
 pub(crate) use self::registry::PeerRegistry;
+use self::relay::RelayChannels;
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};
 use self::wire::{
@@ -108,6 +108,7 @@ pub(crate) struct Peers {
     outboxes: Mutex<HashMap<u64, Outbox>>,
     observers: Observers,
     outdated: OutdatedClients,
+    relay_channels: RelayChannels,
     /// An injected fault: the node to which nothing is sent.
     cut: Mutex<Option<u64>>,
     /// The nodes with a connecting task, and a signal that the node has connected to this one.
@@ -137,6 +138,7 @@ impl Peers {
             cut: Mutex::default(),
             observers: Observers::default(),
             outdated: OutdatedClients::default(),
+            relay_channels: RelayChannels::default(),
             connecting: Mutex::default(),
             last_rejection: Mutex::default(),
             handler,

@@ -4,5 +4,6 @@ pub(crate) mod gateway_nodes;
 pub(crate) mod membership;
 pub(crate) mod memory_quorum;
 pub(crate) mod new_cluster;
+pub(crate) mod one_url;
 pub(crate) mod partitions;
 pub(crate) mod shop;

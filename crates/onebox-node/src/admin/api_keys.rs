@@ -7,8 +7,8 @@ use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
 use onebox_service::Schema;
 
 use crate::access::authentication;
+use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
-use crate::peers::tls::Security;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
 
@@ -32,7 +32,7 @@ pub struct NewApiKey {
 pub fn create_api_key(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     new: NewApiKey,
 ) -> Result<String, String> {
     let expires_at = new.lifetime.map_or(0, |lifetime| {
@@ -55,7 +55,7 @@ pub fn create_api_key(
 pub fn revoke_api_key(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     id: &str,
 ) -> Result<(), String> {
     if !api_keys(schema, settings, address)?.iter().any(|key| key.id == id) {
@@ -72,10 +72,9 @@ pub fn revoke_api_key(
 pub fn api_keys(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
 ) -> Result<Vec<ApiKey>, String> {
-    let security = Security::read(&settings.peer_tls)?;
-    let client = AdminClient { security: &security, schema, partition: 0 };
+    let client = AdminClient { settings, schema, partition: 0 };
     let response = block_on(client.request(address, RequestBody::ApiKeys(())))?;
     match response.response.reply {
         Some(ReplyMessage::ApiKeys(message)) => Ok(message.keys),
@@ -86,11 +85,10 @@ pub fn api_keys(
 fn set_api_key(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     key: &ApiKey,
 ) -> Result<(), String> {
-    let security = Security::read(&settings.peer_tls)?;
-    let client = AdminClient { security: &security, schema, partition: 0 };
+    let client = AdminClient { settings, schema, partition: 0 };
     // To write the same key again changes nothing.
     let body = RequestBody::SetApiKey(key.clone());
     match block_on(client.ask_leader(address, &body))? {

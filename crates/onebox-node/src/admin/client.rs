@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use onebox_service::Schema;
 
+use crate::admin::address::{Address, Route};
+use crate::admin::leader_search::{Leader, NoLeader, find_leader};
+use crate::admin::relay_client::RelayClient;
 use crate::admin::status::{ClusterStatus, cluster_status};
 use crate::peers::tls::Security;
 use crate::peers::wire::{Hello, PeerRequest, ReplyMessage, RequestBody};
 use crate::peers::{self, AdminResponse};
+use crate::settings::Settings;
 
 /// Timeout for one response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +26,7 @@ pub(super) const CHANGE_QUERIES_MAX: usize = 200;
 /// An admin client for one partition.
 #[derive(Clone, Copy)]
 pub(crate) struct AdminClient<'a> {
-    pub(crate) security: &'a Security,
+    pub(crate) settings: &'a Settings,
     pub(crate) schema: &'a Schema,
     pub(crate) partition: u32,
 }
@@ -32,14 +36,12 @@ impl AdminClient<'_> {
     /// the same effect if it is repeated.
     pub(crate) async fn ask_leader(
         self,
-        address: &str,
+        address: &Address,
         body: &RequestBody,
     ) -> Result<ReplyMessage, String> {
         for _ in 0..LEADER_ATTEMPTS_MAX {
-            let status = self.status(address).await?;
-            let leader = status.known.iter().find(|known| Some(known.node) == status.leader);
-            if let Some(leader) = leader {
-                let response = self.request(leader.address_seen_from(address), body.clone()).await;
+            if let Some(leader) = self.leader(address).await? {
+                let response = self.request(&leader.address, body.clone()).await;
                 if let Ok(Some(reply @ (ReplyMessage::Done(_) | ReplyMessage::Refused(_)))) =
                     response.map(|response| response.response.reply)
                 {
@@ -51,11 +53,23 @@ impl AdminClient<'_> {
         Err("no stable leader; check the status and retry".to_owned())
     }
 
-    pub(crate) async fn status(self, address: &str) -> Result<ClusterStatus, String> {
+    /// Returns the leader, or `None` while there is none.
+    ///
+    /// # Errors
+    /// The node at the address did not respond.
+    pub(crate) async fn leader(self, address: &Address) -> Result<Option<Leader>, String> {
+        match find_leader(vec![address.clone()], async |at| self.status(at).await).await {
+            Ok(leader) => Ok(Some(leader)),
+            Err(NoLeader { has_response: true, .. }) => Ok(None),
+            Err(NoLeader { has_response: false, reasons }) => Err(reasons),
+        }
+    }
+
+    pub(crate) async fn status(self, address: &Address) -> Result<ClusterStatus, String> {
         let AdminResponse { hello, response } =
             self.request(address, RequestBody::Status(())).await?;
         match response.reply {
-            Some(ReplyMessage::Status(status)) => Ok(cluster_status(hello, status)),
+            Some(ReplyMessage::Status(status)) => Ok(cluster_status(address, hello, status)),
             Some(ReplyMessage::Refused(refusal)) => Err(format!("{address}: {}", refusal.message)),
             Some(_) | None => Err(format!("the node at {address} did not return a status")),
         }
@@ -63,27 +77,37 @@ impl AdminClient<'_> {
 
     pub(crate) async fn request(
         self,
-        address: &str,
+        address: &Address,
         body: RequestBody,
     ) -> Result<AdminResponse, String> {
         let hello = Hello::without_cluster(self.schema.service);
         let request = PeerRequest { number: 1, partition: self.partition, body: Some(body) };
-        let response = tokio::time::timeout(
-            RESPONSE_TIMEOUT,
-            peers::send_admin_request(self.security, address, hello, request),
-        )
-        .await;
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, async {
+            match &address.0 {
+                Route::Direct(address) => self.request_directly(address, hello, request).await,
+                Route::Relayed { url, access, node } => {
+                    RelayClient::new(url, access, hello).request(*node, request).await
+                }
+            }
+        });
         let seconds = RESPONSE_TIMEOUT.as_secs();
-        response.map_err(|_| format!("no response from {address} after {seconds} s"))?.map_err(
-            |error| {
-                let hint = if error.contains("refused") {
-                    "; is a node running there? `--at` selects another address"
-                } else {
-                    ""
-                };
-                format!("{address}: {error}{hint}")
-            },
-        )
+        let late = |_| format!("no response from {address} after {seconds} s");
+        response.await.map_err(late)?.map_err(|error| format!("{address}: {error}"))
+    }
+
+    async fn request_directly(
+        self,
+        address: &str,
+        hello: Hello,
+        request: PeerRequest,
+    ) -> Result<AdminResponse, String> {
+        let security = Security::read(&self.settings.peer_tls)?;
+        peers::send_admin_request(&security, address, hello, request).await.map_err(|error| {
+            match error.contains("refused") {
+                true => format!("{error}; is a node running there? `--at` selects another address"),
+                false => error,
+            }
+        })
     }
 }
 

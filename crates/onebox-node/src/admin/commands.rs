@@ -6,13 +6,13 @@ use onebox_replica::entry::RecordKind;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Schema};
 
+use crate::admin::Address;
 use crate::admin::client::{
     AdminClient, CHANGE_QUERIES_MAX, LEADER_ATTEMPTS_MAX, LEADER_RETRY_INTERVAL, STATUS_INTERVAL,
     block_on,
 };
 use crate::admin::status::ClusterStatus;
 use crate::peers::AdminResponse;
-use crate::peers::tls::Security;
 use crate::peers::wire::{AdminCommand, AdminCommandKind, RequestBody};
 use crate::settings::Settings;
 
@@ -113,19 +113,18 @@ impl Command {
 }
 
 /// Executes an admin command in all partitions, and waits until it is complete. Finds the leaders
-/// through the node at a peer address.
+/// through the node at an address.
 ///
 /// # Errors
 /// The command was refused, or it is not complete.
 pub fn command(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     command: Command,
 ) -> Result<(), String> {
-    let security = Security::read(&settings.peer_tls)?;
     block_on(async {
-        let first = AdminClient { security: &security, schema, partition: 0 };
+        let first = AdminClient { settings, schema, partition: 0 };
         if let Command::Drain(node) = command {
             return first.drain(address, node).await;
         }
@@ -160,7 +159,7 @@ pub fn command(
 }
 
 impl AdminClient<'_> {
-    async fn execute(self, address: &str, command: Command) -> Result<(), String> {
+    async fn execute(self, address: &Address, command: Command) -> Result<(), String> {
         match command {
             Command::Transfer(to) => self.transfer(address, to).await,
             Command::Drain(_) | Command::Activate => self.send_to_leader(address, command).await,
@@ -178,7 +177,8 @@ impl AdminClient<'_> {
                 if !status.is_member(node) && !is_connected {
                     return Err(format!(
                         "node {node:x} is not connected to the cluster; restart it, or start a \
-                         new node with an empty --data and --peers {address}"
+                         new node with an empty --data and --peers {}",
+                        status.peer_address()
                     ));
                 }
                 self.send_and_wait(address, command).await
@@ -189,7 +189,7 @@ impl AdminClient<'_> {
 
     /// Transfers leadership away from a node that is about to be removed, so that the partition
     /// need not wait for an election. The node can be removed even if the transfer fails.
-    async fn transfer_from(self, address: &str, node: u64) -> Result<(), String> {
+    async fn transfer_from(self, address: &Address, node: u64) -> Result<(), String> {
         let ClusterStatus { leader, voters, known, .. } = self.status(address).await?;
         let other = known
             .iter()
@@ -203,7 +203,7 @@ impl AdminClient<'_> {
     }
 
     /// Sends a command to the leader and waits until the status shows its result.
-    async fn send_and_wait(self, address: &str, command: Command) -> Result<(), String> {
+    async fn send_and_wait(self, address: &Address, command: Command) -> Result<(), String> {
         self.send_to_leader(address, command).await?;
         let mut last_error = String::new();
         for _ in 0..CHANGE_QUERIES_MAX {
@@ -219,7 +219,7 @@ impl AdminClient<'_> {
     }
 
     /// Transfers leadership to a node and waits until it leads.
-    async fn transfer(self, address: &str, to: u64) -> Result<(), String> {
+    async fn transfer(self, address: &Address, to: u64) -> Result<(), String> {
         for _ in 0..TRANSFER_ATTEMPTS_MAX {
             self.send_to_leader(address, Command::Transfer(to)).await?;
             let until = tokio::time::Instant::now() + TRANSFER_TIMEOUT;
@@ -236,12 +236,11 @@ impl AdminClient<'_> {
     }
 
     /// Sends the drain command to a node and waits until the node no longer responds.
-    async fn drain(self, address: &str, node: u64) -> Result<(), String> {
+    async fn drain(self, address: &Address, node: u64) -> Result<(), String> {
         let status = self.status(address).await?;
         let known = status.known.iter().find(|known| known.node == node);
-        let address = &known
-            .ok_or_else(|| format!("node {node:x} is not in the peer registry; check the status"))?
-            .address;
+        let unknown = || format!("node {node:x} is not in the peer registry; check the status");
+        let address = &address.of_member(known.ok_or_else(unknown)?);
         let body = RequestBody::AdminCommand(Command::Drain(node).message());
         let AdminResponse { hello, response } = self
             .request(address, body)
@@ -276,8 +275,8 @@ impl AdminClient<'_> {
         Err(format!("node {node:x} has not stopped after {seconds} s; check its log"))
     }
 
-    /// Sends a command to the leader. The status of the node at a peer address contains the leader.
-    async fn send_to_leader(self, address: &str, command: Command) -> Result<(), String> {
+    /// Sends a command to the leader. The status of the node at an address contains the leader.
+    async fn send_to_leader(self, address: &Address, command: Command) -> Result<(), String> {
         for attempt in 0..LEADER_ATTEMPTS_MAX {
             let status = self.status(address).await?;
             if (attempt > 0
@@ -286,13 +285,12 @@ impl AdminClient<'_> {
             {
                 return Ok(());
             }
-            let leader = status.known.iter().find(|known| Some(known.node) == status.leader);
             // The membership change of an earlier attempt may be in progress. In this case the next
             // attempt waits.
             let is_in_progress = attempt > 0 && status.is_changing;
-            if let Some(leader) = leader.filter(|_| !is_in_progress) {
+            if !is_in_progress && let Some(leader) = self.leader(address).await? {
                 let body = RequestBody::AdminCommand(command.message());
-                let response = self.request(leader.address_seen_from(address), body).await;
+                let response = self.request(&leader.address, body).await;
                 let reply = response
                     .map(|response| response.response.reply.map(|reply| reply.decode(self.schema)));
                 match reply {

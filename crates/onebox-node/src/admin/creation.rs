@@ -3,10 +3,10 @@
 use onebox_service::Schema;
 use onebox_service::attempt::Reply;
 
+use crate::admin::Address;
 use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
 use crate::admin::status::ClusterStatus;
 use crate::peers::AdminResponse;
-use crate::peers::tls::Security;
 use crate::peers::wire::{CreateClusterMessage, RequestBody};
 use crate::settings::Settings;
 
@@ -28,11 +28,15 @@ pub struct NewCluster {
 pub fn create_cluster(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     NewCluster { partitions, force }: NewCluster,
 ) -> Result<ClusterStatus, String> {
-    let security = Security::read(&settings.peer_tls)?;
-    let client = AdminClient { security: &security, schema, partition: 0 };
+    if address.is_relayed() {
+        return Err("a node without a cluster has no API keys and no admin API; name its peer \
+                    address, like 10.0.0.1:7400, with --at"
+            .to_owned());
+    }
+    let client = AdminClient { settings, schema, partition: 0 };
     let body = RequestBody::CreateCluster(CreateClusterMessage { partitions, force });
     block_on(async {
         let AdminResponse { response, .. } = client.request(address, body).await?;

@@ -1,4 +1,4 @@
-//! The connections of a second site or a mirror to the leaders of its primary.
+//! The connections of a second site, a mirror or a migration to the leaders of a cluster.
 //!
 //! Only a leader of the followed timeline counts, because other nodes may lag without noticing.
 
@@ -15,8 +15,11 @@ use tokio::runtime::Runtime;
 
 use crate::Settings;
 use crate::access::client_ids::timeline_of;
+use crate::admin::leader_search::{Leader, find_leader};
+use crate::admin::observer::ObserverConnection;
+use crate::admin::status::cluster_status;
+use crate::admin::{Address, ClusterStatus};
 use crate::directory::identity;
-use crate::peers::ObserverConnection;
 use crate::peers::network_threads::network_runtime;
 use crate::peers::wire::{AdminCommand, AdminCommandKind, ReplyMessage, RequestBody};
 
@@ -29,19 +32,24 @@ const SKIP_FACTOR: u32 = 10;
 const PAUSE_HEARTBEATS: u64 = 5;
 
 pub(crate) struct Leaders {
+    configured: Vec<Address>,
+    /// The addresses that the last leader has reported.
+    discovered: Vec<Address>,
+    /// The address of the last known leader of each partition.
+    leaders: BTreeMap<u32, Address>,
+    connections: Connections,
+    runtime: Runtime,
+}
+
+/// The connections to the nodes of one timeline.
+struct Connections {
     schema: &'static Schema,
     /// The name of this process in the reports of the primary site, such as `mirror`.
     purpose: &'static str,
     settings: Settings,
     timeline: TimelineId,
-    configured: Vec<String>,
-    /// The addresses that the last leader has reported.
-    discovered: Vec<String>,
-    /// The address of the last known leader of each partition.
-    leaders: BTreeMap<u32, String>,
     /// The connection to each address, or its error and the time of the next attempt.
-    connections: BTreeMap<String, Result<ObserverConnection, (String, Instant)>>,
-    runtime: Runtime,
+    known: BTreeMap<Address, Result<ObserverConnection, (String, Instant)>>,
 }
 
 impl Leaders {
@@ -50,61 +58,29 @@ impl Leaders {
         purpose: &'static str,
         settings: &Settings,
         timeline: TimelineId,
-        configured: Vec<String>,
+        configured: Vec<Address>,
     ) -> Result<Leaders, String> {
         let settings = Settings { network_threads: 1, ..settings.clone() };
         let runtime = network_runtime(&settings)?;
-        let (discovered, leaders, connections) = Default::default();
-        Ok(Leaders {
-            schema,
-            purpose,
-            settings,
-            timeline,
-            configured,
-            discovered,
-            leaders,
-            connections,
-            runtime,
-        })
+        let (discovered, leaders, known) = Default::default();
+        let connections = Connections { schema, purpose, settings, timeline, known };
+        Ok(Leaders { configured, discovered, leaders, connections, runtime })
     }
 
     /// Returns the address of a partition's leader, and its last committed entry.
-    fn find(&mut self, partition: u32) -> Result<(String, LogIndex), String> {
-        let mut addresses = [&self.discovered[..], &self.configured[..]].concat();
-        addresses.extend(self.leaders.remove(&partition));
-        let mut errors = BTreeMap::new();
-        while let Some(address) = addresses.pop() {
-            if errors.contains_key(&address) {
-                continue;
-            }
-            let status = self.request(&address, async |connection| {
-                let response = connection.admin_request(partition, RequestBody::Status(())).await?;
-                match response.reply {
-                    Some(ReplyMessage::Status(status)) => {
-                        Ok((connection.node, response.at, status))
-                    }
-                    other => Err(format!("the node replied {other:?}")),
-                }
-            });
-            let error = match status {
-                Ok((node, published, status)) if status.leader == node => {
-                    self.leaders.insert(partition, address.clone());
-                    self.discovered = status.known.into_iter().map(|known| known.address).collect();
-                    // The status may be older than the last response, unlike the published entry.
-                    return Ok((address, LogIndex(status.committed.max(published))));
-                }
-                Ok((_, _, status)) => {
-                    let leader = status.known.into_iter().find(|known| known.node == status.leader);
-                    addresses.extend(leader.map(|leader| leader.address));
-                    "the node is not the leader".to_owned()
-                }
-                Err(error) => error,
-            };
-            errors.insert(address, error);
+    fn find(&mut self, partition: u32) -> Result<(Address, LogIndex), String> {
+        let mut candidates = [&self.discovered[..], &self.configured[..]].concat();
+        candidates.extend(self.leaders.remove(&partition));
+        if candidates.is_empty() {
+            return Err("--primary is not set".to_owned());
         }
-        let errors = errors.iter().map(|(address, error)| format!("{address}: {error}"));
-        let errors = errors.reduce(|all, error| format!("{all}; {error}"));
-        Err(errors.unwrap_or_else(|| "--primary is not set".to_owned()))
+        let search = find_leader(candidates, async |at| {
+            self.connections.status(at, partition).await.map_err(|error| format!("{at}: {error}"))
+        });
+        let Leader { address, status } = self.runtime.block_on(search).map_err(|it| it.reasons)?;
+        self.leaders.insert(partition, address.clone());
+        self.discovered = status.known.iter().map(|known| address.of_member(known)).collect();
+        Ok((address, LogIndex(status.committed)))
     }
 
     /// Returns the requested chunk of the leader's snapshot, or the first chunk of another one.
@@ -124,26 +100,6 @@ impl Leaders {
         self.request(&address, async |leader| leader.request(partition, body, take).await)
     }
 
-    /// Sends a request. A failure closes the connection.
-    fn request<T>(
-        &mut self,
-        address: &str,
-        send: impl AsyncFnOnce(&mut ObserverConnection) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let started = Instant::now();
-        let known = self.connections.remove(address);
-        let known = known.filter(|known| !matches!(known, Err((_, retry)) if *retry <= started));
-        let skip = |error| (error, started + SKIP_FACTOR * started.elapsed());
-        let known = known.unwrap_or_else(|| self.connect(address).map_err(skip));
-        let connection = self.connections.entry(address.to_owned()).or_insert(known);
-        let connection = connection.as_mut().map_err(|(error, _)| error.clone())?;
-        let result = self.runtime.block_on(async {
-            let result = tokio::time::timeout(REQUEST_TIMEOUT, send(connection)).await;
-            result.unwrap_or_else(|_| Err("no response before the timeout".to_owned()))
-        });
-        result.inspect_err(|_| drop(self.connections.remove(address)))
-    }
-
     /// Sends an admin request to the last known leader.
     pub(crate) fn ask(
         &mut self,
@@ -157,19 +113,65 @@ impl Leaders {
         response.reply.ok_or_else(|| format!("{address} runs an older build"))
     }
 
-    fn connect(&self, address: &str) -> Result<ObserverConnection, String> {
-        let connection = self.runtime.block_on(ObserverConnection::open(
-            self.schema,
-            &self.settings,
-            address,
-            self.purpose,
-        ))?;
-        if identity::parse_cluster_name(&connection.cluster).map(timeline_of) != Some(self.timeline)
-        {
+    fn request<T>(
+        &mut self,
+        address: &Address,
+        send: impl AsyncFnOnce(&mut ObserverConnection) -> Result<T, String>,
+    ) -> Result<T, String> {
+        self.runtime.block_on(self.connections.request(address, send))
+    }
+}
+
+impl Connections {
+    async fn status(&mut self, address: &Address, partition: u32) -> Result<ClusterStatus, String> {
+        self.request(address, async |connection| {
+            let response = connection.admin_request(partition, RequestBody::Status(())).await?;
+            match response.reply {
+                Some(ReplyMessage::Status(status)) => {
+                    let status = cluster_status(address, connection.hello.clone(), status);
+                    // The status may be older than the last response, unlike the published entry.
+                    Ok(ClusterStatus { committed: status.committed.max(response.at), ..status })
+                }
+                other => Err(format!("the node replied {other:?}")),
+            }
+        })
+        .await
+    }
+
+    /// Sends a request. A failure closes the connection.
+    async fn request<T>(
+        &mut self,
+        address: &Address,
+        send: impl AsyncFnOnce(&mut ObserverConnection) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let started = Instant::now();
+        let known = self.known.remove(address);
+        let known = known.filter(|known| !matches!(known, Err((_, retry)) if *retry <= started));
+        let skip = |error| (error, started + SKIP_FACTOR * started.elapsed());
+        let known = match known {
+            Some(known) => known,
+            None => self.connect(address).await.map_err(skip),
+        };
+        let connection = self.known.entry(address.clone()).or_insert(known);
+        let connection = connection.as_mut().map_err(|(error, _)| error.clone())?;
+        let result = within_timeout(send(connection)).await;
+        result.inspect_err(|_| drop(self.known.remove(address)))
+    }
+
+    async fn connect(&self, address: &Address) -> Result<ObserverConnection, String> {
+        let open = ObserverConnection::open(self.schema, &self.settings, address, self.purpose);
+        let connection = within_timeout(open).await?;
+        let timeline = identity::parse_cluster_name(&connection.hello.cluster).map(timeline_of);
+        if timeline != Some(self.timeline) {
             return Err(format!("the node does not belong to timeline {}", self.timeline));
         }
         Ok(connection)
     }
+}
+
+async fn within_timeout<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let result = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
+    result.unwrap_or_else(|_| Err("no response before the timeout".to_owned()))
 }
 
 impl Primary for Leaders {
@@ -189,13 +191,13 @@ impl Primary for Leaders {
     fn pause(&mut self) {
         if !self.configured.is_empty() {
             std::thread::sleep(Duration::from_millis(
-                PAUSE_HEARTBEATS * self.settings.heartbeat_ms,
+                PAUSE_HEARTBEATS * self.connections.settings.heartbeat_ms,
             ));
         }
     }
 
     fn fence(&mut self, partition: u32, site: PeerId) -> Result<(), String> {
-        let (kind, timeline) = (AdminCommandKind::Fence as i32, self.timeline.0);
+        let (kind, timeline) = (AdminCommandKind::Fence as i32, self.connections.timeline.0);
         let command = AdminCommand { kind, node: site.0, timeline, ..AdminCommand::default() };
         let body = RequestBody::AdminCommand(command);
         let (address, _) = self.find(partition)?;

@@ -2,10 +2,10 @@
 
 use onebox_service::{Format, Schema};
 
+use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
-use crate::peers::tls::Security;
+use crate::peers;
 use crate::peers::wire::{Hello, StatusMessage};
-use crate::peers::{self, admin_socket};
 use crate::settings::Settings;
 
 /// The status of one partition of a cluster, as one node reports it.
@@ -70,6 +70,12 @@ impl ClusterStatus {
     pub fn is_member(&self, node: u64) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
+
+    /// Returns the peer address of the node that reported this status.
+    #[must_use]
+    pub fn peer_address(&self) -> &str {
+        self.known.iter().find(|known| known.node == self.node).map_or("", |own| &own.address)
+    }
 }
 
 /// A node in the peer registry of another.
@@ -83,26 +89,17 @@ pub struct KnownNode {
     pub is_connected: bool,
 }
 
-impl KnownNode {
-    /// Returns the address of this node for a client that has found it through `at`. A node that
-    /// runs alone names its socket as seen from its own folder.
-    pub(crate) fn address_seen_from<'a>(&'a self, at: &'a str) -> &'a str {
-        if self.address.starts_with(admin_socket::SCHEME) { at } else { &self.address }
-    }
-}
-
-/// Queries the status of a partition from the node at a peer address.
+/// Queries the status of a partition from the node at an address.
 ///
 /// # Errors
 /// The node did not answer.
 pub fn status(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     partition: u32,
 ) -> Result<ClusterStatus, String> {
-    let security = Security::read(&settings.peer_tls)?;
-    block_on(AdminClient { security: &security, schema, partition }.status(address))
+    block_on(AdminClient { settings, schema, partition }.status(address))
 }
 
 /// Queries the status of all partitions, in order.
@@ -112,18 +109,25 @@ pub fn status(
 pub fn statuses(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
 ) -> Result<Vec<ClusterStatus>, String> {
     let first = status(schema, settings, address, 0)?;
+    let address = &address.pinned_to(first.node);
     let rest = (1..first.partitions).map(|partition| status(schema, settings, address, partition));
     std::iter::once(Ok(first)).chain(rest).collect()
 }
 
-pub(super) fn cluster_status(hello: Hello, status: StatusMessage) -> ClusterStatus {
+pub(super) fn cluster_status(
+    address: &Address,
+    hello: Hello,
+    status: StatusMessage,
+) -> ClusterStatus {
     let known = status.known.into_iter();
     let outdated = status.outdated.into_iter();
-    // Only the nodes of format 1 send the name of their cluster without its key.
-    let has_format_1 = !hello.cluster.is_empty() && hello.cluster_key.is_empty();
+    // Only the nodes of format 1 send the name of their cluster without its key. A relay removes
+    // the key.
+    let has_format_1 =
+        !address.is_relayed() && !hello.cluster.is_empty() && hello.cluster_key.is_empty();
     let format = |field| if has_format_1 { Format(1) } else { Format::from_field(field) };
     ClusterStatus {
         release: peers::release_of(&hello),

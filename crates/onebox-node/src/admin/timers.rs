@@ -4,8 +4,8 @@ use onebox_client::home_partition;
 use onebox_replica::capabilities::timers::TimerCommand;
 use onebox_service::{Schema, WRONG_PARTITION};
 
+use crate::admin::Address;
 use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
-use crate::peers::tls::Security;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
 
@@ -16,12 +16,11 @@ use crate::settings::Settings;
 pub fn command_timers(
     schema: &Schema,
     settings: &Settings,
-    address: &str,
+    address: &Address,
     command: &TimerCommand,
 ) -> Result<Vec<u8>, String> {
-    let security = Security::read(&settings.peer_tls)?;
     block_on(async {
-        let client = AdminClient { security: &security, schema, partition: 0 };
+        let client = AdminClient { settings, schema, partition: 0 };
         let partitions = client.status(address).await?.partitions;
         let mut partition = home_partition(&command.tenant, partitions);
         for _ in 0..CHANGE_QUERIES_MAX {

@@ -17,6 +17,7 @@ use super::limits::{BATCH_FUEL_MAX, BATCH_OUTPUT_BYTES_MAX, BATCH_POLL_INTERVAL_
 use super::{AdminApi, invalid, rejected};
 use crate::machine::mutex::lock;
 use crate::partition::handle::published::view_of;
+use crate::partitions::node_report;
 use crate::partitions::tenant_search::find_tenant;
 
 /// The rows between two updates of a run's progress.
@@ -48,6 +49,7 @@ impl AdminApi {
         run.polled_at = Instant::now();
         let from = request.get("from").parse().unwrap_or(0);
         Ok(json!({
+            "node": node_report::name(self.peers.local_node()),
             "rows": run.rows,
             "output": STANDARD.encode(run.output.get(from..).unwrap_or_default()),
             "hasEnded": run.result.is_some(),

@@ -34,6 +34,11 @@ pub(super) const BATCH_OUTPUT_BYTES_MAX: usize = 8 << 20;
 /// also drops the output.
 pub(super) const BATCH_POLL_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
+/// The packets of admin clients that a node relays at the same time.
+pub(super) const RELAYED_PACKETS_MAX: usize = 64;
+/// The wait for an operation that another node executes. It may compile a module.
+pub(super) const FORWARD_TIME_MAX: Duration = Duration::from_secs(60);
+
 /// The wait for the report of another node.
 pub(super) const REPORT_TIME_MAX: Duration = Duration::from_secs(2);
 pub(super) const LAG_ENTRIES_MAX: u64 = 1_000;

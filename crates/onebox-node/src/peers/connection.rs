@@ -10,39 +10,25 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http::uri::PathAndQuery;
-use onebox_replica::PeerMessage;
 use onebox_replica::dialer::{Action, Dialer, Input};
-use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody};
-use onebox_service::Schema;
 use prost::Message;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::Instant;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::observers::observer_id;
 use super::tls::Security;
-use super::wire::{
-    Batch, Body, Hello, Packet, PeerRequest, PeerResponse, ReplicaMessage, RequestBody,
-};
+use super::wire::{Batch, Body, Hello, Packet, PeerRequest, PeerResponse};
 use super::{
     BATCH_BYTES_MAX, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, check,
 };
-use crate::directory::identity::entropy;
 use crate::machine::clocks::Clocks;
 use crate::machine::mutex::lock;
 use crate::peers::admin_socket;
-use crate::settings::Settings;
 
 /// The path of the protocol's only method.
 pub(crate) const EXCHANGE: &str = "/onebox.peer.v1.Peers/Exchange";
-/// The times after which an observer repeats a request: at first, and at most. The node may have
-/// dropped the request, or may be writing a new checkpoint first.
-const REQUEST_RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// The time without a response after which an observer gives up.
-const OBSERVER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Inputs that wait for the dialer: the dial, the handshake and one pong.
 const DIALER_INPUTS_MAX: usize = 3;
 
@@ -203,8 +189,22 @@ async fn connect(
     address: &str,
     batches: Batches,
 ) -> Result<(Streaming<Batch>, Hello, Vec<Packet>), String> {
+    handshake(security, address, dial_once(security, address).await?, batches).await
+}
+
+/// Like [`dial`], with a timeout.
+pub(super) async fn dial_once(security: &Security, address: &str) -> Result<Channel, String> {
     let dialed = tokio::time::timeout(CONNECT_TIMEOUT, dial(security, address)).await;
-    let channel = dialed.map_err(|_| "no connection before the timeout")??;
+    dialed.map_err(|_| "no connection before the timeout")?
+}
+
+/// Opens a stream on a connected transport. Returns the same as [`connect`].
+async fn handshake(
+    security: &Security,
+    address: &str,
+    channel: Channel,
+    batches: Batches,
+) -> Result<(Streaming<Batch>, Hello, Vec<Packet>), String> {
     let handshake = tokio::time::timeout(CONNECT_TIMEOUT, async {
         let mut received = open_stream(security, address, channel, batches).await?;
         let (hello, packets) = receive_hello(&mut received).await?;
@@ -252,7 +252,8 @@ async fn open_stream(
     started.await.map(tonic::Response::into_inner).map_err(|status| match status.code() {
         Code::FailedPrecondition | Code::PermissionDenied => status.message().to_owned(),
         Code::Unimplemented => format!(
-            "{address} does not accept connections of nodes; use the peer_listen address of a node"
+            "{address} does not accept connections of nodes; use the peer_listen address of a node. \
+             Commands also accept the address for clients, as a URL: http://{address}"
         ),
         _ => with_tls_hint(security, status.message().to_owned()),
     })
@@ -348,126 +349,44 @@ pub(crate) async fn send_admin_request(
     }
 }
 
-/// The connection of an observer to a node: see `observers`.
-pub(crate) struct ObserverConnection {
-    id: u64,
-    pub(crate) node: u64,
-    pub(crate) cluster: String,
+/// The stream of an admin client or an observer to a node.
+pub(crate) struct ClientStream {
     outbox: Outbox,
     received: Streaming<Batch>,
     packets: std::vec::IntoIter<Packet>,
 }
 
-impl ObserverConnection {
-    /// Connects to the node at an address. `purpose` names this process, like `mirror`.
+impl ClientStream {
+    /// Connects to the node at an address. Returns the node's hello, too.
     ///
     /// # Errors
     /// The connection or the handshake failed.
-    pub(crate) async fn open(
-        schema: &Schema,
-        settings: &Settings,
+    pub(crate) async fn connect(
+        security: &Security,
         address: &str,
-        purpose: &str,
-    ) -> Result<ObserverConnection, String> {
-        let security = &Security::read(&settings.peer_tls)?;
-        let id = observer_id(u64::from_le_bytes(entropy()?));
+        hello: Hello,
+    ) -> Result<(Hello, ClientStream), String> {
+        ClientStream::open(security, address, dial_once(security, address).await?, hello).await
+    }
+
+    /// Like [`Self::connect`], on a transport that other streams may share.
+    pub(super) async fn open(
+        security: &Security,
+        address: &str,
+        channel: Channel,
+        hello: Hello,
+    ) -> Result<(Hello, ClientStream), String> {
         let (outbox, batches) = Outbox::new();
-        let hello =
-            Hello { observer: purpose.to_owned(), ..Hello::without_cluster(schema.service) };
         send_first(&outbox, Body::Hello(hello))?;
-        let (received, hello, packets) = connect(security, address, batches).await?;
-        let packets = packets.into_iter();
-        Ok(ObserverConnection {
-            id,
-            node: hello.node,
-            cluster: hello.cluster,
-            outbox,
-            received,
-            packets,
-        })
+        let (received, hello, packets) = handshake(security, address, channel, batches).await?;
+        Ok((hello, ClientStream { outbox, received, packets: packets.into_iter() }))
     }
 
-    /// Sends a request to a replica of the node until `take` accepts a response.
-    ///
-    /// # Errors
-    /// The connection has ended, `take` failed, or the replica does not respond.
-    pub(crate) async fn request<T>(
-        &mut self,
-        partition: u32,
-        request: PeerBody,
-        mut take: impl FnMut(PeerBody) -> Result<Option<T>, String>,
-    ) -> Result<T, String> {
-        let (mut retry, end) = (REQUEST_RETRY.0, Instant::now() + OBSERVER_TIMEOUT);
-        while Instant::now() < end {
-            self.send(partition, request.clone())?;
-            let until = Instant::now() + retry;
-            retry = (2 * retry).min(REQUEST_RETRY.1);
-            while let Ok(message) = tokio::time::timeout_at(until, self.receive(partition)).await {
-                let taken = message?.body.map_or(Ok(None), &mut take)?;
-                if let Some(taken) = taken {
-                    return Ok(taken);
-                }
-            }
-        }
-        Err(format!(
-            "partition {partition}: the node sent no data for {} s; check its status and its log, or \
-             use another node",
-            OBSERVER_TIMEOUT.as_secs()
-        ))
+    pub(crate) fn send(&self, packet: Packet) -> Result<(), String> {
+        self.outbox.send(packet).map_err(|_| "the connection to the node has ended".to_owned())
     }
 
-    /// Reads committed entries from `from` on, at most up to `last`.
-    pub(crate) async fn entries(
-        &mut self,
-        partition: u32,
-        from: u64,
-        last: u64,
-    ) -> Result<EntriesChunk, String> {
-        let take = |body| match body {
-            PeerBody::EntriesChunk(chunk) if chunk.from == from => Ok(Some(chunk)),
-            _ => Ok(None),
-        };
-        self.request(partition, PeerBody::EntriesRequest(EntriesRequest { from, last }), take).await
-    }
-
-    /// Sends an admin request. A caller that cancels the wait must drop the connection.
-    pub(crate) async fn admin_request(
-        &mut self,
-        partition: u32,
-        body: RequestBody,
-    ) -> Result<PeerResponse, String> {
-        let request = PeerRequest { number: 1, partition, body: Some(body) };
-        let sent = self.outbox.send(Packet::of(Body::Request(request)));
-        sent.map_err(|_| "the connection to the node has ended")?;
-        loop {
-            if let Some(Body::Response(response)) = self.next_packet().await?.body {
-                return Ok(response);
-            }
-        }
-    }
-
-    /// Sends a message to a replica of the node.
-    fn send(&self, partition: u32, body: PeerBody) -> Result<(), String> {
-        let (from, to) = (self.id, self.node);
-        let message = PeerMessage { from, to, body: Some(body), ..PeerMessage::default() };
-        let message = ReplicaMessage { partition, message: Some(message) };
-        let sent = self.outbox.send(Packet::of(Body::Replica(message)));
-        sent.map_err(|_| "the connection to the node has ended".to_owned())
-    }
-
-    /// Receives the next message of a partition's replica. Drops late responses of other partitions.
-    async fn receive(&mut self, partition: u32) -> Result<PeerMessage, String> {
-        loop {
-            if let Some(Body::Replica(received)) = self.next_packet().await?.body
-                && received.partition == partition
-                && let Some(message) = received.message
-            {
-                return Ok(message);
-            }
-        }
-    }
-
-    async fn next_packet(&mut self) -> Result<Packet, String> {
+    pub(crate) async fn next_packet(&mut self) -> Result<Packet, String> {
         loop {
             if let Some(packet) = self.packets.next() {
                 return Ok(packet);

@@ -1,5 +1,5 @@
-//! The requests that only gateway nodes send. FORMAT.md has the same definitions. The response to
-//! each is a `Done` with an encoded message.
+//! The requests that gateway nodes send. FORMAT.md has the same definitions. The response to each
+//! is a `Done` with an encoded message.
 
 use std::collections::BTreeMap;
 
@@ -62,6 +62,28 @@ pub(crate) enum EventRequestKind {
     FindPosition = 2,
     /// `Backend::changed` since `read.after`. The response is a `bool`.
     Changed = 3,
+}
+
+/// An operation of the admin API. The response is its JSON. A data node forwards one, too, if the
+/// operation names another node.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct AdminOperation {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(bool, tag = "2")]
+    pub(crate) is_command: bool,
+    #[prost(string, tag = "3")]
+    pub(crate) caller: String,
+    #[prost(string, tag = "4")]
+    pub(crate) tenant: String,
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub(crate) parameters: BTreeMap<String, String>,
+}
+
+impl AdminOperation {
+    /// The operations that nodes forward: those of the command line. The others show or disturb
+    /// the node that receives them.
+    pub(crate) const NAMES: [&str; 3] = ["move", "functions", "batch"];
 }
 
 /// Returns the reply to a successful request of a gateway node.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use onebox_replica::peer::PeerBody;
 
@@ -16,11 +17,16 @@ use crate::machine::mutex::lock;
 /// Observers of a node at the same time. Each may keep a snapshot open.
 const OBSERVERS_MAX: usize = 8;
 
+/// The times after which an observer repeats a request: at first, and at most. The node may have
+/// dropped the request, or may be writing a new checkpoint first.
+pub(crate) const REQUEST_RETRY: (Duration, Duration) =
+    (Duration::from_millis(50), Duration::from_secs(2));
+
 /// Set in the ids of observers. The ids of nodes have 63 bits.
 const OBSERVER_BIT: u64 = 1 << 63;
 
 /// Returns a new id for an observer.
-pub(super) fn observer_id(random: u64) -> u64 {
+pub(crate) fn observer_id(random: u64) -> u64 {
     random | OBSERVER_BIT
 }
 
@@ -59,7 +65,9 @@ impl Observers {
     pub(super) fn add(&self, message: &ReplicaMessage, outbox: &Outbox) -> bool {
         let Some(message) = &message.message else { return false };
         let mut observers = lock(&self.0);
-        if observers.contains_key(&message.from) {
+        if let Some(known) = observers.get_mut(&message.from) {
+            // Each request of a relayed observer arrives on a stream of its own.
+            known.clone_from(outbox);
             return true;
         }
         observers.retain(|_, outbox| !outbox.is_closed());

@@ -199,11 +199,7 @@ async fn accept(
     let Some(PacketBody::Hello(hello)) = packets.next().and_then(|packet| packet.body) else {
         return Err(Status::invalid_argument("the first packet is not a hello"));
     };
-    let (reply, is_peer) = Arc::clone(&acceptor).handshake(&hello, &proof)?;
-    let is_gateway = hello.node == GATEWAY_NODE && !hello.cluster.is_empty();
-    let older_build = OlderBuild::of(&hello, from);
-    let sender = Sender { node: is_peer.then_some(hello.node), is_gateway, proof, older_build };
-    acceptor.check_format(&sender, None)?;
+    let (reply, sender) = admit(Arc::clone(&acceptor), &hello, proof, from)?;
     let (outbox, batches) = Outbox::new();
     let sent = outbox.send(Packet::of(PacketBody::Hello(reply)));
     sent.map_err(|_| Status::resource_exhausted("the hello is larger than an outbox"))?;
@@ -225,6 +221,21 @@ async fn accept(
     });
     let last = tokio_stream::once(()).filter_map(move |()| last.get().cloned().map(Err));
     Ok(Response::new(Box::pin(batches.map(Ok).chain(last))))
+}
+
+/// Checks the hello of a new connection. Returns the reply and the sender.
+pub(super) fn admit(
+    acceptor: Arc<dyn Acceptor>,
+    hello: &Hello,
+    proof: HostProof,
+    from: Option<SocketAddr>,
+) -> Result<(Hello, Sender), Status> {
+    let (reply, is_peer) = Arc::clone(&acceptor).handshake(hello, &proof)?;
+    let is_gateway = hello.node == GATEWAY_NODE && !hello.cluster.is_empty();
+    let older_build = OlderBuild::of(hello, from);
+    let sender = Sender { node: is_peer.then_some(hello.node), is_gateway, proof, older_build };
+    acceptor.check_format(&sender, None)?;
+    Ok((reply, sender))
 }
 
 impl Acceptor for Peers {
@@ -315,7 +326,7 @@ fn check_hello(peers: &Peers, hello: &Hello, proof: &HostProof) -> Result<bool, 
 }
 
 /// Returns true if admin clients may send the request. Only nodes forward requests of clients.
-fn is_admin_request(request: &PeerRequest) -> bool {
+pub(super) fn is_admin_request(request: &PeerRequest) -> bool {
     matches!(
         request.body,
         Some(

@@ -20,7 +20,7 @@ use onebox_service::usage::{QuotaChange, UsageQuery};
 use onebox_service::{Caller, Code, Format, Schema, Time};
 use onebox_store::LogIndex;
 
-use crate::peers::gateway_wire::{EventRequest, LeaderStatusRequest};
+use crate::peers::gateway_wire::{AdminOperation, EventRequest, LeaderStatusRequest};
 use crate::telemetry::traces::phases::Phases;
 
 /// Packets in order.
@@ -129,7 +129,7 @@ pub(crate) struct PeerRequest {
     pub(crate) partition: u32,
     #[prost(
         oneof = "RequestBody",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26, 27"
     )]
     pub(crate) body: Option<RequestBody>,
 }
@@ -172,6 +172,8 @@ pub(crate) enum RequestBody {
     LeaderStatus(LeaderStatusRequest),
     #[prost(message, tag = "14")]
     Events(EventRequest),
+    #[prost(message, tag = "27")]
+    AdminOperation(AdminOperation),
     #[prost(message, tag = "15")]
     Usage(UsageQuery),
     #[prost(message, tag = "16")]

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::access::client_ids::ClientIds;
+use crate::admin_api::relay::Relay;
 use crate::directory::cluster_key::ClusterKey;
 use crate::directory::identity;
 use crate::machine::clocks::Clocks;
@@ -88,7 +89,7 @@ async fn run(
         specs: None,
         pages,
         prepare_threads: PrepareThreads::new(settings.prepare_threads),
-        replicas: Replicas::Remote(reads),
+        replicas: Replicas::Remote { reads, admin: Relay::new(&partitions, &peers) },
         authentication,
     });
     let (close, serving) = clients.serve_backend(backend, gateway, tls)?;

@@ -25,7 +25,7 @@ use onebox_store::log::LogEntry;
 
 use crate::access::client_ids::timeline_of;
 use crate::admin::leaders::Leaders;
-use crate::admin::{self, ClusterStatus};
+use crate::admin::{self, Address, ClusterStatus};
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
@@ -50,7 +50,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 pub fn run(
     service: &Arc<dyn Service>,
     settings: &Settings,
-    addresses: &[String],
+    addresses: &[Address],
     database: &mut dyn Database,
 ) -> Result<Infallible, StartError> {
     Folder::open(&settings.data)?;
@@ -108,7 +108,7 @@ pub fn run(
 /// Returns the timeline to follow and its number of partitions. `statuses` has the response from
 /// each address. The followed timeline stays while it has a leader without a fence.
 fn choose_timeline<'a>(
-    statuses: impl Iterator<Item = (&'a String, Result<ClusterStatus, String>)>,
+    statuses: impl Iterator<Item = (&'a Address, Result<ClusterStatus, String>)>,
     followed: Option<TimelineId>,
     ended: &EndedTimelines,
 ) -> Result<(TimelineId, u32), String> {
@@ -272,7 +272,7 @@ mod tests {
 
     #[track_caller]
     fn check(followed: Option<u32>, statuses: &[&ClusterStatus], expected: Option<u32>) {
-        let (address, id, last) = (String::new(), TimelineId(ENDED), LogIndex(1));
+        let (address, id, last) = (Address::peer(""), TimelineId(ENDED), LogIndex(1));
         let ended = EndedTimelines::from_iter([EndedTimeline { id, last }]);
         let statuses = statuses.iter().map(|it| (&address, Ok((*it).clone())));
         let found = choose_timeline(statuses, followed.map(TimelineId), &ended);

@@ -29,6 +29,7 @@ use tokio::sync::{oneshot, watch};
 
 use self::backend::{Published, SiteBackend};
 use crate::admin::leaders::Leaders;
+use crate::admin::{Address, UrlAccess};
 use crate::directory::directory_lock::{DirectoryLock, FOLLOWING};
 use crate::directory::folder::Folder;
 use crate::directory::keyring::Keyring;
@@ -53,8 +54,10 @@ pub struct Source {
     pub archive: String,
     /// Its timeline. `None` selects the one of the last start, or the only one.
     pub timeline: Option<TimelineId>,
-    /// Peer addresses of its nodes. May be empty.
+    /// Peer addresses or URLs of its nodes. May be empty.
     pub primary: Vec<String>,
+    /// The token for these URLs. The data directory does not store it.
+    pub access: UrlAccess,
 }
 
 /// The content of the file `following`.
@@ -86,6 +89,7 @@ pub fn follow(
     let (tls, runtime) = (Tls::read(&gateway)?, network_runtime(settings)?);
     Folder::open(&settings.data)?;
     let lock = DirectoryLock::acquire_second_site(&settings.data, "following")?;
+    let primary = addresses(&source.primary, &source.access)?;
     let site = Site::select(service, &settings.data, source)?;
     let mut followers = site.open(service, settings)?;
     let first = |follower| Published::of(follower, None).map(watch::channel);
@@ -93,7 +97,7 @@ pub fn follow(
         followers.iter_mut().map(first).collect::<Result<_, _>>()?;
     let timeline = TimelineId(site.timeline);
     let backend = SiteBackend::new(service, settings, timeline, receivers, authentication, pages);
-    let leaders = Leaders::new(service.schema(), "second site", settings, timeline, site.primary)?;
+    let leaders = Leaders::new(service.schema(), "second site", settings, timeline, primary)?;
     let (ended, end) = oneshot::channel();
     let own_settings = settings.clone();
     // The thread ends with the process. Its entries are durable, so a stop does not wait for it.
@@ -161,7 +165,7 @@ fn keep_following(
 pub fn promote(
     service: &Arc<dyn Service>,
     settings: &Settings,
-    primary: Vec<String>,
+    (primary, access): (&[String], &UrlAccess),
     (loss, inconsistency): (DataLoss, Inconsistency),
 ) -> Result<String, StartError> {
     let (data, shown) = (&settings.data, settings.data.display());
@@ -170,7 +174,7 @@ pub fn promote(
     let mut site = site.ok_or_else(|| format!("{shown} is empty; run `serve --follow` first"))?;
     let id = TimelineId(site.timeline);
     if site.promoted_after.is_empty() {
-        let primary = if primary.is_empty() { site.primary.clone() } else { primary };
+        let primary = addresses(if primary.is_empty() { &site.primary } else { primary }, access)?;
         let mut leaders = Leaders::new(service.schema(), "second site", settings, id, primary)?;
         let mut followers = site.open(service, settings)?;
         let Takeover { is_ready, is_complete, report } =
@@ -209,10 +213,18 @@ pub fn promote(
     Ok(format!("{}The node needs the setting archive = {:?}\n", site.report, site.archive))
 }
 
+fn addresses(primary: &[String], access: &UrlAccess) -> Result<Vec<Address>, String> {
+    let parse = |at: &String| match Address::is_url(at) {
+        true => Address::parse(at, access),
+        false => Ok(Address::peer(at)),
+    };
+    primary.iter().map(parse).collect()
+}
+
 impl Site {
     /// Records the source of a start. The first start selects the timeline.
     fn select(service: &Arc<dyn Service>, data: &Path, source: Source) -> Result<Site, String> {
-        let (Source { archive, timeline, primary }, shown) = (source, data.display());
+        let (Source { archive, timeline, primary, .. }, shown) = (source, data.display());
         archive_store::open_store(&archive)?;
         let site = match Site::read(data)? {
             Some(site) => site,

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use crate::access::authentication::{self, Authentication};
 use crate::admin_api::AdminApi;
+use crate::admin_api::relay::Relay;
 use crate::outgoing_http::new_secret;
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::READ_ID_PREFIX;
@@ -51,7 +52,7 @@ pub(crate) enum Replicas {
     /// On this node, in the directory `data`.
     Local { event_format: EventFormat, data: PathBuf, admin: Arc<AdminApi> },
     /// On other nodes. This is a gateway node.
-    Remote(EventReads),
+    Remote { reads: EventReads, admin: Arc<Relay> },
 }
 
 impl Backend for NodeBackend {
@@ -173,7 +174,7 @@ impl Backend for NodeBackend {
     fn events(&self, tenant: String, query: EventsQuery) -> Pending<Result<EventsPage, Refusal>> {
         let format = match &self.replicas {
             Replicas::Local { event_format, .. } => Arc::clone(event_format),
-            Replicas::Remote(reads) => return Box::pin(reads.clone().events(tenant, query)),
+            Replicas::Remote { reads, .. } => return Box::pin(reads.clone().events(tenant, query)),
         };
         let partitions = Arc::clone(&self.partitions);
         Box::pin(async move { read_events(&partitions, &format, &tenant, query).await })
@@ -201,11 +202,10 @@ impl Backend for NodeBackend {
     }
 
     fn admin(&self, request: AdminRequest) -> Pending<Result<Vec<u8>, Refusal>> {
-        let Replicas::Local { admin, .. } = &self.replicas else {
-            let message = "a gateway node has no admin API; use the address of a data node";
-            return Box::pin(std::future::ready(Err(Refusal::platform(Code::NotFound, message))));
-        };
-        Box::pin(Arc::clone(admin).handle(request))
+        match &self.replicas {
+            Replicas::Local { admin, .. } => Box::pin(Arc::clone(admin).handle(request)),
+            Replicas::Remote { admin, .. } => Box::pin(Arc::clone(admin).handle(request)),
+        }
     }
 
     fn find_position(
@@ -216,7 +216,7 @@ impl Backend for NodeBackend {
     ) -> Pending<Result<String, Refusal>> {
         let format = match &self.replicas {
             Replicas::Local { event_format, .. } => Arc::clone(event_format),
-            Replicas::Remote(reads) => {
+            Replicas::Remote { reads, .. } => {
                 return Box::pin(reads.clone().find_position(tenant, start, deadline));
             }
         };
@@ -227,7 +227,7 @@ impl Backend for NodeBackend {
     fn changed(&self, tenant: String, position: String, wait: Duration) -> Pending<Option<bool>> {
         let format = match &self.replicas {
             Replicas::Local { event_format, .. } => Arc::clone(event_format),
-            Replicas::Remote(reads) => {
+            Replicas::Remote { reads, .. } => {
                 return Box::pin(reads.clone().changed(tenant, position, wait));
             }
         };

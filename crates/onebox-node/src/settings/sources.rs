@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::settings::{SETTINGS, Settings, SettingsError};
 
 /// The variables of command line options that are not settings.
-const OTHER_VARIABLES: [&str; 2] = ["ONEBOX_SETTINGS", "ONEBOX_TOKEN"];
+const OTHER_VARIABLES: [&str; 3] = ["ONEBOX_SETTINGS", "ONEBOX_TOKEN", "ONEBOX_URL"];
 
 impl Settings {
     pub(crate) fn read_file(path: &Path) -> Result<toml::Table, SettingsError> {

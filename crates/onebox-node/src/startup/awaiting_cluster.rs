@@ -298,6 +298,7 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::Function(_)
                 | RequestBody::Report(())
                 | RequestBody::LeaderStatus(_)
+                | RequestBody::AdminOperation(_)
                 | RequestBody::Events(_)
                 | RequestBody::Status(()),
             )

@@ -148,7 +148,7 @@ pub fn serve(
         replicas: Replicas::Local { event_format: formats.event, data, admin },
         authentication,
     });
-    partitions.event_requests.set_backend(&backend);
+    partitions.forwarded_requests.set_backend(&backend);
     let destinations = Destinations { own: Arc::clone(&backend), port, http };
     start_dispatchers(destinations, &partitions, &runtime, &events_sender);
     runtime.spawn(crate::tasks::compiler::run(Arc::clone(&partitions)));

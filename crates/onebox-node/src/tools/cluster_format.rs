@@ -3,11 +3,11 @@
 //! The leader of each partition decides whether its members support a format. This module checks
 //! all partitions first, so that a refusal leaves the whole cluster in the old format.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use onebox_service::{Format, Schema};
 
-use crate::admin::{self, ClusterStatus, Command};
+use crate::admin::{self, Address, ClusterStatus, Command};
 use crate::settings::Settings;
 
 /// The formats and builds of a cluster.
@@ -46,23 +46,28 @@ impl FormatReport {
     ///
     /// # Errors
     /// That node did not respond.
-    pub fn collect(schema: &Schema, settings: &Settings, at: &str) -> Result<FormatReport, String> {
+    pub fn collect(
+        schema: &Schema,
+        settings: &Settings,
+        at: &Address,
+    ) -> Result<FormatReport, String> {
         let statuses = admin::statuses(schema, settings, at)?;
         let first = &statuses[0];
         let nodes = statuses.iter().flat_map(|status| status.voters.iter().chain(&status.learners));
         let nodes: BTreeSet<u64> = nodes.copied().chain([first.node]).collect();
-        let addresses: BTreeMap<u64, &str> =
-            first.known.iter().map(|known| (known.node, known.address_seen_from(at))).collect();
         let mut report = FormatReport {
             partitions: statuses.iter().map(|status| status.format).collect(),
             members: Vec::new(),
             outdated: BTreeSet::new(),
         };
         for node in nodes {
-            let address = addresses.get(&node).copied().unwrap_or("unknown").to_owned();
+            let known = first.known.iter().find(|known| known.node == node);
+            let address = known.map_or("unknown", |known| &known.address).to_owned();
             let status = match node == first.node {
                 true => Some(first.clone()),
-                false => admin::status(schema, settings, &address, 0).ok(),
+                false => {
+                    known.and_then(|it| admin::status(schema, settings, &at.of_member(it), 0).ok())
+                }
             };
             let status = status.filter(|status| status.node == node);
             let build = status.map(|ClusterStatus { release, format_max, outdated, .. }| {
@@ -106,7 +111,7 @@ impl FormatReport {
 pub fn activate(
     schema: &Schema,
     settings: &Settings,
-    at: &str,
+    at: &Address,
     report: &FormatReport,
     outdated: OutdatedClients,
 ) -> Result<(), String> {

@@ -13,10 +13,9 @@ use onebox_store::keys::KeyTree;
 use prost::Message;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 
-use crate::admin::ClusterStatus;
 use crate::admin::client::{AdminClient, block_on};
+use crate::admin::{Address, ClusterStatus};
 use crate::machine::clocks::Clocks;
-use crate::peers::tls::Security;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::{Keyring, Settings};
 
@@ -28,8 +27,8 @@ const SIGNATURE: &str = "signature: ";
 pub struct Erasure<'e> {
     /// The name of the tenant.
     pub tenant: &'e str,
-    /// The address of any node, see [`address`](crate::admin::address).
-    pub at: &'e str,
+    /// The address of any node.
+    pub at: &'e Address,
     /// Allows a cluster without encryption, whose old files keep the data.
     pub rows_only: bool,
     /// The longest wait for the confirmations.
@@ -48,9 +47,8 @@ impl Erasure<'_> {
         settings: &Settings,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Option<String>, String> {
-        let (keyring, security) =
-            (Keyring::open(schema, settings)?, Security::read(&settings.peer_tls)?);
-        let first = AdminClient { security: &security, schema, partition: 0 };
+        let keyring = Keyring::open(schema, settings)?;
+        let first = AdminClient { settings, schema, partition: 0 };
         block_on(async {
             let ClusterStatus { cluster, partitions, .. } = first.status(self.at).await?;
             let clients: Vec<_> =
@@ -123,8 +121,12 @@ impl Erasure<'_> {
         let (mut lines, mut status) = (String::new(), ErasureStatus::default());
         for node in cluster.voters.iter().chain(&cluster.learners) {
             let known = cluster.known.iter().find(|known| known.node == *node);
-            let address = &known.ok_or_else(|| format!("node {node:x} has no address"))?.address;
-            let at = if *node == cluster.node { self.at } else { address };
+            let known = known.ok_or_else(|| format!("node {node:x} has no address"))?;
+            let address = &known.address;
+            let at = &match *node == cluster.node {
+                true => self.at.pinned_to(*node),
+                false => self.at.of_member(known),
+            };
             let reply = client.request(at, self.request(false)).await;
             let reply = reply.ok().filter(|reply| reply.hello.node == *node);
             let reply = reply.ok_or_else(|| format!("node {node:x} at {at} does not respond"))?;

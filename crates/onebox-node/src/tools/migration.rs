@@ -21,9 +21,10 @@ use prost::Message;
 
 use crate::access::client_ids::timeline_of;
 use crate::admin::leaders::Leaders;
+use crate::admin::{self, Address};
 use crate::directory::identity;
 use crate::peers::wire::{ReplyMessage, RequestBody};
-use crate::{Keyring, Settings, admin, archive_store};
+use crate::{Keyring, Settings, archive_store};
 
 /// The longest wait for a leader that executes a request.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -55,19 +56,19 @@ struct Source {
 }
 
 impl MigrationClient {
-    /// `at` is the address of any node, see [`address`](admin::address).
+    /// `at` is the address of any node.
     ///
     /// # Errors
     /// The node does not respond.
     pub fn connect(
         schema: &'static Schema,
         settings: &Settings,
-        at: &str,
+        at: &Address,
     ) -> Result<MigrationClient, String> {
         let status = admin::status(schema, settings, at, 0)?;
         let timeline = identity::parse_cluster_name(&status.cluster).map(timeline_of);
         let timeline = timeline.ok_or_else(|| format!("the node at {at} has no cluster"))?;
-        let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.to_owned()])?;
+        let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.clone()])?;
         let (settings, partitions) = (settings.clone(), status.partitions);
         Ok(MigrationClient {
             schema,

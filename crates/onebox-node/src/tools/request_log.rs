@@ -8,10 +8,10 @@ use onebox_replica::peer::RaftEntry;
 use onebox_service::{EventId, Schema, TenantId, Time};
 use onebox_store::keys::Keys;
 
+use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
+use crate::admin::observer::ObserverConnection;
 use crate::directory::keyring::Keyring;
-use crate::peers::ObserverConnection;
-use crate::peers::tls::Security;
 use crate::settings::Settings;
 
 /// The interval between two checks for new entries.
@@ -47,25 +47,24 @@ pub enum Part {
     Follow(Option<u64>),
 }
 
-/// Passes each request of a partition to `take`, in order. `at` is the address of any node, see
-/// [`address`](crate::admin::address).
+/// Passes each request of a partition to `take`, in order. `at` is the address of any node.
 ///
 /// # Errors
 /// The node cannot be reached, or `take` failed.
 pub fn read(
     schema: &Schema,
     settings: &Settings,
-    at: &str,
+    at: &Address,
     partition: u32,
     part: Part,
     take: &mut dyn FnMut(LoggedRequest) -> Result<(), String>,
 ) -> Result<(), String> {
-    let security = Security::read(&settings.peer_tls)?;
-    let client = AdminClient { security: &security, schema, partition };
+    let client = AdminClient { settings, schema, partition };
     let keys = Keyring::open(schema, settings)?.keys(partition);
     block_on(async {
-        let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let status = client.status(at).await?;
+        let at = &at.pinned_to(status.node);
+        let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let (mut committed, mut without_leader) = (status.committed, 0);
         let mut next = match part {
             Part::From(first) | Part::Follow(Some(first)) => first.max(1),

@@ -170,6 +170,11 @@ impl HttpClient {
         }
         let problem: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
         let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+        if status == StatusCode::UNAUTHORIZED {
+            return Err(Failure::Refused(format!(
+                "{detail}; commands read ONEBOX_TOKEN or --token"
+            )));
+        }
         Err(if may_succeed_later { Failure::Retry(detail) } else { Failure::Refused(detail) })
     }
 }

@@ -1,6 +1,6 @@
 //! The verbs that show or change a running cluster.
 
-mod cluster;
+pub(super) mod cluster;
 mod keyring;
 mod keys;
 mod messages;

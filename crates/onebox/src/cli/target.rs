@@ -1,11 +1,14 @@
 //! The flags that name a running cluster. Every verb that addresses one flattens [`Target`].
+//!
+//! Each such verb accepts the URL of a node and a token. `ONEBOX_URL` is the default of `--at`.
 
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Arg, ArgAction};
-use onebox_node::{Settings, admin};
+use onebox_node::Settings;
+use onebox_node::admin::{Address, UrlAccess};
 
 use super::context::Context;
 use super::http_client::HttpClient;
@@ -19,11 +22,11 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
 pub(crate) struct Target {
-    /// Data directory of a node on this machine, or peer address of any node [default: the setting
-    /// data]
-    #[arg(long, value_name = "DIR|ADDR", action = ArgAction::Set, global = true)]
+    /// URL of any node or gateway node, data directory of a node on this machine, or peer address
+    /// [default: ONEBOX_URL, or the setting data]
+    #[arg(long, value_name = "URL|DIR|ADDR", action = ArgAction::Set, global = true)]
     pub(crate) at: Vec<String>,
-    /// API key or JWT
+    /// API key or JWT, for a URL or an address for clients
     #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true, global = true)]
     pub(crate) token: Option<String>,
 }
@@ -41,32 +44,66 @@ pub(crate) struct TenantTarget {
 
 /// Adapts `--at` for a verb that uses the HTTP API.
 pub(crate) fn for_clients(at: Arg) -> Arg {
-    at.value_name("ADDR").help("Address or URL of a node for clients [default: the setting listen]")
+    at.value_name("URL|ADDR")
+        .help("URL or address of a node for clients [default: ONEBOX_URL, or the setting listen]")
 }
 
 /// Adapts `--at` for a verb that uses the HTTP API of several nodes.
 pub(crate) fn for_clients_of_several(at: Arg) -> Arg {
-    at.value_name("ADDRS")
-        .value_delimiter(',')
-        .action(ArgAction::Append)
-        .help("Addresses or URLs for clients, separated by commas [default: the setting listen]")
+    at.value_name("ADDRS").value_delimiter(',').action(ArgAction::Append).help(
+        "URLs or addresses for clients, separated by commas [default: ONEBOX_URL, or the \
+         setting listen]",
+    )
 }
 
-/// Adapts `--at` for a verb whose default is the first node of `cluster local`.
-pub(crate) fn of_local_cluster(at: Arg) -> Arg {
-    at.default_value("127.0.0.1:7400")
-        .help("Data directory of a node on this machine, or peer address of any node")
+/// Returns the value of `ONEBOX_URL`, if it is set.
+fn default_url() -> Option<String> {
+    std::env::var("ONEBOX_URL").ok().filter(|url| !url.is_empty())
+}
+
+/// Returns the headers with which the admin client reaches the service at a URL.
+pub(crate) fn url_access(context: &Context<'_>, token: Option<&str>) -> UrlAccess {
+    let service = context.position.map(|_| context.schema().name.to_owned());
+    UrlAccess { token: token.map(str::to_owned), service }
 }
 
 impl Target {
-    /// Returns the address for the functions of `onebox_node::admin`.
-    pub(crate) fn admin_address(&self, settings: &Settings) -> Result<String, String> {
-        admin::address(self.at.first().map_or(&settings.data.to_string_lossy(), |given| given))
+    /// Returns the first value of `--at`, or else `ONEBOX_URL`.
+    pub(crate) fn named(&self) -> Result<Option<String>, String> {
+        match (self.at.first(), default_url()) {
+            (Some(at), _) => Ok(Some(at.clone())),
+            (None, Some(url)) if !Address::is_url(&url) => {
+                Err("ONEBOX_URL is not a URL; write it like http://127.0.0.1:8080".to_owned())
+            }
+            (None, url) => Ok(url),
+        }
+    }
+
+    /// Returns the address for the admin client. The last default is the setting `data`.
+    pub(crate) fn admin_address(&self, context: &Context<'_>) -> Result<Address, String> {
+        self.admin_address_or(context, &context.settings()?.data.to_string_lossy())
+    }
+
+    /// Like [`Self::admin_address`], with another last default.
+    pub(crate) fn admin_address_or(
+        &self,
+        context: &Context<'_>,
+        default: &str,
+    ) -> Result<Address, String> {
+        self.parse(context, self.named()?.as_deref().unwrap_or(default))
+    }
+
+    /// Parses an address for the admin client. A URL gets the token.
+    pub(crate) fn parse(&self, context: &Context<'_>, at: &str) -> Result<Address, String> {
+        Address::parse(at, &url_access(context, self.token.as_deref()))
     }
 
     /// Returns the addresses for clients. There is at least one.
     pub(crate) fn client_addresses(&self, settings: &Settings) -> Vec<String> {
-        if self.at.is_empty() { vec![settings.listen.to_string()] } else { self.at.clone() }
+        match &self.at[..] {
+            [] => vec![default_url().unwrap_or_else(|| settings.listen.to_string())],
+            given => given.to_vec(),
+        }
     }
 
     /// Returns a client for the HTTP API of the node.
@@ -75,7 +112,8 @@ impl Target {
         let at = &self.client_addresses(settings)[0];
         let client = client_at(settings, at)?;
         // Any other host may name the service itself, and a proxy may need it.
-        let is_anonymous = at.parse::<SocketAddr>().is_ok() || at.starts_with("localhost:");
+        let host = at.split_once("://").map_or(&at[..], |(_, host)| host).trim_end_matches('/');
+        let is_anonymous = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
         let shares_port = context.position.is_some();
         Ok(if shares_port && is_anonymous {
             client.of_service(context.schema().name)
@@ -90,10 +128,19 @@ pub(crate) fn client_at(settings: &Settings, at: &str) -> Result<HttpClient, Str
     let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
     let at = at.trim_end_matches('/');
     let (scheme, host) = at.split_once("://").unwrap_or((default, at));
-    let addresses = host.to_socket_addrs().ok().filter(|_| ["http", "https"].contains(&scheme));
+    // A URL can omit the port, and have the path under which a proxy serves the node.
+    let authority = host.split_once('/').map_or(host, |(authority, _)| authority);
+    let name = authority.trim_matches(['[', ']']);
+    let addresses = match (authority.to_socket_addrs(), scheme) {
+        (Ok(addresses), "http" | "https") => Some(addresses),
+        (Err(_), "http") if at.contains("://") => (name, 80).to_socket_addrs().ok(),
+        (Err(_), "https") if at.contains("://") => (name, 443).to_socket_addrs().ok(),
+        (Ok(_) | Err(_), _) => None,
+    };
     let addresses = addresses.ok_or_else(|| {
         format!(
-            "--at {at:?} is not a known address like 127.0.0.1:8080 or https://shop.example:443"
+            "{at:?} is not a known address; set --at or ONEBOX_URL to a URL like \
+             http://127.0.0.1:8080 or https://shop.example"
         )
     })?;
     warn_if_unreachable(host, addresses);

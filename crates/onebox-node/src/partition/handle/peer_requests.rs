@@ -116,10 +116,11 @@ impl PartitionHandle {
                     self.published(),
                 );
             }
-            // `Partitions` handles the reads of events, and reports.
-            Some(RequestBody::Events(_) | RequestBody::Report(())) | None => {
-                self.respond(ReplyTo::Peer(responder), wire::unsupported(), LogIndex(0))
-            }
+            // `Partitions` handles the reads of events, admin operations, and reports.
+            Some(
+                RequestBody::Events(_) | RequestBody::AdminOperation(_) | RequestBody::Report(()),
+            )
+            | None => self.respond(ReplyTo::Peer(responder), wire::unsupported(), LogIndex(0)),
         }
     }
 

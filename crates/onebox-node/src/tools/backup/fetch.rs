@@ -17,7 +17,7 @@ use super::file::{BackupWriter, Header, LaterEntries, RecordBody};
 use super::restore::{BackupSummary, PartitionSummary};
 use super::session::Session;
 use crate::access::client_ids::timeline_of;
-use crate::admin::{self, ClusterStatus};
+use crate::admin::{self, Address, ClusterStatus};
 use crate::archive_store;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
@@ -93,19 +93,21 @@ enum Target {
 
 impl<'a> Backup<'a> {
     /// Writes the rows and the log to a new file, or adds them to the archive at a URL. `at` is the
-    /// address of any node, see [`admin::address`]. The node needs no setting `archive`.
+    /// address of any node. The node needs no setting `archive`.
     ///
     /// # Errors
     /// The node cannot be reached or has no state, or the target cannot be written.
     pub fn begin(
         schema: &'a Schema,
         settings: &'a Settings,
-        (at, to): (&str, &str),
+        (at, to): (&Address, &str),
         missing_events: MissingEvents,
         progress: &mut dyn FnMut(BackupProgress),
     ) -> Result<Backup<'a>, String> {
         let store = archive::is_url(to).then(|| archive_store::open_store(to)).transpose()?;
         let keyring = Keyring::open(schema, settings)?;
+        // The node that has all events must also be the one that sends them.
+        let at = &at.pinned_to(admin::status(schema, settings, at, 0)?.node);
         let before = await_events(schema, settings, at, missing_events, progress)?;
         let ClusterStatus { cluster, partitions, .. } = before[0].clone();
         let created_at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
@@ -263,7 +265,7 @@ pub(super) fn text(fault: Fault) -> String {
 fn await_events(
     schema: &Schema,
     settings: &Settings,
-    at: &str,
+    at: &Address,
     missing_events: MissingEvents,
     progress: &mut dyn FnMut(BackupProgress),
 ) -> Result<Vec<ClusterStatus>, String> {

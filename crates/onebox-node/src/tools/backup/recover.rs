@@ -18,7 +18,7 @@ use onebox_store::{LogIndex, Term};
 
 use super::restore::NewData;
 use crate::access::client_ids::timeline_of;
-use crate::admin::{self, ClusterStatus};
+use crate::admin::{self, Address, ClusterStatus};
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
@@ -57,7 +57,7 @@ pub struct RecoveryPlan {
     survivors: Vec<Survivor>,
     cut: CutPlan,
     /// The addresses of the running survivors, and their statuses when the plan was made.
-    running: Vec<(String, Vec<ClusterStatus>)>,
+    running: Vec<(Address, Vec<ClusterStatus>)>,
     /// The partitions, in order.
     pub partitions: Vec<PartitionPlan>,
 }
@@ -85,7 +85,7 @@ pub struct PartitionPlan {
 
 impl RecoveryPlan {
     /// Compares the survivors: stopped nodes, by their data directories, and running ones, by their
-    /// peer addresses.
+    /// addresses.
     ///
     /// # Errors
     /// A survivor cannot be read, they belong to different clusters, the cluster does not need a
@@ -94,7 +94,7 @@ impl RecoveryPlan {
         service: &Arc<dyn Service>,
         settings: &Settings,
         stopped: &[PathBuf],
-        running: &[String],
+        running: &[Address],
         (reason, inconsistency): (RecoveryReason, Inconsistency),
     ) -> Result<RecoveryPlan, String> {
         let keyring = Keyring::open(service.schema(), settings)?;
@@ -103,15 +103,16 @@ impl RecoveryPlan {
             .map(|data| StoppedNode::open(data, settings, &keyring))
             .collect::<Result<_, _>>()?;
         let first = stopped.first().ok_or("a recovery needs the data directory of a survivor")?;
-        let running: Vec<(&String, Vec<ClusterStatus>)> = running
+        let running: Vec<(&Address, Vec<ClusterStatus>)> = running
             .iter()
-            .map(|at| Ok((at, admin::statuses(service.schema(), settings, &admin::address(at)?)?)))
+            .map(|at| Ok((at, admin::statuses(service.schema(), settings, at)?)))
             .collect::<Result<_, String>>()?;
         for (at, statuses) in &running {
             require_no_leader(at, statuses, reason)?;
         }
         // The operator may have omitted nodes that still run.
         for address in stopped.iter().flat_map(|node| PeerRegistry::stored_addresses(&node.data)) {
+            let address = Address::peer(address);
             if let Ok(statuses) = admin::statuses(service.schema(), settings, &address) {
                 require_no_leader(&address, &statuses, reason)?;
             }
@@ -204,7 +205,7 @@ impl RecoveryPlan {
         cut.check(&ties)?;
         if reason == RecoveryReason::LogTimeAhead {
             for (at, before) in &running {
-                let now = admin::statuses(service.schema(), settings, &admin::address(at)?)?;
+                let now = admin::statuses(service.schema(), settings, at)?;
                 let log_end = |status: &ClusterStatus| (status.last_term, status.last);
                 if now.iter().map(log_end).ne(before.iter().map(log_end)) {
                     return Err(format!(
@@ -242,7 +243,7 @@ impl StoppedNode {
 /// Fails if the node at an address knows a leader: the cluster can still commit writes then, and a
 /// recovery would create a second cluster beside it.
 fn require_no_leader(
-    address: &str,
+    address: &Address,
     statuses: &[ClusterStatus],
     reason: RecoveryReason,
 ) -> Result<(), String> {
@@ -264,14 +265,16 @@ fn require_no_leader(
 /// Fails if a running node has a more complete log than all stopped ones.
 fn require_best_logs(
     stopped: &[StoppedNode],
-    running: &[(&String, Vec<ClusterStatus>)],
+    running: &[(&Address, Vec<ClusterStatus>)],
 ) -> Result<(), String> {
     let best_stopped = |partition: usize| {
         stopped.iter().map(|node| node.partitions[partition].log_end()).max().unwrap_or_default()
     };
     let log_end =
         |it: &ClusterStatus| LogEnd { term: Term(it.last_term), index: LogIndex(it.last) };
-    let running = running.iter().map(|(at, all)| (&at[..], all.iter().map(log_end).collect()));
+    let names = Vec::from_iter(running.iter().map(|(at, _)| at.to_string()));
+    let logs = running.iter().map(|(_, all)| all.iter().map(log_end).collect());
+    let running = names.iter().map(String::as_str).zip(logs);
     let stopped = Vec::from_iter((0..stopped[0].partitions.len()).map(best_stopped));
     advise(&stopped, &Vec::from_iter(running)).map_or(Ok(()), Err)
 }
@@ -299,7 +302,7 @@ fn advise(stopped: &[LogEnd], running: &[(&str, Vec<LogEnd>)]) -> Option<String>
 fn plan_partition(
     partition: usize,
     stopped: &[StoppedNode],
-    running: &[(&String, Vec<ClusterStatus>)],
+    running: &[(&Address, Vec<ClusterStatus>)],
     reason: RecoveryReason,
 ) -> Result<PartitionPlan, String> {
     let logs = Vec::from_iter(stopped.iter().map(|node| node.partitions[partition].log_end()));

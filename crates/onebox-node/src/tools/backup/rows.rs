@@ -16,6 +16,7 @@ use onebox_store::log::LogEntry;
 use super::fetch::{PartitionProgress, text};
 use super::restore::NewData;
 use super::session::Session;
+use crate::admin::Address;
 use crate::settings::Settings;
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 
@@ -39,7 +40,7 @@ struct LiveCopy<'s, 'a> {
 pub fn copy_rows(
     service: &Arc<dyn Service>,
     settings: &Settings,
-    at: &str,
+    at: &Address,
     data: &Path,
     progress: &mut dyn FnMut(PartitionProgress),
 ) -> Result<Vec<LogIndex>, String> {

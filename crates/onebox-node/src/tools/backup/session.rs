@@ -8,8 +8,10 @@ use onebox_service::{Format, Schema};
 use onebox_store::LogIndex;
 use tokio::runtime::Runtime;
 
-use crate::admin::{self, ClusterStatus};
-use crate::peers::ObserverConnection;
+use crate::admin::client::AdminClient;
+use crate::admin::leader_search::Leader;
+use crate::admin::observer::ObserverConnection;
+use crate::admin::{self, Address};
 use crate::peers::network_threads::network_runtime;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
@@ -23,8 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Session<'a> {
     schema: &'a Schema,
     settings: &'a Settings,
-    at: String,
-    purpose: &'static str,
+    at: Address,
     connection: ObserverConnection,
     runtime: Runtime,
 }
@@ -33,13 +34,13 @@ impl<'a> Session<'a> {
     pub(super) fn open(
         schema: &'a Schema,
         settings: &'a Settings,
-        at: &str,
+        at: &Address,
         purpose: &'static str,
     ) -> Result<Session<'a>, String> {
         let runtime = network_runtime(&Settings { network_threads: 1, ..settings.clone() })?;
         let connection =
             runtime.block_on(ObserverConnection::open(schema, settings, at, purpose))?;
-        Ok(Session { schema, settings, at: at.to_owned(), purpose, connection, runtime })
+        Ok(Session { schema, settings, at: at.clone(), connection, runtime })
     }
 
     /// Returns the next part of a backup and its partition, or `None` after the last one.
@@ -63,8 +64,8 @@ impl<'a> Session<'a> {
     pub(super) fn confirm(&self) -> Result<Vec<LogIndex>, String> {
         let until = Instant::now() + CONFIRMATION_TIMEOUT;
         loop {
-            let statuses = admin::statuses(self.schema, self.settings, &self.at)?;
-            let each = (0..).zip(&statuses).map(|(partition, it)| self.ask_leader(partition, it));
+            let partitions = admin::status(self.schema, self.settings, &self.at, 0)?.partitions;
+            let each = (0..partitions).map(|partition| self.confirm_partition(partition));
             match each.collect() {
                 Err(_) if Instant::now() < until => std::thread::sleep(RETRY_INTERVAL),
                 result => return result,
@@ -72,31 +73,27 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn ask_leader(&self, partition: u32, status: &ClusterStatus) -> Result<LogIndex, String> {
+    fn confirm_partition(&self, partition: u32) -> Result<LogIndex, String> {
         let no_leader = || {
             format!("partition {partition} has no leader; wait until `cluster status` shows one")
         };
-        let leader = status.leader.ok_or_else(no_leader)?;
-        let known = status.known.iter().find(|known| known.node == leader).map(|it| &it.address);
-        let address = if leader == status.node { Some(&self.at) } else { known };
-        let address =
-            address.ok_or_else(|| format!("the address of the leader {leader:x} is unknown"))?;
-        // The previous release ignores a confirmation from a process that is not a node.
-        if status.format < Format::V4 {
-            let status = admin::status(self.schema, self.settings, address, partition)?;
-            return Ok(LogIndex(status.committed));
-        }
-        let ask = async {
-            let opened =
-                ObserverConnection::open(self.schema, self.settings, address, self.purpose);
-            opened.await?.admin_request(partition, RequestBody::Usage(backup::confirmation())).await
+        let client = AdminClient { settings: self.settings, schema: self.schema, partition };
+        let confirm = async {
+            let Leader { address, status } =
+                client.leader(&self.at).await?.ok_or_else(no_leader)?;
+            // The previous release ignores a confirmation from a process that is not a node.
+            if status.format < Format::V4 {
+                return Ok(LogIndex(status.committed));
+            }
+            let query = RequestBody::Usage(backup::confirmation());
+            let response = client.request(&address, query).await?.response;
+            match response.reply {
+                Some(ReplyMessage::Done(_)) => Ok(LogIndex(response.at)),
+                Some(_) | None => Err(no_leader()),
+            }
         };
-        let response =
-            self.runtime.block_on(async { tokio::time::timeout(LEADER_TIMEOUT, ask).await });
-        let response = response.map_err(|_| no_leader())??;
-        match response.reply {
-            Some(ReplyMessage::Done(_)) => Ok(LogIndex(response.at)),
-            Some(_) | None => Err(no_leader()),
-        }
+        let confirmed =
+            self.runtime.block_on(async { tokio::time::timeout(LEADER_TIMEOUT, confirm).await });
+        confirmed.map_err(|_| no_leader())?
     }
 }

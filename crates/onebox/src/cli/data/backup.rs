@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use onebox_node::Settings;
+use onebox_node::admin::Address;
 use onebox_node::backup::{
     Backup, BackupProgress, BackupSummary, MissingEvents, PartitionProgress, PartitionSummary,
 };
@@ -32,7 +33,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, settings) = (&context.service, context.settings()?);
-    let (at, to) = (arguments.target.admin_address(settings)?, &arguments.to);
+    let (at, to) = (arguments.target.admin_address(context)?, &arguments.to);
     let summary = begin(service, settings, arguments, (&at, to))?.finish(false)?;
     print(&format!("wrote {to}\n{}", describe(&summary)))?;
     Ok(ExitCode::SUCCESS)
@@ -43,7 +44,7 @@ pub(crate) fn begin<'a>(
     service: &Arc<dyn Service>,
     settings: &'a Settings,
     arguments: &Args,
-    at_and_to: (&str, &str),
+    at_and_to: (&Address, &str),
 ) -> Result<Backup<'a>, String> {
     let missing = match arguments.allow_missing_events {
         true => MissingEvents::Allowed,

@@ -78,7 +78,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         archive::restore_all(&[RestoredService { service, settings, from, data }], options)
             .map(|()| Vec::new())
     } else {
-        let (at, mut report) = (arguments.target.admin_address(settings)?, Report::begin());
+        let (at, mut report) = (arguments.target.admin_address(context)?, Report::begin());
         backup::copy_rows(service, settings, &at, data, &mut |progress| {
             report.print(|| describe_progress(progress));
         })

@@ -34,7 +34,7 @@ pub(crate) struct Args {
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, settings) = (&context.service, context.settings()?);
     let Args { follow, from, partition, json: as_json, .. } = *arguments;
-    let at = arguments.target.admin_address(settings)?;
+    let at = arguments.target.admin_address(context)?;
     let part = if follow { Part::Follow(from) } else { Part::From(from.unwrap_or(1)) };
     let catalogue = &Catalogue::new(service.schema());
     let mut is_closed = false;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use onebox_node::{Settings, admin, mirror};
+use onebox_node::{Settings, mirror};
 use onebox_spec::Catalogue;
 
 use crate::cli::context::Context;
@@ -18,8 +18,8 @@ use crate::sql::mirror::statements::SqlDatabase;
 /// Keeps the tables of a running node or cluster in PostgreSQL or SQLite
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.value_delimiter(',').help(
-    "Data directory of a node on this machine, or peer addresses separated by commas [default: the \
-     setting data]"
+    "URLs or peer addresses, separated by commas, or data directory of a node on this machine \
+     [default: ONEBOX_URL, or the setting data]"
 )))]
 pub(crate) struct Args {
     /// postgres://USER@HOST/DATABASE with the password in PGPASSWORD, or a file
@@ -38,8 +38,10 @@ pub(crate) struct Args {
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, settings) = (&context.service, context.settings()?);
     let addresses = match &arguments.target.at[..] {
-        [] => vec![arguments.target.admin_address(settings)?],
-        given => given.iter().map(|at| admin::address(at)).collect::<Result<_, _>>()?,
+        [] => vec![arguments.target.admin_address(context)?],
+        given => {
+            given.iter().map(|at| arguments.target.parse(context, at)).collect::<Result<_, _>>()?
+        }
     };
     let schema = arguments.schema.as_deref().unwrap_or(service.schema().name);
     let connection = crate::sql::mirror::connection(&arguments.to, schema)?;

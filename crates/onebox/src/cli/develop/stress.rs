@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::builder::RangedU64ValueParser;
-use onebox_node::{Settings, admin, backup};
+use onebox_node::admin::{self, Address};
+use onebox_node::{Settings, backup};
 use onebox_service::Service;
 use onebox_simulator::Random;
 use onebox_spec::Catalogue;
@@ -61,8 +62,9 @@ pub(crate) struct Args {
     /// New tenants, which remain
     #[arg(long, value_name = "N", value_parser = up_to(TENANTS_MAX), default_value_t = 2)]
     tenants: u64,
-    /// Data directory or peer address of the node whose rows are checked [default: the setting data]
-    #[arg(long, value_name = "DIR|ADDR")]
+    /// URL, data directory or peer address of the node whose rows are checked [default: without
+    /// --at, ONEBOX_URL; otherwise the setting data]
+    #[arg(long, value_name = "URL|DIR|ADDR")]
     check_at: Option<String>,
     /// Skips the check, which copies all rows to a temporary directory
     #[arg(long, conflicts_with = "check_at")]
@@ -80,7 +82,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         "this service has no workload; set one with Binary::simulation_workload (see \
          docs/simulation.md)",
     )?;
-    let check_at = check_address(&**service, settings, arguments)?;
+    let check_at = check_address(context, arguments)?;
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
     let tenants = Tenant::all(seed, arguments.tenants as usize, workload);
     let urls = urls(settings, arguments);
@@ -126,18 +128,18 @@ fn urls(settings: &Settings, arguments: &Args) -> Vec<String> {
 }
 
 /// Returns the address of the node whose rows are checked. A wrong address fails before the run.
-fn check_address(
-    service: &dyn Service,
-    settings: &Settings,
-    arguments: &Args,
-) -> Result<Option<String>, String> {
+fn check_address(context: &Context<'_>, arguments: &Args) -> Result<Option<Address>, String> {
     if arguments.no_check {
         return Ok(None);
     }
-    let data = settings.data.display().to_string();
-    let at = arguments.check_at.as_ref().unwrap_or(&data);
-    let reach = |at: String| admin::status(service.schema(), settings, &at, 0).map(|_| Some(at));
-    admin::address(at).and_then(reach).map_err(|error| {
+    let (settings, target) = (context.settings()?, &arguments.target);
+    let at = match &arguments.check_at {
+        Some(at) => target.parse(context, at),
+        None if target.at.is_empty() => target.admin_address(context),
+        None => target.parse(context, &settings.data.to_string_lossy()),
+    };
+    let reach = |at: Address| admin::status(context.schema(), settings, &at, 0).map(|_| Some(at));
+    at.and_then(reach).map_err(|error| {
         let error = error.replace("--at", "--check-at");
         format!("cannot read rows for the final check, which --no-check skips: {error}")
     })
@@ -147,7 +149,7 @@ fn check_address(
 fn check(
     service: &Arc<dyn Service>,
     settings: &Settings,
-    at: &str,
+    at: &Address,
     tenants: &[Tenant],
 ) -> Result<(), String> {
     // The copy contains the rows of all tenants, so only the owner may read it.

@@ -13,17 +13,19 @@ use std::time::Duration;
 
 use clap::value_parser;
 use onebox_node::Settings;
-use onebox_node::admin::{self, ClusterStatus, Command, NewCluster, SameHost};
+use onebox_node::admin::{self, Address, ClusterStatus, Command, NewCluster, SameHost};
 use onebox_node::backup::{Inconsistency, RecoveryReason};
 use onebox_service::Schema;
 
 use crate::cli::context::Context;
 use crate::cli::data::restore::Consistency;
 use crate::cli::legacy;
-use crate::cli::target::{self, Target};
+use crate::cli::target::Target;
 
 /// The interval between two checks of a process or a status.
 const POLL_EVERY: Duration = Duration::from_millis(100);
+/// The peer address of the first node of `cluster local`.
+pub(crate) const LOCAL_PEER: &str = "127.0.0.1:7400";
 
 /// Starts a cluster on this machine, or shows and changes a running one
 #[derive(clap::Args)]
@@ -80,15 +82,18 @@ enum Action {
 }
 
 #[derive(clap::Args)]
-#[command(mut_arg("at", target::of_local_cluster))]
+#[command(mut_arg("at", |at| at.help(format!(
+    "URL of any node or gateway node, data directory of a node on this machine, or peer address \
+     [default: ONEBOX_URL, or {LOCAL_PEER}]"
+))))]
 struct Cluster {
     #[command(flatten)]
     target: Target,
 }
 
 impl Cluster {
-    fn address(&self, context: &Context<'_>) -> Result<String, String> {
-        self.target.admin_address(context.settings()?)
+    fn address(&self, context: &Context<'_>) -> Result<Address, String> {
+        self.target.admin_address_or(context, LOCAL_PEER)
     }
 }
 
@@ -103,7 +108,9 @@ struct Node {
 
 /// Creates a cluster of new nodes, once; run it when all of them run
 #[derive(clap::Args)]
-#[command(mut_arg("at", |at| at.value_name("ADDR").help("Peer address of one of the new nodes")))]
+#[command(mut_arg("at", |at| at.value_name("ADDR").help(format!(
+    "Peer address of one of the new nodes [default: {LOCAL_PEER}]"
+))))]
 struct Init {
     /// Number of partitions, which cannot change later [default: the setting partitions of the node]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
@@ -194,7 +201,7 @@ fn node_id(given: &str) -> Result<u64, String> {
 fn replace(
     schema: &Schema,
     settings: &Settings,
-    at: &str,
+    at: &Address,
     node: u64,
     by: u64,
 ) -> Result<ExitCode, String> {
@@ -203,7 +210,7 @@ fn replace(
     }
     // If `by` is a voter already, it may have been added as the replacement. The number of voters
     // is then even, or `node` is unreachable. Otherwise the command would only remove a voter.
-    if let Some(ClusterStatus { voters, known, .. }) =
+    if let Some(status @ ClusterStatus { voters, known, .. }) =
         admin::statuses(schema, settings, at)?.first()
         && known.iter().any(|known| known.node == node && known.is_connected)
         && voters.contains(&node)
@@ -212,10 +219,11 @@ fn replace(
     {
         return Err(format!(
             "node {by:x} is a voter already, like node {node:x}: only {} of {} voters would \
-             remain. To replace the node, start a new one with an empty --data and --peers {at}. \
+             remain. To replace the node, start a new one with an empty --data and --peers {}. \
              To have fewer voters, use cluster remove {node:x}",
             voters.len() - 1,
-            voters.len()
+            voters.len(),
+            status.peer_address()
         ));
     }
     let mut reported = String::new();
@@ -227,7 +235,8 @@ fn replace(
         if !statuses.iter().all(|status| status.is_member(by)) {
             return Err(format!(
                 "node {by:x} is not in the cluster; start it with an empty --data and --peers \
-                 {at}, then check `cluster status`"
+                 {}, then check `cluster status`",
+                statuses[0].peer_address()
             ));
         }
         // The replaced node may be on the same host, and `vote = false` keeps a node from becoming

@@ -49,7 +49,7 @@ enum Action {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (schema, settings) = (context.schema(), context.settings()?);
-    let at = arguments.target.admin_address(settings)?;
+    let at = arguments.target.admin_address(context)?;
     match &arguments.action {
         Action::Create { name, tenant, role, days } => {
             let new = NewApiKey {

@@ -82,7 +82,7 @@ fn duration_with_unit(text: &str) -> Result<Duration, &'static str> {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (schema, settings, action) = (context.schema(), context.settings()?, &arguments.action);
-    let at = arguments.target.admin_address(settings)?;
+    let at = arguments.target.admin_address(context)?;
     let mut client = MigrationClient::connect(schema, settings, &at)?;
     let listings = client.list()?;
     let active = listings.iter().map(|listing| listing.active_version).min().unwrap_or_default();

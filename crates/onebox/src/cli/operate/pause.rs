@@ -37,5 +37,5 @@ pub(super) fn resume(context: &Context<'_>, arguments: &Resume) -> Result<ExitCo
 
 fn send(context: &Context<'_>, target: &Target, command: Command) -> Result<(), String> {
     let settings = context.settings()?;
-    admin::command(context.schema(), settings, &target.admin_address(settings)?, command).map(drop)
+    admin::command(context.schema(), settings, &target.admin_address(context)?, command).map(drop)
 }

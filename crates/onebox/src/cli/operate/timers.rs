@@ -50,7 +50,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Some(Action::Cancel { id }) => (TimerAction::Cancel, Some(id)),
         None => (TimerAction::List, None),
     };
-    let (at, tenant) = (arguments.target.admin_address(settings)?, arguments.tenant.clone());
+    let (at, tenant) = (arguments.target.admin_address(context)?, arguments.tenant.clone());
     let mut command = TimerCommand { tenant, action: action as i32, ..TimerCommand::default() };
     if let Some(id) = id {
         let number = u128::from_str_radix(id, 16).map_err(|_| format!("{id:?} is not an id"))?;

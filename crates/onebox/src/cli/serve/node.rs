@@ -15,6 +15,7 @@ use crate::api::functions::{self, Compilation};
 use crate::cli::context::{Context, read_settings};
 use crate::cli::process::logging;
 use crate::cli::process::signals::stop_requested;
+use crate::cli::target::url_access;
 use crate::cli::{legacy, values};
 use crate::web;
 
@@ -29,7 +30,7 @@ pub(crate) struct Args {
     /// Runs a read-only second site of the cluster with this archive
     #[arg(long, value_name = "URL", conflicts_with_all = ["peers", "peer_listen", "specs"])]
     follow: Option<String>,
-    /// Peer addresses of the followed cluster, separated by commas
+    /// Peer addresses or URLs of the followed cluster, separated by commas; URLs use ONEBOX_TOKEN
     #[arg(long, value_name = "ADDRS", value_delimiter = ',', requires = "follow")]
     primary: Vec<String>,
     /// Selects a timeline, if the archive has several
@@ -113,7 +114,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let (pages, formats) = (web::pages(service, context.web), web::formats(service.schema()));
     let stop = Box::pin(stop_requested(node.stop_at_end_of_input));
     if let Some(archive) = follow.clone() {
-        let source = Source { archive, timeline: *timeline, primary: primary.clone() };
+        let access = url_access(context, std::env::var("ONEBOX_TOKEN").ok().as_deref());
+        let source = Source { archive, timeline: *timeline, primary: primary.clone(), access };
         functions::configure(settings, Compilation::FirstQuery);
         return Ok(end(second_site::follow(service, settings, source, pages, stop)));
     }

@@ -9,6 +9,7 @@ use onebox_node::second_site::{self, DataLoss};
 use super::node::SettingsFile;
 use crate::cli::context::Context;
 use crate::cli::data::restore::Consistency;
+use crate::cli::target::url_access;
 use crate::cli::terminal::print;
 
 /// Fences the primary, and turns a stopped second site into a cluster with one node
@@ -19,9 +20,12 @@ pub(crate) struct Args {
     data: Option<PathBuf>,
     #[command(flatten)]
     file: SettingsFile,
-    /// Peer addresses of the followed cluster, separated by commas
+    /// Peer addresses or URLs of the followed cluster, separated by commas
     #[arg(long, value_name = "ADDRS", value_delimiter = ',')]
     primary: Vec<String>,
+    /// API key or JWT, for a URL
+    #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true)]
+    token: Option<String>,
     /// Continues if the primary is unreachable or fenced by another site; writes may be lost
     #[arg(long)]
     allow_data_loss: bool,
@@ -35,7 +39,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let settings = &context.own_settings(Settings { data, ..settings })?;
     let loss = if arguments.allow_data_loss { DataLoss::Allowed } else { DataLoss::Refused };
     let choices = (loss, arguments.consistency.choice());
-    let report = second_site::promote(service, settings, arguments.primary.clone(), choices);
+    let access = url_access(context, arguments.token.as_deref());
+    let report = second_site::promote(service, settings, (&arguments.primary, &access), choices);
     let report = report.map_err(|error| error.to_string())?;
     let (name, data) = (service.schema().name, settings.data.display());
     print(&format!(

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use onebox_node::Settings;
+use onebox_node::admin::{self, Address, UrlAccess};
 use onebox_node::archive::{ClusterArchive, Target, is_url};
 use onebox_node::backup::RestoredService;
-use onebox_node::{Settings, admin};
 use onebox_service::Service;
 
 use crate::cli::context::{of_service, shift_port};
@@ -74,15 +75,20 @@ fn of(service: &Arc<dyn Service>) -> impl Fn(String) -> String {
     |error| format!("{}: {error}", service.schema().name)
 }
 
-/// Returns the address of each service. `--at` names the directory of all, or the first peer port.
-fn addresses(members: &[Member<'_>], target: &target::Target) -> Result<Vec<String>, String> {
+/// Returns the address of each service. `--at` names the URL or the directory of all, or the first
+/// peer port.
+fn addresses(members: &[Member<'_>], target: &target::Target) -> Result<Vec<Address>, String> {
+    let named = target.named()?;
     let address = |(position, (service, settings)): (usize, &Member<'_>)| {
-        let at = match target.at.first() {
+        let name = service.schema().name;
+        let access = UrlAccess { token: target.token.clone(), service: Some(name.to_owned()) };
+        let at = match &named {
             None => settings.data.clone(),
-            Some(at) if Path::new(at).is_dir() => Path::new(at).join(service.schema().name),
-            Some(at) => shift_port(&admin::address(at)?, position)?.into(),
+            Some(at) if Address::is_url(at) => at.into(),
+            Some(at) if Path::new(at).is_dir() => Path::new(at).join(name),
+            Some(at) => shift_port(&Address::parse(at, &access)?.to_string(), position)?.into(),
         };
-        admin::address(&at.to_string_lossy())
+        Address::parse(&at.to_string_lossy(), &access)
     };
     members.iter().enumerate().map(address).collect()
 }

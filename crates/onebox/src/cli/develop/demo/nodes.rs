@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use onebox_harness::{LocalNode, Process, Signal, free_addresses, remove_settings};
 use onebox_node::Settings;
-use onebox_node::admin::{self, ClusterStatus};
+use onebox_node::admin::{self, Address, ClusterStatus};
 use onebox_service::Schema;
 use serde::Serialize;
 
@@ -264,7 +264,7 @@ impl Nodes {
             thread::spawn(move || {
                 let settings = Settings::default();
                 let status = |service: usize| {
-                    let address = peer_address(&local, service).to_string();
+                    let address = Address::peer(peer_address(&local, service).to_string());
                     admin::status(schemas[service], &settings, &address, 0).ok()
                 };
                 while let Some(process) = process_id(&nodes, node) {

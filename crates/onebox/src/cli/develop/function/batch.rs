@@ -26,8 +26,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs a read-only batch function on a frozen view of a tenant's rows
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.help(
-    "Address of a node for clients [default: the setting listen]. With --offline: the data \
-     directory of a running node, or its peer address [default: the setting data]"
+    "URL or address of a node for clients [default: ONEBOX_URL, or the setting listen]. With \
+     --offline: URL, data directory or peer address [default: ONEBOX_URL, or the setting data]"
 )))]
 pub(super) struct Args {
     /// The module, for example pricing.wasm
@@ -82,7 +82,9 @@ fn run_on_node(
         }
         printer.show(|| rows_read(status["rows"].as_u64().unwrap_or(0)));
         std::thread::sleep(POLL_INTERVAL);
-        status = api.get(&format!("{PATH}?run={run}&from={received}"))?;
+        // Behind a load balancer, the poll must name the node that runs the function.
+        let node = text(&status["node"]);
+        status = api.get(&format!("{PATH}?run={run}&from={received}&node={node}"))?;
     }
 }
 
@@ -92,7 +94,7 @@ fn run_here(context: &Context<'_>, arguments: &Args, printer: &mut Printer) -> R
     let program = function::runtime(service.schema())?.compile(&read_module(file)?);
     let program = program.map_err(|why| format!("cannot use {}: {why}", file.display()))?;
     let folder = tempfile::tempdir().map_err(|why| format!("cannot create a folder: {why}"))?;
-    let (at, data) = (arguments.target.node.admin_address(settings)?, &folder.path().join("data"));
+    let (at, data) = (arguments.target.node.admin_address(context)?, &folder.path().join("data"));
     backup::copy_rows(service, settings, &at, data, &mut |progress| {
         printer.show(|| describe_progress(progress));
     })?;

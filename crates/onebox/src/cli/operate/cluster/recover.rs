@@ -6,19 +6,24 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
+use onebox_node::admin::Address;
 use onebox_node::backup::{Inconsistency, PartitionPlan, RecoveryPlan, RecoveryReason};
 
 use super::print;
 use crate::cli::context::Context;
+use crate::cli::target::url_access;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Data directory of a stopped surviving node; can be repeated
     #[arg(long, value_name = "DIR", required = true)]
     data: Vec<PathBuf>,
-    /// Peer address of another surviving node, which runs; can be repeated
-    #[arg(long, value_name = "ADDR")]
+    /// Peer address or URL of another surviving node, which runs; can be repeated
+    #[arg(long, value_name = "ADDR|URL")]
     survivor: Vec<String>,
+    /// API key or JWT, for a URL
+    #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true)]
+    token: Option<String>,
     /// The data directory of the new node; it must be empty or missing
     #[arg(long, value_name = "DIR")]
     to: PathBuf,
@@ -34,7 +39,10 @@ pub(super) fn run(
     inconsistency: Inconsistency,
 ) -> Result<ExitCode, String> {
     let (service, settings) = (&context.service, context.settings()?);
-    let Args { data: stopped, survivor: running, to, .. } = arguments;
+    let Args { data: stopped, survivor, token, to, .. } = arguments;
+    let access = url_access(context, token.as_deref());
+    let running = survivor.iter().map(|at| Address::parse(at, &access));
+    let running = &running.collect::<Result<Vec<_>, _>>()?;
     let plan = RecoveryPlan::new(service, settings, stopped, running, (reason, inconsistency))?;
     print(&match reason {
         RecoveryReason::MajorityLost => describe(&plan.partitions) + &plan.report(),

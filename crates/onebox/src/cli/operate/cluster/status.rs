@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use onebox_node::Settings;
-use onebox_node::admin::{self, ClusterStatus};
+use onebox_node::admin::{self, Address, ClusterStatus};
 use onebox_service::{Format, Schema};
 
 use super::{Cluster, print};
@@ -26,7 +26,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 /// Formats the status of every partition.
-fn status_text(schema: &Schema, settings: &Settings, at: &str) -> Result<String, String> {
+fn status_text(schema: &Schema, settings: &Settings, at: &Address) -> Result<String, String> {
     let statuses = admin::statuses(schema, settings, at)?;
     let partitions = statuses.len();
     let shown = (0..).zip(statuses).map(|(partition, status)| {
@@ -35,7 +35,7 @@ fn status_text(schema: &Schema, settings: &Settings, at: &str) -> Result<String,
         } else {
             format!("\npartition {partition} of {partitions}\n")
         };
-        format!("{title}{}", partition_text(schema, settings, partition, &status))
+        format!("{title}{}", partition_text(schema, settings, at, partition, &status))
     });
     Ok(shown.collect())
 }
@@ -44,6 +44,7 @@ fn status_text(schema: &Schema, settings: &Settings, at: &str) -> Result<String,
 fn partition_text(
     schema: &Schema,
     settings: &Settings,
+    at: &Address,
     partition: u32,
     first: &ClusterStatus,
 ) -> String {
@@ -71,12 +72,12 @@ fn partition_text(
     nodes.dedup();
     let mut members = Vec::new();
     for node in nodes {
-        let address =
-            first.known.iter().find(|known| known.node == node).map(|known| known.address.clone());
+        let known = first.known.iter().find(|known| known.node == node);
+        let address = known.map(|known| known.address.clone());
         let status = if node == first.node {
             Some(first.clone())
         } else {
-            address.as_ref().and_then(|at| admin::status(schema, settings, at, partition).ok())
+            known.and_then(|it| admin::status(schema, settings, &at.of_member(it), partition).ok())
         };
         members.push((node, address, status.filter(|status| status.node == node)));
     }

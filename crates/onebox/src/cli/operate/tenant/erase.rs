@@ -30,7 +30,7 @@ pub(super) struct Args {
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String> {
     let (schema, settings) = (context.schema(), context.settings()?);
-    let (tenant, at) = (&arguments.name, &arguments.target.admin_address(settings)?);
+    let (tenant, at) = (&arguments.name, &arguments.target.admin_address(context)?);
     if !arguments.yes && !is_confirmed(tenant) {
         return Err("nothing was erased; confirm the erasure, or add --yes".to_owned());
     }

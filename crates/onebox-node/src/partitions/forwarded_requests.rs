@@ -1,10 +1,10 @@
-//! Executes on a data node the reads of events that gateway nodes forward. The gateway node has
-//! checked the caller.
+//! Executes on a data node the reads of events and the admin operations that other nodes forward.
+//! The forwarding node has checked the caller.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use onebox_gateway::{Backend, EventsQuery};
+use onebox_gateway::{AdminRequest, Backend, EventsQuery};
 use onebox_service::Time;
 use onebox_service::attempt::Reply;
 use onebox_store::LogIndex;
@@ -12,34 +12,57 @@ use tokio::sync::Semaphore;
 
 use crate::partition::event_feed::stopping;
 use crate::peers::Responder;
-use crate::peers::gateway_wire::{EventRequest, EventRequestKind, done};
+use crate::peers::gateway_wire::{AdminOperation, EventRequest, EventRequestKind, done};
 use crate::peers::wire::{PeerResponse, unsupported};
 
-/// Reads in progress, of all gateway nodes. Most of them wait for an event.
-const READS_MAX: usize = 32_768;
+/// Requests in progress, of all nodes. Most of them wait for an event.
+const REQUESTS_MAX: usize = 32_768;
 
-pub(crate) struct EventRequests {
+pub(crate) struct ForwardedRequests {
     /// Weak, because the backend owns the partitions, which own this value.
     backend: OnceLock<Weak<dyn Backend>>,
-    reads: Arc<Semaphore>,
+    requests: Arc<Semaphore>,
 }
 
-impl EventRequests {
-    pub(crate) fn new() -> EventRequests {
-        EventRequests { backend: OnceLock::new(), reads: Arc::new(Semaphore::new(READS_MAX)) }
+impl ForwardedRequests {
+    pub(crate) fn new() -> ForwardedRequests {
+        ForwardedRequests {
+            backend: OnceLock::new(),
+            requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        }
     }
 
     pub(crate) fn set_backend(&self, backend: &Arc<dyn Backend>) {
         assert!(self.backend.set(Arc::downgrade(backend)).is_ok(), "the backend is set once");
     }
 
-    pub(crate) fn handle(&self, responder: Responder, request: EventRequest) {
+    pub(crate) fn read_events(&self, responder: Responder, request: EventRequest) {
+        self.serve(responder, |backend| async move { execute(&*backend, request).await });
+    }
+
+    pub(crate) fn execute_operation(&self, responder: Responder, operation: AdminOperation) {
+        self.serve(responder, |backend| async move {
+            if !AdminOperation::NAMES.contains(&&operation.name[..]) {
+                return unsupported();
+            }
+            let AdminOperation { name, is_command, caller, tenant, parameters } = operation;
+            let request = AdminRequest { name, is_command, caller, tenant, parameters };
+            let done = |response| Reply::Done { response, repeated: false };
+            backend.admin(request).await.map_or_else(Reply::Refused, done)
+        });
+    }
+
+    fn serve<F: Future<Output = Reply> + Send + 'static>(
+        &self,
+        responder: Responder,
+        execute: impl FnOnce(Arc<dyn Backend>) -> F,
+    ) {
         let respond = move |reply| {
             // A full outbox would end the connection, which also carries responses to writes.
             let reply = if responder.is_congested() { Reply::Overloaded } else { reply };
             responder.respond(PeerResponse::reply(responder.number, reply, LogIndex(0), Time(0)));
         };
-        let Ok(permit) = Arc::clone(&self.reads).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.requests).try_acquire_owned() else {
             return respond(Reply::Overloaded);
         };
         // A node that is not ready may lack tenants and recent events.
@@ -47,8 +70,9 @@ impl EventRequests {
         let Some(backend) = backend.filter(|backend| backend.health().ready) else {
             return respond(Reply::Retry("this node is not ready"));
         };
+        let reply = execute(backend);
         tokio::spawn(async move {
-            respond(execute(&*backend, request).await);
+            respond(reply.await);
             drop(permit);
         });
     }

@@ -1,0 +1,154 @@
+//! The operations that reach other nodes, so that the command line needs only one URL. `relay`
+//! carries a packet of the admin client; FORMAT.md specifies it. Other operations are forwarded
+//! whole. Data nodes and gateway nodes both use this module.
+//!
+//! Invariant: no state lasts longer than a request, so a load balancer may send each request to
+//! another node.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use onebox_gateway::AdminRequest;
+use onebox_replica::capabilities::migrations::Verb;
+use onebox_replica::capabilities::timers::TimerAction;
+use onebox_replica::peer::PeerBody;
+use onebox_service::attempt::Reply;
+use onebox_service::{Code, Outcome, Refusal};
+use prost::Message;
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use super::invalid;
+use super::limits::{FORWARD_TIME_MAX, RELAYED_PACKETS_MAX};
+use crate::partitions::Partitions;
+use crate::peers::gateway_wire::AdminOperation;
+use crate::peers::wire::{Body, Packet, RequestBody};
+use crate::peers::{GATEWAY_NODE, Peers};
+
+pub(crate) struct Relay {
+    partitions: Arc<Partitions>,
+    peers: Arc<Peers>,
+    packets: Semaphore,
+}
+
+impl Relay {
+    pub(crate) fn new(partitions: &Arc<Partitions>, peers: &Arc<Peers>) -> Arc<Relay> {
+        let (partitions, peers) = (Arc::clone(partitions), Arc::clone(peers));
+        Arc::new(Relay { partitions, peers, packets: Semaphore::new(RELAYED_PACKETS_MAX) })
+    }
+
+    /// The admin API of a gateway node.
+    pub(crate) async fn handle(self: Arc<Self>, request: AdminRequest) -> Outcome<Vec<u8>> {
+        if request.is_command && request.name == "relay" {
+            self.relay(&request).await
+        } else if AdminOperation::NAMES.contains(&&request.name[..]) {
+            self.forward(request).await
+        } else {
+            let message = "a gateway node has only the operations of the command line; use the \
+                           address of a data node";
+            Err(Refusal::platform(Code::NotFound, message))
+        }
+    }
+
+    /// Executes the operation `relay`.
+    pub(super) async fn relay(&self, request: &AdminRequest) -> Outcome<Vec<u8>> {
+        let _permit = self.packets.try_acquire().map_err(|_| {
+            let message = format!("this node relays {RELAYED_PACKETS_MAX} packets; retry later");
+            Refusal::platform(Code::ResourceExhausted, message)
+        })?;
+        let node = named_node(request)?.unwrap_or_else(|| self.default_node());
+        let hello = decode(request, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;
+        let packet: Option<Packet> = decode(request, "packet")?;
+        if let Some(command) = packet.as_ref().and_then(describe) {
+            let (caller, node) = (&request.caller, format!("{node:x}"));
+            tracing::info!(caller, node, command, "relaying an admin command");
+        }
+        let (hello, reply) = self.peers.relay(node, hello, packet).await?;
+        let reply = reply.map(|it| it.encode_to_vec()).unwrap_or_default();
+        let (hello, reply) = (STANDARD.encode(hello.encode_to_vec()), STANDARD.encode(reply));
+        Ok(json!({ "hello": hello, "packet": reply }).to_string().into_bytes())
+    }
+
+    /// Executes an operation on the node that it names, or else on any data node that is ready.
+    pub(super) async fn forward(&self, request: AdminRequest) -> Outcome<Vec<u8>> {
+        let nodes = match named_node(&request)? {
+            Some(node) => vec![node],
+            None => self.peers.known().into_iter().map(|peer| peer.node).collect(),
+        };
+        let AdminRequest { name, is_command, caller, tenant, parameters } = request;
+        let operation = AdminOperation { name, is_command, caller, tenant, parameters };
+        for node in nodes {
+            let body = RequestBody::AdminOperation(operation.clone());
+            let reply = self.partitions.first().request(node, body);
+            match tokio::time::timeout(FORWARD_TIME_MAX, reply).await {
+                Ok(Reply::Done { response, .. }) => return Ok(response),
+                Ok(Reply::Refused(refusal)) => return Err(refusal),
+                // The node has not begun the operation.
+                Ok(Reply::Retry(_)) => {}
+                Ok(_) | Err(_) => {
+                    let message = format!("node {node:x} did not respond; retry");
+                    return Err(Refusal::platform(Code::Unavailable, message));
+                }
+            }
+        }
+        let message = "no data node accepts the operation: they are unreachable, not ready, or run \
+                       an older build; see `cluster status`";
+        Err(Refusal::platform(Code::Unavailable, message))
+    }
+
+    /// Returns the receiver of a packet that names none: this node, or a node with data.
+    fn default_node(&self) -> u64 {
+        if self.peers.local_node() != GATEWAY_NODE {
+            return self.peers.local_node();
+        }
+        let leader = self.partitions.first().target();
+        let is_connected = self.peers.known().iter().any(|it| it.node == leader && it.is_connected);
+        if is_connected { leader } else { self.peers.next_connected(leader) }
+    }
+}
+
+/// Returns the node in the parameter `node`, if there is one.
+pub(super) fn named_node(request: &AdminRequest) -> Outcome<Option<u64>> {
+    let parse = |text| {
+        // Node ids have 63 bits. The remaining bit marks an observer.
+        let node = i64::from_str_radix(text, 16).ok().filter(|node| *node > 0);
+        node.map(i64::unsigned_abs).ok_or_else(|| invalid("field node: use the id of a node"))
+    };
+    Some(request.get("node")).filter(|text| !text.is_empty()).map(parse).transpose()
+}
+
+/// Decodes the message in a field. An empty field has none.
+fn decode<M: Message + Default>(request: &AdminRequest, field: &str) -> Outcome<Option<M>> {
+    let decode = |text| {
+        let message = STANDARD.decode(text).ok().and_then(|bytes| M::decode(&bytes[..]).ok());
+        message.ok_or_else(|| invalid(format!("field {field}: use an encoded message in base64")))
+    };
+    Some(request.get(field)).filter(|text| !text.is_empty()).map(decode).transpose()
+}
+
+/// Describes a packet for the log, if it changes the cluster or begins a copy of its data. The
+/// description contains no data of tenants.
+fn describe(packet: &Packet) -> Option<String> {
+    match packet.body.as_ref()? {
+        Body::Request(request) => match request.body.as_ref()? {
+            RequestBody::AdminCommand(it) => Some(format!("{:?} {:x}", it.kind(), it.node)),
+            RequestBody::SetApiKey(key) => Some(format!("set the API key {:?}", key.id)),
+            RequestBody::Timers(it) if it.action() != TimerAction::List => {
+                Some(format!("{:?} a timer of {:?}", it.action(), it.tenant))
+            }
+            RequestBody::Erasure(it) if it.begins => Some(format!("erase {:?}", it.tenant)),
+            RequestBody::Migrate(it) if it.verb() != Verb::List && it.replays.is_empty() => {
+                Some(format!("{:?} a migration", it.verb()))
+            }
+            _ => None,
+        },
+        Body::Replica(message) => match message.message.as_ref()?.body.as_ref()? {
+            PeerBody::SnapshotRequest(it) if it.after_key.is_empty() => {
+                Some(format!("copy the rows of partition {}", message.partition))
+            }
+            _ => None,
+        },
+        Body::Hello(_) | Body::Response(_) | Body::Ping(()) | Body::Pong(()) => None,
+    }
+}
