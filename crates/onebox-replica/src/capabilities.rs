@@ -1,11 +1,167 @@
-//! X
+//! The capabilities of a partition, and the lists through which the replica reaches them.
+//!
+//! A capability has its rows, commands, records and background step in one module. `seam.rs`
+//! defines these parts. The lists are static, because the numbers of records and the order of steps
+//! are part of the log. They are exhaustive, so a forgotten command or record does not compile.
+//!
+//! Calls and sessions are not capabilities. They are the hot path, and the executor runs them
+//! directly.
 
 pub mod api_keys;
 pub mod deliveries;
 pub mod erasure;
 pub mod events;
-pub(crate) mod indexes;
+mod functions;
+mod indexes;
 pub mod migrations;
 pub mod moves;
+pub(crate) mod quotas;
+pub(crate) mod seam;
 pub mod timelines;
 pub mod timers;
+pub mod versions;
+
+use onebox_service::function::registry::FunctionCommand;
+use onebox_service::mutant::mutant;
+use onebox_service::usage::{Quota, QuotaChange, UsageQuery};
+
+use self::seam::{Admission, EntryContext, LeaderContext, Logged};
+use crate::log::entry::RecordKind;
+use crate::protocol::stop_reason::StopReason;
+use crate::tenants::tenant_removal;
+
+/// A request of an operator or a node to one partition.
+#[derive(Debug, Clone)]
+pub enum PartitionCommand {
+    /// Activates the newest version of `apply` that the leader's build supports.
+    ActivateVersion(versions::ActivateVersion),
+    /// Activates a format, if the builds of all members support it.
+    ActivateFormat(versions::ActivateFormat),
+    /// Begins a timeline that continues this one, with outgoing work paused. Sent once, to the only
+    /// member of a restored or recovered cluster.
+    BeginTimeline(timelines::EndedTimeline),
+    /// Executes a step that sets log time back. [`timelines::reset_time`] sends all steps.
+    ResetTime(timelines::ResetTime),
+    /// Ends all writes of the current timeline.
+    Fence(timelines::Fence),
+    /// Pauses outgoing work.
+    PauseOutgoing(timelines::PauseOutgoing),
+    /// Resumes outgoing work.
+    ResumeOutgoing(timelines::ResumeOutgoing),
+    /// Creates or removes an API key.
+    SetApiKey(api_keys::ApiKey),
+    /// Lists, retries or cancels timers.
+    Timers(timers::TimerCommand),
+    /// A command about the move of a tenant.
+    Move(Box<moves::MoveCommand>),
+    /// A command about a migration.
+    Migrate(migrations::MigrationCommand),
+    /// A command about the modules of functions.
+    Function(Box<FunctionCommand>),
+    /// Changes a quota.
+    ChangeQuota(QuotaChange),
+    /// Queries the usage of tenants.
+    Usage(UsageQuery),
+    /// Erases a tenant, or queries the status of its erasure.
+    Erasure(erasure::ErasureCommand),
+}
+
+impl PartitionCommand {
+    /// Passes the command to the admission, as its own type.
+    pub(crate) fn submit(self, admission: impl Admission) {
+        match self {
+            PartitionCommand::ActivateVersion(command) => admission.admit(command),
+            PartitionCommand::ActivateFormat(command) => admission.admit(command),
+            PartitionCommand::BeginTimeline(command) => admission.admit(command),
+            PartitionCommand::ResetTime(command) => admission.admit(command),
+            PartitionCommand::Fence(command) => admission.admit(command),
+            PartitionCommand::PauseOutgoing(command) => admission.admit(command),
+            PartitionCommand::ResumeOutgoing(command) => admission.admit(command),
+            PartitionCommand::SetApiKey(command) => admission.admit(command),
+            PartitionCommand::Timers(command) => admission.admit(command),
+            PartitionCommand::Move(command) => admission.admit(*command),
+            PartitionCommand::Migrate(command) => admission.admit(command),
+            PartitionCommand::Function(command) => admission.admit(*command),
+            PartitionCommand::ChangeQuota(command) => admission.admit(command),
+            PartitionCommand::Usage(command) => admission.admit(command),
+            PartitionCommand::Erasure(command) => admission.admit(command),
+        }
+    }
+}
+
+/// Writes the rows that a capability has logged in a record of a committed entry.
+pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<(), StopReason> {
+    use RecordKind::*;
+    match record.record.kind {
+        ActivateVersion => record.apply::<versions::Version>(entry),
+        ActivateFormat => record.apply::<versions::ActivateFormat>(entry),
+        BeginTimeline => record.apply::<timelines::EndedTimeline>(entry),
+        ResetTime => record.apply::<timelines::time_reset::ResetStep>(entry),
+        Fence => record.apply::<timelines::Fence>(entry),
+        PauseOutgoing => record.apply::<timelines::PauseOutgoing>(entry),
+        ResumeOutgoing => record.apply::<timelines::ResumeOutgoing>(entry),
+        SetApiKey => record.apply::<api_keys::ApiKey>(entry),
+        ImportRows => record.apply::<moves::Batch>(entry),
+        Migrate => record.apply::<onebox_service::migration::step::Action>(entry),
+        Function => record.apply::<FunctionCommand>(entry),
+        SetQuota => record.apply::<Quota>(entry),
+        Removal => record.apply::<erasure::removal::RemovalChange>(entry),
+        RemoveRows => record.apply::<tenant_removal::RemovedRange>(entry),
+        FillIndex => record.apply::<indexes::Fill>(entry),
+        Delivery | MoveTenant => record.copy_rows(entry),
+        // The executor applies events, tenants and sessions.
+        Call | Refuse | Timer | Received | CreateTenant | PlaceTenant | OpenSession
+        | TouchSession | Withdraw => Ok(()),
+    }
+}
+
+/// Runs the background work of a leader, before the requests of a turn.
+pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
+    timelines::commands::step(leader)?;
+    indexes::step(leader)?;
+    erasure::removal::step(leader)?;
+    migrations::schedule::step(leader)?;
+    timers::firing::step(leader)
+}
+
+/// What the capabilities remember besides their rows.
+#[derive(Default)]
+pub(crate) struct Memory {
+    pub(crate) erasures: erasure::Erasures,
+    index_fill: indexes::IndexFill,
+    pub(crate) migrations: migrations::steps::MigrationMemory,
+    pub(crate) moves: moves::commands::MoveMemory,
+    removals: erasure::removal::Removals,
+    pub(crate) timelines: timelines::commands::TimelineMemory,
+    pub(crate) timers: timers::firing::TimerSearch,
+}
+
+impl Memory {
+    /// Records a tick of the replica.
+    pub(crate) fn tick(&mut self, uptime: u64) {
+        self.timers.is_due = true;
+        if self.moves.end_long_pause(uptime) {
+            self.timers.forget();
+        }
+        self.migrations.comparison.tick();
+    }
+
+    /// Forgets all that may depend on an entry that was undone.
+    pub(crate) fn undo(&mut self, was_sealed: bool) {
+        // The other parts are checked against the rows before they are used.
+        let Memory {
+            migrations,
+            moves,
+            timers,
+            erasures: _,
+            index_fill: _,
+            removals: _,
+            timelines: _,
+        } = self;
+        *moves = Default::default();
+        migrations.recent_events.set_active(false);
+        if !(was_sealed && mutant("undone timers are lost")) {
+            timers.forget();
+        }
+    }
+}

@@ -103,7 +103,7 @@ impl NewPartition {
     }
 
     fn applied(&self) -> LogIndex {
-        self.converter.executor.state.applied().index
+        self.converter.executor.writer.state.applied().index
     }
 
     /// A change of the members becomes an entry without data, because the new cluster has others.
@@ -117,8 +117,8 @@ impl NewPartition {
 
     fn activate_format(&mut self, entry: LogEntry) -> Result<(), Fault> {
         let executor = &mut self.converter.executor;
-        let (is_new, newest) = (executor.is_new(), *executor.service.versions().end());
-        executor.begin_entry(executor.state.applied().time, 0)?;
+        let (is_new, newest) = (executor.is_new(), *executor.writer.service.versions().end());
+        executor.begin_entry(executor.writer.state.applied().time, 0)?;
         if is_new && newest > FIRST_VERSION {
             executor.activate_version(newest)?;
         }
@@ -135,7 +135,7 @@ impl NewPartition {
         };
         file.push(entry)?;
         let executor = &mut self.converter.executor;
-        let (sealed_at, state) = (executor.entry_time(), &mut executor.state);
+        let (sealed_at, state) = (executor.entry_time(), &mut executor.writer.state);
         state.set_log_hash(file.hash());
         if entry.data.is_empty() {
             state.advance(entry.index, entry.term, state.applied().time);
@@ -148,7 +148,7 @@ impl NewPartition {
 
     fn save_if_due(&mut self) -> Result<(), Fault> {
         let bytes = self.file.as_ref().map_or(0, |(_, bytes)| *bytes);
-        let is_full = self.converter.executor.state.dirty_bytes() >= self.dirty_bytes_max;
+        let is_full = self.converter.executor.writer.state.dirty_bytes() >= self.dirty_bytes_max;
         if is_full || bytes >= self.options.segment_bytes / STEPS_PER_SEGMENT {
             self.save()?;
         }
@@ -161,7 +161,7 @@ impl NewPartition {
         if let Some((file, _)) = self.file.take() {
             self.history.add(file.finish(&*self.disk)?);
         }
-        let state = &mut self.converter.executor.state;
+        let state = &mut self.converter.executor.writer.state;
         state.request_flush();
         while let Some(flush) = state.begin_flush() {
             drop(state.flushed(flush.run()?));
@@ -171,7 +171,7 @@ impl NewPartition {
 
     /// Creates a log that begins after the checkpoint.
     fn begin_log(self) -> Result<(), Fault> {
-        let state = &self.converter.executor.state;
+        let state = &self.converter.executor.writer.state;
         let (applied, membership) = (state.applied(), state.membership().map(<[u8]>::to_vec));
         let reset = Reset {
             segment: SegmentNumber(1),

@@ -4,42 +4,31 @@
 //! `finish_turn` returns. A response is sent only after all entries that it depends on are
 //! committed and published. After a fault the replica stops, and a restart continues from its disk.
 //!
-//! - `replica/write.rs` follows a write from its admission to its response. Begin there.
-//! - `replica/read.rs` follows a read from its admission to its response.
-//! - `replica/cluster.rs` handles peers, membership, leadership transfer and snapshots.
-//! - `replica/maintenance.rs` runs background jobs and completes a shutdown.
-//! - `replica/fence.rs` stops the work of a cluster that a second site has replaced.
-//! - `replica/format.rs` activates formats, and rejects the commands of inactive ones.
-//! - `replica/tenants.rs` changes quotas and reports the usage of tenants.
-//! - `replica/erasure.rs` deletes the rows of tenants, and destroys their keys.
-//! - `replica/tenant_move.rs` admits the commands that move a tenant.
-//! - `replica/migration.rs` replaces the tables of tenants.
-//! - `replica/open.rs` opens a replica.
+//! - `write.rs` and `read.rs` follow a request from its admission to its response. Begin there.
+//! - `commands.rs` admits the commands of all capabilities.
+//! - `messages.rs`, `leadership.rs`, `divergence.rs` and `transfers.rs` work with the peers.
+//! - `maintenance.rs` runs background jobs and completes a shutdown.
+//! - `open.rs` opens a replica.
 
 pub(crate) mod admission;
 pub(crate) mod background_jobs;
 mod commands;
 mod divergence;
 pub mod effect;
-mod erasure;
 pub(crate) mod execution_observer;
-mod fence;
 mod format;
-mod functions;
 pub mod input;
 pub(crate) mod job;
+mod keyring;
 pub(crate) mod leader;
 mod leadership;
 mod maintenance;
 mod messages;
-mod migration;
 mod open;
 mod read;
 pub mod reader_queue;
 mod readiness;
 pub(crate) mod reads;
-mod tenant_move;
-mod tenants;
 mod transfers;
 pub mod turn;
 mod write;
@@ -51,20 +40,20 @@ use onebox_service::{Format, Time};
 use onebox_store::log::{LogReader, WritePosition};
 use onebox_store::state::View;
 use onebox_store::{LogIndex, NodeId, Term};
+use prost::Message;
 
 use self::background_jobs::BackgroundJobs;
+use self::commands::Turn;
 use self::effect::Effects;
 use self::execution_observer::ExecutionObserver;
 use self::input::Input;
 use self::leader::Leader;
-pub use self::readiness::Readiness;
+pub use self::open::{Bootstrap, Opened, ReplicaConfig};
 use self::reads::PositionReads;
-pub use self::write::LEADER_MEMORY_FAILS;
 use crate::archive::archiver::Archiver;
 use crate::archive::reader::ArchiveReader;
 use crate::archive::{ArchiveConfig, ArchiveStatus};
-use crate::capabilities::indexes::IndexFill;
-use crate::capabilities::migrations::schedule::Schedule;
+use crate::capabilities;
 use crate::consensus::Consensus;
 use crate::consensus::durability::{Durability, UncleanFile};
 use crate::executor::Executor;
@@ -78,7 +67,6 @@ use crate::health::peers::Peers;
 use crate::health::state_comparison::StateComparison;
 use crate::health::sync_stall::SyncStall;
 use crate::limits::Limits;
-use crate::log::record_kind::RecordKind;
 use crate::protocol::caller::Token;
 use crate::protocol::clock::Clock;
 use crate::protocol::membership::{Membership, PeerId};
@@ -90,7 +78,8 @@ use crate::transfer::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
 use crate::writer::samples::SampleBuffer;
 use crate::writer::watchdog::RunningRequest;
 
-pub use self::open::{Bootstrap, Opened, ReplicaConfig};
+pub use self::readiness::Readiness;
+pub use self::write::LEADER_MEMORY_FAILS;
 
 /// The default time between two [`Input::Tick`]s, in microseconds. A node uses its setting
 /// `heartbeat_ms`.
@@ -131,11 +120,8 @@ pub struct Replica {
     sync_stall: SyncStall,
     /// The node is shutting down: it accepts no new writes and finishes the accepted ones.
     draining: bool,
-    /// A timer may be due. Checked at every tick, and at every turn while there are more.
-    are_timers_due: bool,
-    index_fill: IndexFill,
-    migration: Schedule,
-    removals: erasure::RemovalSchedule,
+    /// The tick from which the keys of erased tenants may be destroyed.
+    destroy_keys_at: u64,
     formats: format::Formats,
     ticks: u64,
     /// The position at which the log writes its next frame.
@@ -220,8 +206,9 @@ pub struct Status {
 impl Replica {
     /// Connects the replica to an archive. Call it before the first turn.
     pub fn set_archive(&mut self, config: ArchiveConfig) {
-        let samples = Arc::new(SampleBuffer::new(self.executor.service.schema(), config.samples));
-        self.executor.sampler.buffer = (config.samples > 0).then(|| Arc::clone(&samples));
+        let samples =
+            Arc::new(SampleBuffer::new(self.executor.writer.service.schema(), config.samples));
+        self.executor.writer.sampler.buffer = (config.samples > 0).then(|| Arc::clone(&samples));
         self.archiver = Some(Archiver::new(config, samples));
     }
 
@@ -235,10 +222,7 @@ impl Replica {
         if matches!(self.role, Role::Stopped) {
             return self.reject_input(input);
         }
-        if self.reject_if_fenced(&input) {
-            return;
-        }
-        self.executor.activity.set_uptime(clock.uptime);
+        self.executor.writer.activity.set_uptime(clock.uptime);
         match input {
             Input::Attempt(token, attempt) => self.admit(token, attempt),
             Input::Read(read) => self.admit_read(read),
@@ -257,33 +241,9 @@ impl Replica {
             Input::SlowRequest(request) => self.add_slow_request(clock, request),
             Input::ChangeMembership(token, change) => self.change_membership(token, change),
             Input::TransferLeadership(token, to) => self.transfer_leadership(token, to),
-            Input::ActivateVersion(token) => self.activate_version(clock, token),
-            Input::BeginTimeline(token, ended) => {
-                self.execute_command(clock, token, |executor| executor.begin_timeline(ended))
+            Input::Command(token, command) => {
+                command.submit((Turn { replica: self, clock }, token))
             }
-            Input::ResetTime(token, tenant) => self.reset_time(clock, token, tenant),
-            Input::ActivateFormat(token, format) => self.activate_format(clock, token, format),
-            Input::PauseOutgoing(token) => {
-                if self.admit_in_format(token, RecordKind::PauseOutgoing.format(), "`pause`") {
-                    self.execute_command(clock, token, Executor::pause_outgoing)
-                }
-            }
-            Input::ResumeOutgoing(token) => {
-                self.execute_command(clock, token, Executor::resume_outgoing)
-            }
-            Input::Fence(token, fence) => {
-                self.execute_command(clock, token, |executor| executor.fence(fence))
-            }
-            Input::SetApiKey(token, key) => {
-                self.execute_command(clock, token, |executor| executor.set_api_key(&key))
-            }
-            Input::Move(token, command) => self.command_move(clock, token, *command),
-            Input::Migrate(token, command) => self.command_migration(clock, token, *command),
-            Input::TimerCommand(token, command) => self.command_timer(clock, token, &command),
-            Input::Function(token, command) => self.command_function(clock, token, &command),
-            Input::ChangeQuota(token, change) => self.change_quota(clock, token, &change),
-            Input::Usage(token, query) => self.report_usage(token, &query),
-            Input::Erasure(token, command) => self.command_erasure(clock, token, &command),
             Input::Drain => {
                 self.draining = true;
                 self.resign_if_unfit();
@@ -306,14 +266,10 @@ impl Replica {
         self.commit()?;
         if let Role::Leader(leader) = &mut self.role {
             leader.set_uptime(clock.uptime);
-            self.executor.activity.set_uptime(clock.uptime);
+            self.executor.writer.activity.set_uptime(clock.uptime);
             self.check_keyring().map_err(StopReason::Fault)?;
             self.activate_first_format()?;
-            self.fence_if_requested(clock).map_err(StopReason::Fault)?;
-            self.fill_index(clock).map_err(StopReason::Fault)?;
-            self.continue_removal(clock).map_err(StopReason::Fault)?;
-            self.continue_migration(clock).map_err(StopReason::Fault)?;
-            self.fire_timers(clock)?;
+            capabilities::take_steps(&mut Turn { replica: self, clock })?;
             self.execute_queue(clock)?;
             self.seal_if_possible()?;
             self.request_read_index();
@@ -329,14 +285,12 @@ impl Replica {
 
     fn tick(&mut self, clock: Clock) {
         self.ticks += 1;
-        self.are_timers_due = true;
         let (is_syncing, stall_max) = (self.consensus.is_syncing(), self.limits.sync_stall_max);
         let stalled = self.sync_stall.tick(clock.uptime, is_syncing, stall_max);
         self.effects.notices.extend(stalled);
         self.check_clock_skew(clock);
-        self.executor.end_long_pause(clock.uptime);
-        self.executor.comparison.tick();
-        self.executor.slow_requests.expire(clock.uptime);
+        self.executor.memory.tick(clock.uptime);
+        self.executor.writer.slow_requests.expire(clock.uptime);
         if let Err(stop) = self
             .check_divergence()
             .and_then(|()| self.check_lost_checkpoint())
@@ -371,21 +325,7 @@ impl Replica {
             | Input::RequestStatus(token, _)
             | Input::ChangeMembership(token, _)
             | Input::TransferLeadership(token, _)
-            | Input::ActivateVersion(token)
-            | Input::BeginTimeline(token, _)
-            | Input::ResetTime(token, _)
-            | Input::ActivateFormat(token, _)
-            | Input::PauseOutgoing(token)
-            | Input::ResumeOutgoing(token)
-            | Input::Fence(token, _)
-            | Input::Move(token, _)
-            | Input::Migrate(token, _)
-            | Input::SetApiKey(token, _)
-            | Input::Function(token, _)
-            | Input::ChangeQuota(token, _)
-            | Input::Usage(token, _)
-            | Input::Erasure(token, _)
-            | Input::TimerCommand(token, _) => self.reply(token, Reply::Retry(STOPPED)),
+            | Input::Command(token, _) => self.reply(token, Reply::Retry(STOPPED)),
             Input::Persisted { .. }
             | Input::JobDone(_)
             | Input::StorageFailed(_)
@@ -476,7 +416,7 @@ impl Replica {
             last: self.consensus.last_index(),
             last_term: self.consensus.last_term(),
             queued: self.leader().map_or(0, |leader| leader.queue.len()),
-            dirty_bytes: self.executor.state.dirty_bytes(),
+            dirty_bytes: self.executor.writer.state.dirty_bytes(),
             disk_low: self.is_disk_low(),
             sync_stall: self.sync_stall.duration(),
             is_leader: self.is_leader(),
@@ -500,12 +440,12 @@ impl Replica {
     /// Pauses the outgoing work of this replica until the next `resume`. This needs no entry, so
     /// it precedes the first timer.
     pub fn start_paused(&mut self) {
-        self.executor.paused_after = Some(self.consensus.last_index());
+        self.executor.memory.timelines.paused_after = Some(self.consensus.last_index());
     }
 
     /// Returns true from [`Replica::start_paused`] until the next `resume`.
     pub fn has_started_paused(&self) -> bool {
-        self.executor.paused_after.is_some()
+        self.executor.memory.timelines.paused_after.is_some()
     }
 
     /// Returns the term, and the node that this replica votes for in it; 0 for none.
@@ -526,7 +466,7 @@ impl Replica {
 
     /// Returns the request that this replica executes now, for a [watchdog](crate::writer::watchdog).
     pub fn running_request(&self) -> Arc<RunningRequest> {
-        Arc::clone(&self.executor.running)
+        Arc::clone(&self.executor.writer.running)
     }
 
     /// Returns the members as of the last applied entry.
@@ -542,7 +482,7 @@ impl Replica {
     /// Returns the hash chain and the digest of the state, including the open entry. Equal states
     /// have equal digests.
     pub fn digests(&self) -> (u128, u128) {
-        (self.executor.state.chain().0, self.executor.state.digest().0)
+        (self.executor.writer.state.chain().0, self.executor.writer.state.digest().0)
     }
 
     /// Returns a reader of all entries that this node has, for another thread. Entries after

@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_gateway::AdminRequest;
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
 use onebox_service::function::{self, ModuleId, Program};
 use onebox_service::{Code, Outcome, Refusal, Time, Timestamp};
@@ -150,7 +151,7 @@ impl AdminApi {
 
 async fn command(handle: &PartitionHandle, command: FunctionCommand) -> Outcome<Registry> {
     let command = Box::new(command);
-    let input = |token| Input::Function(token, command.clone());
+    let input = |token| Input::command(token, PartitionCommand::Function(command.clone()));
     let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
     send(handle, input, RequestBody::Function(command.clone()), until).await
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use onebox_replica::encryption::decrypt_entry;
-use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
+use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_replica::peer::RaftEntry;
 use onebox_service::{Bytes, EventId, Refusal, TenantId, Time, canvas, execute};
 use onebox_store::LogIndex;
@@ -123,14 +123,7 @@ impl Step {
         let (service, entry) = (&**self.handle.service(), Entry::decode(&data).ok()?);
         for record in entry.records() {
             let record = record.ok()?;
-            // These records have no events, but change rows that `apply` reads.
-            if matches!(
-                record.kind,
-                RecordKind::ActivateVersion
-                    | RecordKind::FillIndex
-                    | RecordKind::ImportRows
-                    | RecordKind::Migrate
-            ) {
+            if record.kind.properties().changes_tables {
                 return None;
             }
             if record.event_count == 0 {

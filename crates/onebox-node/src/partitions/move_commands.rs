@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::{Move, MoveCommand, Step, mover};
 use onebox_service::Outcome;
 use tokio::time::Instant;
@@ -34,7 +35,7 @@ pub(crate) async fn send(
     timeout: Duration,
 ) -> Outcome<MoveCommand> {
     let command = Box::new(command);
-    let input = |token| Input::Move(token, command.clone());
+    let input = |token| Input::command(token, PartitionCommand::Move(command.clone()));
     leader_commands::send(to, input, RequestBody::Move(command.clone()), Instant::now() + timeout)
         .await
 }

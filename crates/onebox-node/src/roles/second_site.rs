@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onebox_gateway::{Page, Pending, Tls};
+use onebox_replica::PartitionCommand;
 use onebox_replica::archive::Descriptor;
 use onebox_replica::copies::restore::RestoredPartition;
 pub use onebox_replica::copies::second_site::promotion::DataLoss;
@@ -201,7 +202,7 @@ pub fn promote(
         let opened = Replica::open(&disk, Arc::clone(service), config)?;
         let mut replica = OfflineReplica::start(opened, disk)?;
         let ended = EndedTimeline { id, last: LogIndex(*last) };
-        replica.execute(|token| Input::BeginTimeline(token, ended))?;
+        replica.execute(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))?;
         ties.push(replica.ties()?);
         replica.finish()?;
     }

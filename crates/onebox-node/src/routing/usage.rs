@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_service::Refusal;
 use onebox_service::usage::{Quota, QuotaChange, REPORTED_TENANTS_MAX, UsageQuery, UsageReport};
 use tokio::time::Instant;
@@ -22,7 +23,7 @@ pub(super) async fn report(
     for handle in partitions.all() {
         let has_default_tenant = partitions.home_of("default").partition == handle.partition;
         let query = UsageQuery { after: after.clone(), has_default_tenant };
-        let input = |token| Input::Usage(token, query.clone());
+        let input = |token| Input::command(token, PartitionCommand::Usage(query.clone()));
         let mut report: UsageReport =
             send(handle, input, RequestBody::Usage(query.clone()), until).await?;
         report.tenants.iter_mut().for_each(|tenant| tenant.partition = handle.partition);
@@ -42,7 +43,7 @@ pub(super) async fn change_quota(
     change: QuotaChange,
     until: Instant,
 ) -> Result<Quota, Refusal> {
-    let input = |token| Input::ChangeQuota(token, Box::new(change.clone()));
+    let input = |token| Input::command(token, PartitionCommand::ChangeQuota(change.clone()));
     let body = || RequestBody::ChangeQuota(change.clone());
     let Some(tenant) = &change.tenant else {
         let mut quota = Quota::default();

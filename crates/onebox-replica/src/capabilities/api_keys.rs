@@ -4,10 +4,14 @@
 
 use std::ops::ControlFlow;
 
-use onebox_service::row_numbers;
-use onebox_service::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, Keyspace, TenantId, keyspace, row_numbers};
 use prost::Message;
 
+use super::seam::{
+    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
+    Policy, Response, Room, RunsOn, decode_message,
+};
+use crate::log::entry::RecordKind;
 use crate::log::rows::{delete, key, put, read_number};
 
 /// The number of API keys that a cluster can have.
@@ -39,16 +43,47 @@ pub struct ApiKey {
     pub expires_at: u64,
 }
 
-/// Writes the row of an API key, or removes it if the key has no hash.
-pub(crate) fn set(space: &mut dyn KeyspaceMut, api_key: &ApiKey) -> Result<(), Fault> {
-    if api_key.hash.is_empty() {
-        delete(space, TenantId::PLATFORM, row_numbers::API_KEY, &api_key.id)?;
-    } else {
-        let row = api_key.encode_to_vec();
-        put(space, TenantId::PLATFORM, row_numbers::API_KEY, &api_key.id, &row)?;
+impl Command for ApiKey {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Writer,
+            is_refused_if_fenced: true,
+            needs_format: None,
+            needs_disk_space: false,
+            needs_room: Room::None,
+            after_fault: AfterFault::Report,
+        }
     }
-    let version = (version(space)? + 1).to_be_bytes();
-    put(space, TenantId::PLATFORM, row_numbers::API_KEYS_VERSION, &(), &version)
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        leader.begin_entry()?.log(TenantId::PLATFORM, &self)?;
+        Ok(Response::done(&()))
+    }
+}
+
+impl PlatformRecord for ApiKey {
+    const KIND: RecordKind = RecordKind::SetApiKey;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
+        decode_message(request, "an API key")
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
+        let space = &mut entry.writer.state;
+        if self.hash.is_empty() {
+            delete(space, TenantId::PLATFORM, row_numbers::API_KEY, &self.id)?;
+        } else {
+            put(space, TenantId::PLATFORM, row_numbers::API_KEY, &self.id, &self.encode_to_vec())?;
+        }
+        let version = (version(space)? + 1).to_be_bytes();
+        put(space, TenantId::PLATFORM, row_numbers::API_KEYS_VERSION, &(), &version)
+    }
 }
 
 /// Returns a number that changes with every change of the API keys.

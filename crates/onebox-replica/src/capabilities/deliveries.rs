@@ -6,31 +6,14 @@
 
 pub mod census;
 pub mod dispatcher;
+pub(crate) mod execution;
 pub(crate) mod inboxes;
 pub(crate) mod outboxes;
 pub(crate) mod subscriptions;
 
-use onebox_service::{Code, Fault, Refusal, TenantId, Time};
+use onebox_service::{TenantId, Time};
 
 use crate::limits::DELIVERY_ERROR_BYTES_MAX;
-
-/// The reason why a command failed.
-#[derive(Debug)]
-pub(crate) enum CommandError {
-    /// The command has written nothing.
-    Refused(Refusal),
-    Fault(Fault),
-}
-
-impl From<Fault> for CommandError {
-    fn from(fault: Fault) -> CommandError {
-        CommandError::Fault(fault)
-    }
-}
-
-pub(crate) fn refuse<T>(code: Code, message: impl Into<String>) -> Result<T, CommandError> {
-    Err(CommandError::Refused(Refusal::platform(code, message)))
-}
 
 /// The tenant and the log time of a command, and the name of the row that it concerns.
 #[derive(Debug, Clone, Copy)]

@@ -8,16 +8,21 @@
 //! original state. The states are equal again at the end of the removal. A partial state is never
 //! sent to a peer or an archive.
 
+pub(crate) mod removal;
+
 use std::collections::BTreeSet;
 
+use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId, Time};
+use onebox_service::{Code, Fault, FaultKind, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 use onebox_store::state::{CHECKPOINT_FILE, State};
 use prost::Message;
 
 use super::moves::MoveCommand;
-use crate::log::rows::{self};
+use super::seam::{
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
+};
+use crate::log::rows;
 use crate::tenants::tenant_removal::{self, Reason};
 
 const PLATFORM: TenantId = TenantId::PLATFORM;
@@ -51,6 +56,40 @@ pub struct ErasureStatus {
     /// The tenant is leaving this partition.
     #[prost(bool, tag = "5")]
     pub is_moving: bool,
+}
+
+impl Command for ErasureCommand {
+    fn policy(&self) -> Policy {
+        let is_write = self.begins && self.tenant != "default";
+        Policy {
+            runs_on: if is_write { RunsOn::Writer } else { RunsOn::AnyReplica },
+            is_refused_if_fenced: self.begins,
+            needs_format: None,
+            needs_disk_space: false,
+            needs_room: Room::None,
+            after_fault: if is_write { AfterFault::Report } else { AfterFault::Retry },
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        if self.tenant == "default" {
+            let message = "the tenant \"default\" cannot be erased";
+            return Ok(Response::Immediate(Reply::refused(Code::FailedPrecondition, message)));
+        }
+        if self.begins {
+            removal::erase_tenant(&mut leader.begin_entry()?, &self.tenant)?;
+            return Ok(Response::done(&()));
+        }
+        let status = status(leader.published(), &self.tenant)?;
+        let mut is_complete = status.began_at > 0;
+        for tenant in status.ids.iter().copied().map(TenantId) {
+            is_complete &= leader.published().get(&erased_key(tenant))?.is_some()
+                && !leader.entry().memory.erasures.obsolete.contains(&tenant);
+        }
+        let keyring = leader.entry().writer.state.keys().id();
+        let response = ErasureStatus { is_complete, keyring, ..status }.encode_to_vec();
+        Ok(Response::Immediate(Reply::Done { response, repeated: false }))
+    }
 }
 
 /// Returns the time and the ids of an erasure. Before an erasure, returns the present ids.
@@ -147,9 +186,5 @@ impl Erasures {
 
     pub(crate) fn destroyed(&mut self, tenants: &[TenantId]) {
         self.obsolete.retain(|tenant| !tenants.contains(tenant));
-    }
-
-    pub(crate) fn has_obsolete_key(&self, tenant: TenantId) -> bool {
-        self.obsolete.contains(&tenant)
     }
 }

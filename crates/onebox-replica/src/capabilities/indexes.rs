@@ -1,16 +1,68 @@
-//! Schedules the steps with which a leader fills added indexes, and reports their progress.
+//! Fills added indexes in bounded steps on the leader, and reports their progress.
 //!
-//! No result depends on this state. The fill position is replicated: see
+//! No result depends on the schedule. The fill position is replicated: see
 //! [`onebox_service::added_index`].
 
-use onebox_service::TenantId;
-use onebox_service::added_index::AddedIndex;
+use onebox_service::added_index::{self, AddedIndex, FillStep};
 use onebox_service::buggify::buggify;
+use onebox_service::{Fault, TenantId};
+use prost::Message;
 
+use super::seam::{Build, EntryContext, LeaderContext, Place, PlatformRecord, decode_message};
+use crate::log::entry::RecordKind;
 use crate::protocol::notice::Notice;
 
 /// Ticks between two reports of progress: five seconds by default.
 const REPORT_TICKS: u64 = 100;
+
+/// Executes one step of the fill of an added index, if this turn can seal an entry. Commits thus
+/// pace the fill, and requests run between its steps.
+pub(super) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
+    let ticks = leader.ticks();
+    if !leader.entry().memory.index_fill.is_due(ticks) || !leader.can_take_background_step() {
+        return Ok(());
+    }
+    let EntryContext { writer, memory } = leader.entry();
+    let Some((index, tenant)) = added_index::next_fill(writer.service.schema(), &writer.state)?
+    else {
+        memory.index_fill.pause(ticks);
+        return Ok(());
+    };
+    let step = index.step(writer.limits.index_fill_rows_max, writer.limits.index_fill_bytes_max);
+    let mut entry = leader.begin_entry()?;
+    let rows = entry.log(tenant, &Fill { index, step })?;
+    let next_tenant = index.next_tenant(&entry.writer.state)?;
+    if let Some(report) = entry.memory.index_fill.count_step(ticks, index, rows, next_tenant) {
+        leader.notify(report);
+    }
+    Ok(())
+}
+
+/// Adds the next rows of a tenant to an index. Its output is their number.
+pub(super) struct Fill {
+    index: &'static AddedIndex,
+    step: FillStep,
+}
+
+impl PlatformRecord for Fill {
+    const KIND: RecordKind = RecordKind::FillIndex;
+    type Output = usize;
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.step.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
+        let step = decode_message(request, "a step of an index fill")?;
+        let index = added_index::find(build.service.schema(), step);
+        Ok(Fill { index: index.ok_or("it fills an index that this build lacks")?, step })
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<usize, Fault> {
+        self.index.fill(&mut entry.writer.state, place.tenant, self.step)
+    }
+}
 
 /// The schedule and the progress of the fill on this replica.
 #[derive(Debug, Default)]
@@ -24,17 +76,17 @@ pub(crate) struct IndexFill {
 }
 
 impl IndexFill {
-    pub(crate) fn is_due(&self, ticks: u64) -> bool {
+    fn is_due(&self, ticks: u64) -> bool {
         ticks > self.paused_at
     }
 
     /// Pauses until the next tick, so that not every turn searches for an incomplete index.
-    pub(crate) fn pause(&mut self, ticks: u64) {
+    fn pause(&mut self, ticks: u64) {
         self.paused_at = ticks;
     }
 
     /// Counts the rows of a step. Returns a report if one is due.
-    pub(crate) fn count_step(
+    fn count_step(
         &mut self,
         ticks: u64,
         index: &AddedIndex,

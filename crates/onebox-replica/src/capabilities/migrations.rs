@@ -12,6 +12,7 @@ pub(crate) mod commands;
 pub(crate) mod comparison;
 pub(crate) mod recent_events;
 pub(crate) mod schedule;
+pub(crate) mod steps;
 
 use onebox_service::migration::progress::{PartitionProgress, TenantProgress};
 use onebox_service::migration::step::Replay;

@@ -14,6 +14,7 @@
 //! Invariant: at most one partition maps the name to an id. The others redirect requests. Every
 //! command may be lost, delayed or repeated, so a mover has no state, and several may run at once.
 
+pub(crate) mod commands;
 pub(crate) mod destination;
 pub(crate) mod export;
 pub(crate) mod import;

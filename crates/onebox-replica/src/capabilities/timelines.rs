@@ -15,17 +15,21 @@
 //! A new timeline begins with outgoing work paused, because the original cluster may still be
 //! running, or may have done the same work already. FORMAT.md has the layouts of the rows.
 
+pub(crate) mod commands;
+pub(crate) mod time_reset;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
 
-use onebox_service::attempt::Reply;
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId};
+use onebox_service::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::LogIndex;
+use prost::Message;
 
+pub use self::commands::{PauseOutgoing, ResumeOutgoing};
+pub use self::time_reset::{ResetTime, reset_time};
 use crate::PeerId;
 
 /// Ended timelines that a state keeps. At the limit, the oldest one is removed, and its positions
@@ -145,24 +149,6 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
     }
     space.put(&platform_key(row_numbers::ENDED, &ended.id.0), &ended.last.0.to_be_bytes())?;
     pause(space)
-}
-
-/// Sets the log time of a new timeline back to the wall clock. `step` sends
-/// [`Input::ResetTime`](crate::Input::ResetTime) with a tenant, and returns the reply.
-///
-/// # Errors
-/// The error of `step`, or the replica rejected a step.
-pub fn reset_time(mut step: impl FnMut(TenantId) -> Result<Reply, String>) -> Result<(), String> {
-    let mut next = Some(TenantId::PLATFORM);
-    while let Some(tenant) = next {
-        next = match step(tenant)? {
-            Reply::Done { response, .. } => {
-                response.try_into().ok().map(u64::from_be_bytes).map(TenantId)
-            }
-            other => return Err(format!("the replica replied {other:?}")),
-        };
-    }
-    Ok(())
 }
 
 /// The reason for which a fenced cluster rejects a request.

@@ -1,13 +1,18 @@
-//! The commands with which operators list, retry and cancel timers.
+//! Timers on the leader: the commands with which operators list, retry and cancel them. `firing.rs`
+//! executes their requests, and `onebox-service` has their rows.
+
+pub(crate) mod firing;
 
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::Reply;
 use onebox_service::timer::{self, Timer, TimerCancelled, TimerId, TimerRetried};
-use onebox_service::{Code, Event, EventId, Fault, Refusal, TenantId};
+use onebox_service::{Code, Event, EventId, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
-use crate::executor::Executor;
+use super::seam::{
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
+};
 use crate::tenants::directory;
 
 /// Timers in one response.
@@ -55,21 +60,48 @@ pub struct TimerList {
     pub continues_after: Vec<u8>,
 }
 
+impl Command for TimerCommand {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Writer,
+            is_refused_if_fenced: true,
+            needs_format: None,
+            needs_disk_space: false,
+            needs_room: Room::None,
+            after_fault: AfterFault::Report,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let mut entry = leader.begin_entry()?;
+        let state = &entry.writer.state;
+        let tenant = match self.find_tenant(state)? {
+            Ok(tenant) => tenant,
+            Err(reply) => return Ok(Response::AfterCommit(reply)),
+        };
+        if self.action == TimerAction::List as i32 {
+            return Ok(Response::bytes(self.list(state, tenant)?));
+        }
+        match self.event(state, tenant)? {
+            Ok((id, event)) => firing::record_timer_event(&mut entry, tenant, id, &event)?,
+            Err(reply) => return Ok(Response::AfterCommit(reply)),
+        }
+        Ok(Response::done(&()))
+    }
+}
+
 impl TimerCommand {
     fn timer(&self) -> TimerId {
         TimerId(self.id[..].try_into().map_or(0, u128::from_be_bytes))
     }
 
     /// Returns the tenant, or the reply if this partition does not have it.
-    pub(crate) fn find_tenant(
-        &self,
-        executor: &Executor,
-    ) -> Result<Result<TenantId, Reply>, Fault> {
-        if let Some(partition) = directory::placement(executor.state(), &self.tenant)? {
+    fn find_tenant(&self, state: &dyn Keyspace) -> Result<Result<TenantId, Reply>, Fault> {
+        if let Some(partition) = directory::placement(state, &self.tenant)? {
             let refusal = Refusal::wrong_partition(&self.tenant, partition);
             return Ok(Err(Reply::Refused(refusal)));
         }
-        let found = directory::tenant(executor.state(), &self.tenant)?;
+        let found = directory::tenant(state, &self.tenant)?;
         Ok(found.ok_or_else(|| {
             let message = format!("the tenant {:?} does not exist", self.tenant);
             Reply::refused(Code::NotFound, message)
@@ -77,12 +109,12 @@ impl TimerCommand {
     }
 
     /// Returns the timers after the id in this command.
-    pub(crate) fn list(&self, executor: &Executor, tenant: TenantId) -> Result<Vec<u8>, Fault> {
+    fn list(&self, state: &dyn Keyspace, tenant: TenantId) -> Result<Vec<u8>, Fault> {
         let mut list = TimerList::default();
         let from =
             if self.id.is_empty() { TimerId(0) } else { TimerId(self.timer().0.saturating_add(1)) };
         let mut read = 0;
-        timer::list(executor.state(), tenant, from, &mut |timer| {
+        timer::list(state, tenant, from, &mut |timer| {
             read += 1;
             let id = TimerId::of(&timer.request.clone().unwrap_or_default());
             if !self.only_failed || timer.failures > 0 {
@@ -98,12 +130,12 @@ impl TimerCommand {
     }
 
     /// Returns the event that executes the command, or the reply if it is not possible.
-    pub(crate) fn event(
+    fn event(
         &self,
-        executor: &Executor,
+        state: &dyn Keyspace,
         tenant: TenantId,
     ) -> Result<Result<(EventId, Vec<u8>), Reply>, Fault> {
-        let Some(timer) = timer::get(executor.state(), tenant, self.timer())? else {
+        let Some(timer) = timer::get(state, tenant, self.timer())? else {
             let message = "there is no timer with this id; it may have fired or been cancelled";
             return Ok(Err(Reply::refused(Code::NotFound, message)));
         };

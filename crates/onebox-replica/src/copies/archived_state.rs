@@ -128,7 +128,7 @@ impl ArchivedState {
 
     /// Returns the last applied entry.
     pub fn position(&self) -> StatePosition {
-        self.executor.state.applied()
+        self.executor.writer.state.applied()
     }
 
     /// Returns the log hash as of the last applied entry.
@@ -202,13 +202,13 @@ impl ArchivedState {
         assert_eq!(index, before.index.next(), "entries are applied in order");
         // The flush comes first, so that no attempt continues after an entry with a difference.
         if self.unflushed > self.options.limits.log_replay_bytes_max {
-            self.executor.state.request_flush();
+            self.executor.writer.state.request_flush();
         }
         self.run_flushes()?;
         self.unflushed += data.len() as u64;
         self.hash = hash_after(self.hash, entry);
         let invalid = |what| self.archive.fault("apply", format!("entry {index}: {what}"));
-        let state = &mut self.executor.state;
+        let state = &mut self.executor.writer.state;
         state.set_log_hash(self.hash);
         if kind != KIND_DATA && self.options.members.is_none() {
             let members = state.membership().and_then(Membership::decode).unwrap_or_default();
@@ -226,7 +226,7 @@ impl ArchivedState {
                 }
                 StopReason::SnapshotReceived | StopReason::Reopen => invalid(stop.to_string()),
             })?;
-        self.executor.state.commit_entry(index, term, time);
+        self.executor.writer.state.commit_entry(index, term, time);
         Ok(difference)
     }
 
@@ -235,13 +235,13 @@ impl ArchivedState {
     /// # Errors
     /// Returns the disk's fault.
     pub fn flush(&mut self) -> Result<(), Fault> {
-        self.executor.state.request_flush();
+        self.executor.writer.state.request_flush();
         self.run_flushes()
     }
 
     fn run_flushes(&mut self) -> Result<(), Fault> {
-        while let Some(job) = self.executor.state.begin_flush() {
-            drop(self.executor.state.flushed(job.run()?));
+        while let Some(job) = self.executor.writer.state.begin_flush() {
+            drop(self.executor.writer.state.flushed(job.run()?));
             self.unflushed = 0;
         }
         Ok(())
@@ -363,7 +363,7 @@ pub fn fetch_missing_state(
     let mut state =
         ArchivedState::open(archive, disk, service, config.into(), Moment::End, progress)?;
     // The entries alone do not contain the first members.
-    if state.executor.state.membership().is_none() {
+    if state.executor.writer.state.membership().is_none() {
         return Ok(None);
     }
     state.advance(Moment::End, progress)?;

@@ -208,7 +208,7 @@ impl Compaction<'_> {
         if state.position().index < name.index {
             return Err(self.archive.missing_chunk(state.position().index.next()));
         }
-        if PartitionProgress::read(&state.executor.state)?.stage() != Stage::Idle {
+        if PartitionProgress::read(&state.executor.writer.state)?.stage() != Stage::Idle {
             let detail = "the checkpoint is in the middle of a migration; wait until its old rows \
                           are wiped, and run `backup --to URL`";
             return Err(self.archive.fault("compact", detail));
@@ -383,7 +383,7 @@ struct Checkpoint(ArchivedState);
 
 impl Checkpoint {
     fn rows(&self) -> &dyn Keyspace {
-        &self.0.executor.state
+        &self.0.executor.writer.state
     }
 
     fn is_erased(&self, id: TenantId) -> Result<bool, Fault> {
@@ -403,7 +403,7 @@ impl Checkpoint {
             if stream.tenants().contains_key(&id) || self.is_erased(id)? {
                 continue;
             }
-            if self.0.executor.state.keys().is_destroyed(id) {
+            if self.0.executor.writer.state.keys().is_destroyed(id) {
                 unreadable.push(id);
             } else if let Some(row) = space.get(&rows::key(id, row_numbers::TENANT_ROW, &()))?
                 && TenantRow::decode(&row).last_event > 0
@@ -450,7 +450,7 @@ impl Checkpoint {
     /// Describes a tenant before its first event. Returns `None` for an erased tenant.
     fn tenant(&self, id: TenantId, first_event: u64) -> Result<Option<StreamTenant>, Fault> {
         let space = self.rows();
-        if self.0.executor.state.keys().is_destroyed(id) || self.is_erased(id)? {
+        if self.0.executor.writer.state.keys().is_destroyed(id) || self.is_erased(id)? {
             return Ok(None);
         }
         if first_event > 1 && !self.has_arrived(id)? {

@@ -63,7 +63,7 @@ pub fn replay(
         partition: descriptor.partition,
         index,
         tenant: None,
-        samples: SampleReader::open(&state.archive, state.executor.state.keys(), index)?,
+        samples: SampleReader::open(&state.archive, state.executor.writer.state.keys(), index)?,
         diverged: BTreeSet::new(),
         events: RecordedEvents::default(),
     };
@@ -165,7 +165,7 @@ impl Replay<'_> {
         origin: Origin,
         recorded: &Recorded<'_>,
     ) -> Result<(), Fault> {
-        let (id, service) = (self.id(origin), &*executor.service);
+        let (id, service) = (self.id(origin), &*executor.writer.service);
         let Some(method) = service.schema().method(recorded.method) else {
             let detail = || Detail::Text("callers receive UNIMPLEMENTED".to_owned());
             self.report.add(recorded.method, Change::MethodRemoved, id, detail);
@@ -192,8 +192,8 @@ impl Replay<'_> {
             self.report.exported.push((id, traced::export(executor, method, recorded)?));
             return Ok(());
         }
-        let (limits, events) = (&executor.limits, &mut self.events);
-        let state = &mut executor.state;
+        let (limits, events) = (&executor.writer.limits, &mut self.events);
+        let state = &mut executor.writer.state;
         let got =
             state.with_rollback(|state| recorded.run(service, method, limits, state, events))?;
         if let Some(change) = recorded.compare(&got, events) {
@@ -217,7 +217,7 @@ impl Replay<'_> {
 
     fn find_tenant(&mut self, executor: &Executor) -> Result<(), Fault> {
         if let Some(name) = self.scope.tenant {
-            self.tenant = crate::tenant(&executor.state, name)?;
+            self.tenant = crate::tenant(&executor.writer.state, name)?;
         }
         Ok(())
     }

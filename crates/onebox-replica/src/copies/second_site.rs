@@ -96,7 +96,7 @@ impl Follower {
             )?;
             let Some(difference) = follower.apply_until_difference()? else {
                 follower.lag.complete_until = follower.position().time;
-                follower.state.executor.state.set_replaying(false);
+                follower.state.executor.writer.state.set_replaying(false);
                 return Ok(follower);
             };
             let checkpoints = open_archive(&config).and_then(|archive| archive.checkpoints());
@@ -258,12 +258,12 @@ impl Follower {
     /// Destroys the keys of the tenants that the primary has erased.
     fn destroy_keys(&mut self) -> Result<(), Fault> {
         let executor = &mut self.state.executor;
-        let tenants = executor.erasures.destroyable(&mut executor.state)?;
+        let tenants = executor.memory.erasures.destroyable(&mut executor.writer.state)?;
         if !tenants.is_empty() {
             self.disk.destroy_keys(&tenants)?;
-            executor.erasures.destroyed(&tenants);
+            executor.memory.erasures.destroyed(&tenants);
         }
-        if executor.state.flush_due() { self.state.flush() } else { Ok(()) }
+        if executor.writer.state.flush_due() { self.state.flush() } else { Ok(()) }
     }
 
     /// Flushes all rows, copies all entries to the history, and removes the sealed log segments.
@@ -312,7 +312,7 @@ impl Follower {
     /// Returns the checkpoint and the entries, for a promotion that must give up some of them. The
     /// copy includes the archive if the store responds.
     pub fn survivor(&self) -> Survivor {
-        let rows = self.state.executor.state.snapshot();
+        let rows = self.state.executor.writer.state.snapshot();
         let mut survivor = Survivor::of(rows, self.log.reader.fork());
         // Without the store, a cut can still go back to the local checkpoint.
         let _ = open_archive(&self.config).and_then(|archive| survivor.use_archive(archive));
@@ -329,7 +329,7 @@ impl Follower {
 
     /// Returns the rows as of the last entry.
     pub fn publish(&mut self) -> View {
-        let state = &mut self.state.executor.state;
+        let state = &mut self.state.executor.writer.state;
         while let Some(job) = state.merge_job() {
             state.merged(job.run());
         }
@@ -357,7 +357,7 @@ impl Follower {
     /// Returns the site of the applied fence. A copy with a fence has all writes of the primary.
     pub(super) fn fenced_by(&self) -> Result<Option<PeerId>, Fault> {
         let followed = TimelineId(self.config.descriptor.timeline);
-        let fence = timelines::fenced(&self.state.executor.state)?;
+        let fence = timelines::fenced(&self.state.executor.writer.state)?;
         Ok(fence.filter(|fence| fence.timeline == followed).map(|fence| fence.site))
     }
 

@@ -57,7 +57,7 @@ pub fn verify(
         compare(&state, *name, progress)?;
     }
     state.advance(Moment::Entry(end), progress)?;
-    let (last, digest) = (state.position(), state.executor.state.digest());
+    let (last, digest) = (state.position(), state.executor.writer.state.digest());
     if last.index < end {
         return Err(state.archive.missing_chunk(last.index.next()));
     }
@@ -74,7 +74,7 @@ fn compare(
 ) -> Result<(), Fault> {
     let manifest = state.archive.manifest(name)?;
     let mut check = RowsCheck::default();
-    let (stored, rows) = (metadata_of(&manifest.head)?, &state.executor.state);
+    let (stored, rows) = (metadata_of(&manifest.head)?, &state.executor.writer.state);
     let is_partial = state.executor.is_partial();
     let is_compared =
         |key: &[u8]| !rows.keys().is_destroyed(owner_of(key)) && usage::is_counted(key);

@@ -30,7 +30,7 @@ impl Executor {
             each(self, entry.header, &record, &record.private().map_err(undecodable)?)?;
         }
         self.apply_entry_end(entry.header)?;
-        self.close_entry(entry.chain_after().map_err(undecodable)?);
+        self.writer.close_entry(entry.chain_after().map_err(undecodable)?);
         Ok((entry.header.time, self.difference.take()))
     }
 

@@ -27,10 +27,10 @@ pub(super) fn compare(base: &Base, executor: &Executor) -> Result<(), Fault> {
     base.scan(&mut |key, value| {
         let Some((tenant, table, rest)) = compared(key) else { return Ok(()) };
         old_rows += 1;
-        if executor.state.get(key)?.as_deref() == Some(value) {
+        if executor.writer.state.get(key)?.as_deref() == Some(value) {
             return Ok(());
         }
-        let tables = executor.service.schema().tables;
+        let tables = executor.writer.service.schema().tables;
         let name = tables.iter().find(|it| it.id == table).map(|it| it.name.to_owned());
         let mut what = format!("a row of {tenant} differs in table ");
         what.push_str(&name.unwrap_or_else(|| table.to_string()));
@@ -38,7 +38,7 @@ pub(super) fn compare(base: &Base, executor: &Executor) -> Result<(), Fault> {
         rest.iter().for_each(|byte| _ = write!(what, "{byte:02x}"));
         Err(differs(what))
     })?;
-    executor.state.scan(&[], END, &mut |key, _| {
+    executor.writer.state.scan(&[], END, &mut |key, _| {
         new_rows += u64::from(compared(key).is_some());
         ControlFlow::Continue(())
     })?;

@@ -10,11 +10,13 @@ use onebox_store::LogIndex;
 use prost::Message;
 
 use super::invalid;
-use crate::executor::platform_record;
-use crate::executor::{Executor, fingerprint};
+use crate::executor::Executor;
+use crate::executor::call::fingerprint;
 use crate::log::entry::{NewRecord, Retention};
 use crate::log::record_kind::RecordKind;
 use crate::tenants::directory;
+use crate::writer::StateWriter;
+use crate::writer::records::platform_record;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct OldEntry {
@@ -119,7 +121,7 @@ impl Converter {
         if self.chain.replace(old.chain_after.clone()).is_some_and(|it| it != old.chain_before) {
             return Err(invalid(object(), "it does not continue the hash chain of the log"));
         }
-        let limits = &mut self.executor.limits;
+        let limits = &mut self.executor.writer.limits;
         limits.session_idle_max = old.session_idle_micros;
         limits.idempotency_retention = old.idempotency_micros;
         self.executor.begin_entry(Time(old.time), self.secret.wrapping_add(index.0))?;
@@ -153,7 +155,7 @@ impl Converter {
         let record = match old.kind {
             0 => return self.add_call(old, record(RecordKind::Call)),
             1 => {
-                directory::apply_tenant(&mut executor.state, name()?, TenantId(number()?))
+                directory::apply_tenant(&mut executor.writer.state, name()?, TenantId(number()?))
                     .map_err(Failure::Fault)?;
                 record(RecordKind::CreateTenant)
             }
@@ -163,10 +165,11 @@ impl Converter {
                 let retention = Retention { session_idle_micros, idempotency_micros };
                 let (session, now) = (SessionId(number()?), Time(entry.time));
                 executor
+                    .writer
                     .requests
-                    .apply_session(&mut executor.state, session, now, retention)
+                    .apply_session(&mut executor.writer.state, session, now, retention)
                     .map_err(Failure::Fault)?;
-                executor.push_record(record(RecordKind::OpenSession), None, &self.events);
+                executor.writer.push_record(record(RecordKind::OpenSession), None, &self.events);
                 return Ok(());
             }
             3 => record(RecordKind::TouchSession),
@@ -178,18 +181,18 @@ impl Converter {
                     .map_err(Failure::Fault);
             }
             6 => {
-                directory::apply_placement(&mut executor.state, name()?, number()? as u32)
+                directory::apply_placement(&mut executor.writer.state, name()?, number()? as u32)
                     .map_err(Failure::Fault)?;
                 record(RecordKind::PlaceTenant)
             }
             kind => return Err(Failure::Bug(format!("unknown record kind {kind}"))),
         };
-        executor.add_record(record, &self.events).map_err(Failure::Fault)
+        executor.writer.add_record(record, &self.events).map(drop).map_err(Failure::Fault)
     }
 
     fn add_call(&mut self, old: &OldRecord, record: NewRecord<'_>) -> Result<(), Failure> {
         let (tenant, now) = (TenantId(old.tenant), self.executor.entry_time());
-        let Executor { service, state, .. } = &mut self.executor;
+        let StateWriter { service, state, .. } = &mut self.executor.writer;
         let active = version::active(state).map_err(Failure::Fault)?;
         if !service.versions().contains(&active) {
             return Err(Failure::Bug(format!(
@@ -203,7 +206,7 @@ impl Converter {
         let fingerprint = fingerprint(&ANONYMOUS, record.method, record.request);
         let idempotency_key = &old.idempotency_key[..];
         let record = NewRecord { tenant, idempotency_key, fingerprint, ..record };
-        self.executor.add_record(record, &self.events).map_err(Failure::Fault)
+        self.executor.writer.add_record(record, &self.events).map(drop).map_err(Failure::Fault)
     }
 
     /// An entry refers to names that live as long as the process. Each name is allocated once.

@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 pub use crate::log::row_hashes::HashKey;
 
-pub use super::record_kind::RecordKind;
+pub use super::record_kind::{Properties, RecordKind};
 
 /// The kind of log entries with requests, and of those without any data.
 pub const KIND_DATA: u8 = 0;
@@ -545,38 +545,6 @@ fn decode_format(number: u64) -> Result<Format, String> {
     Err(format!("it has format {format}, and this build supports {oldest} to {newest}"))
 }
 
-fn decode_kind(number: u64) -> Result<RecordKind, String> {
-    match number {
-        0 => Ok(RecordKind::Call),
-        1 => Ok(RecordKind::CreateTenant),
-        2 => Ok(RecordKind::OpenSession),
-        3 => Ok(RecordKind::TouchSession),
-        4 => Ok(RecordKind::Withdraw),
-        5 => Ok(RecordKind::ActivateVersion),
-        6 => Ok(RecordKind::PlaceTenant),
-        7 => Ok(RecordKind::BeginTimeline),
-        8 => Ok(RecordKind::ResumeOutgoing),
-        9 => Ok(RecordKind::Refuse),
-        10 => Ok(RecordKind::SetApiKey),
-        11 => Ok(RecordKind::Timer),
-        12 => Ok(RecordKind::FillIndex),
-        13 => Ok(RecordKind::Delivery),
-        14 => Ok(RecordKind::Received),
-        15 => Ok(RecordKind::ResetTime),
-        16 => Ok(RecordKind::Fence),
-        17 => Ok(RecordKind::SetQuota),
-        18 => Ok(RecordKind::Removal),
-        19 => Ok(RecordKind::RemoveRows),
-        20 => Ok(RecordKind::MoveTenant),
-        21 => Ok(RecordKind::ImportRows),
-        22 => Ok(RecordKind::Migrate),
-        23 => Ok(RecordKind::Function),
-        24 => Ok(RecordKind::ActivateFormat),
-        25 => Ok(RecordKind::PauseOutgoing),
-        other => Err(format!("unknown record kind {other}")),
-    }
-}
-
 struct Events<'e> {
     wire: Wire<'e>,
     /// The number of the next event.
@@ -712,6 +680,11 @@ fn put_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
         put_length(out, field, bytes.len());
         out.extend_from_slice(bytes);
     }
+}
+
+fn decode_kind(number: u64) -> Result<RecordKind, String> {
+    let kind = i32::try_from(number).ok().and_then(|number| RecordKind::try_from(number).ok());
+    kind.ok_or_else(|| format!("unknown record kind {number}"))
 }
 
 #[cfg(test)]

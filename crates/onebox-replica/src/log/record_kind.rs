@@ -3,7 +3,7 @@
 use onebox_service::Format;
 
 /// The kinds of records. The numbers are part of the log format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 pub enum RecordKind {
     /// Calls a method of the service.
     Call = 0,
@@ -68,17 +68,66 @@ pub enum RecordKind {
     PauseOutgoing = 25,
 }
 
+/// What other modules need to know about a kind of record.
+#[derive(Debug, Clone, Copy)]
+pub struct Properties {
+    /// The first format with this kind.
+    pub format: Format,
+    /// The record is a request of a session, which retains its response.
+    pub has_session: bool,
+    /// Replicas apply the events of the record, and create the hash key of its tenant.
+    pub has_events: bool,
+    /// The record changes rows that `apply` reads, although no event states the change.
+    pub changes_tables: bool,
+    /// The record can depend on another partition, so a consistent cut must read it.
+    pub has_ties: bool,
+    /// The name under which a restore lists a lost record. `None` if the cluster repeats the record
+    /// by itself, or if it has the name of a method.
+    pub lost_as: Option<&'static str>,
+}
+
 impl RecordKind {
+    /// Returns the properties of this kind.
+    #[must_use]
+    pub fn properties(self) -> Properties {
+        use RecordKind::*;
+        let plain = Properties {
+            format: Format::V3,
+            has_session: false,
+            has_events: false,
+            changes_tables: false,
+            has_ties: false,
+            lost_as: None,
+        };
+        let named = |name| Properties { lost_as: Some(name), ..plain };
+        let request = Properties { has_events: true, has_ties: true, ..plain };
+        match self {
+            Call | Delivery => Properties { has_session: true, ..request },
+            Timer | Received => request,
+            ImportRows => Properties { changes_tables: true, ..request },
+            Refuse => Properties { has_session: true, has_events: true, ..plain },
+            TouchSession | Withdraw => Properties { has_session: true, ..plain },
+            CreateTenant => {
+                Properties { has_session: true, has_ties: true, ..named("CreateTenant") }
+            }
+            PlaceTenant => Properties { has_session: true, has_ties: true, ..plain },
+            Removal => Properties { has_ties: true, ..named("steps of an erasure or a move") },
+            MoveTenant => Properties { has_ties: true, ..named("steps of a move") },
+            ActivateVersion => Properties { changes_tables: true, ..named("ActivateVersion") },
+            Migrate => Properties { changes_tables: true, ..named("steps of a migration") },
+            FillIndex => Properties { changes_tables: true, ..plain },
+            SetApiKey => named("SetApiKey"),
+            SetQuota => named("SetQuota"),
+            Function => named("commands for functions"),
+            OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
+            ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },
+            PauseOutgoing => Properties { format: Format::V4, ..plain },
+        }
+    }
+
     /// Returns the first format with this kind of record.
     #[must_use]
     pub fn format(self) -> Format {
-        use RecordKind::*;
-        match self {
-            Call | CreateTenant | OpenSession | TouchSession | Withdraw | ActivateVersion
-            | PlaceTenant | BeginTimeline | ResumeOutgoing | Refuse | SetApiKey | Timer
-            | FillIndex | Delivery | Received | ResetTime | Fence | SetQuota | Removal
-            | RemoveRows | MoveTenant | ImportRows | Migrate | Function => Format::V3,
-            ActivateFormat | PauseOutgoing => Format::V4,
-        }
+        self.properties().format
     }
 }

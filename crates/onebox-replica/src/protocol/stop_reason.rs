@@ -3,6 +3,7 @@
 use std::fmt;
 
 use onebox_service::Fault;
+use onebox_service::execute::Failure;
 use onebox_store::LogIndex;
 
 /// The reason for which a replica stopped. A restart continues from its disk, without the loss of
@@ -53,5 +54,23 @@ impl fmt::Display for StopReason {
                 write!(f, "the state differs from the log at entry {at}: {what}")
             }
         }
+    }
+}
+
+impl From<Fault> for StopReason {
+    fn from(fault: Fault) -> StopReason {
+        StopReason::Fault(fault)
+    }
+}
+
+pub(crate) fn cannot_apply(index: LogIndex, what: &str) -> StopReason {
+    StopReason::CannotApply { at: index, what: what.to_owned() }
+}
+
+pub(crate) fn stop_reason(index: LogIndex, failure: Failure) -> StopReason {
+    match failure {
+        Failure::Bug(message) => StopReason::CannotApply { at: index, what: message },
+        Failure::Refused(refusal) => StopReason::CannotApply { at: index, what: refusal.message },
+        Failure::Fault(fault) => StopReason::Fault(fault),
     }
 }

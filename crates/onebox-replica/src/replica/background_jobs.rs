@@ -304,7 +304,7 @@ impl BackgroundJobs {
         view: &View,
         limits: &Limits,
     ) -> Option<Job> {
-        let total = executor.state.checkpoint_reads();
+        let total = executor.writer.state.checkpoint_reads();
         let reads = total - std::mem::replace(&mut self.checkpoint_reads, total);
         let queue = queue.filter(|queue| queue.len() > limits.turn_requests_max)?;
         if self.prefetching || reads < PREFETCH_READS_MIN {
@@ -316,7 +316,7 @@ impl BackgroundJobs {
             upcoming.iter().skip(limits.turn_requests_max).map(|(_, attempt)| &attempt.command);
         let commands = commands.filter(|command| !executor.is_slow(command)).cloned().collect();
         Some(Job::Prefetch(PrefetchJob {
-            service: Arc::clone(&executor.service),
+            service: Arc::clone(&executor.writer.service),
             view: view.clone(),
             commands,
             budget: limits.budget,

@@ -1,172 +1,204 @@
-//! The commands of operators.
+//! The one admission of commands, and the context in which commands and steps of capabilities run.
 
 use onebox_service::attempt::Reply;
-use onebox_service::migration::Migration;
-use onebox_service::version::{self, FIRST_VERSION};
-use onebox_service::{Code, Fault, TenantId};
+use onebox_service::mutant::mutant;
+use onebox_service::{Code, Fault, Format, Time};
+use onebox_store::state::View;
 
-use super::Replica;
 use super::reads::HeldResponse;
-use crate::capabilities::timers::{TimerAction, TimerCommand};
-use crate::executor::Executor;
+use super::{Replica, STOPPED};
+use crate::archive::archiver::Archiver;
+use crate::capabilities::seam::{
+    Admission, AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response,
+    Room, RoomMade, RunsOn,
+};
+use crate::capabilities::timelines::{FENCED, Fence};
 use crate::health::log_clock::LogClock;
 use crate::protocol::caller::Token;
 use crate::protocol::clock::Clock;
+use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::StopReason;
 
-impl Replica {
-    // ---- commands that need no check ----
+/// A replica during one turn, as the capabilities see it.
+pub(super) struct Turn<'r> {
+    pub(super) replica: &'r mut Replica,
+    pub(super) clock: Clock,
+}
 
-    /// Executes a command into the open entry. The caller receives a response once the entry is
-    /// committed.
-    pub(super) fn execute_command(
-        &mut self,
-        clock: Clock,
-        token: Token,
-        command: impl FnOnce(&mut Executor) -> Result<(), Fault>,
-    ) {
-        if !self.accepts_writes() {
-            return self.reply(token, self.redirect());
-        }
-        match self.begin_entry(clock).and_then(|()| command(&mut self.executor)) {
-            Ok(()) => {
-                let reply = Reply::Done { response: Vec::new(), repeated: false };
-                self.reply_with_entry(token, reply);
-            }
-            Err(fault) => {
-                self.reply(token, Reply::Unknown(fault.to_string()));
-                self.stop(StopReason::Fault(fault));
-            }
-        }
-    }
-
-    /// Executes a step that sets log time back. The response is the tenant of the next step, and
-    /// empty after the last step.
-    pub(super) fn reset_time(&mut self, clock: Clock, token: Token, tenant: TenantId) {
-        let is_idle =
-            self.executor.is_empty() && self.leader().is_some_and(|leader| leader.is_idle());
-        if !self.accepts_writes() || !self.consensus.is_sole_voter() || !is_idle {
-            let reason =
-                "cannot set log time back while the partition has other voters or requests";
-            return self.reply(token, Reply::refused(Code::FailedPrecondition, reason));
-        }
-        if tenant == TenantId::PLATFORM {
-            self.clock = LogClock::after(clock.wall.min(self.clock.last()));
-        }
-        match self.begin_entry(clock).and_then(|()| self.executor.reset_time(tenant)) {
-            Ok(next) => {
-                let response = next.map_or_else(Vec::new, |next| next.0.to_be_bytes().to_vec());
-                self.reply_with_entry(token, Reply::Done { response, repeated: false });
-            }
-            Err(fault) => {
-                self.reply(token, Reply::Unknown(fault.to_string()));
-                self.stop(StopReason::Fault(fault));
-            }
-        }
-    }
-
-    /// Lists, retries or cancels timers.
-    pub(super) fn command_timer(&mut self, clock: Clock, token: Token, command: &TimerCommand) {
-        if !self.accepts_writes() {
-            return self.reply(token, self.redirect());
-        }
-        let found = self.begin_entry(clock).and_then(|()| {
-            let tenant = match command.find_tenant(&self.executor)? {
-                Ok(tenant) => tenant,
-                Err(reply) => return Ok(Err(reply)),
-            };
-            if command.action == TimerAction::List as i32 {
-                let response = command.list(&self.executor, tenant)?;
-                return Ok(Err(Reply::Done { response, repeated: false }));
-            }
-            let event = command.event(&self.executor, tenant)?;
-            Ok(event.map(|event| (tenant, event)))
-        });
-        match found {
-            Ok(Ok((tenant, (id, event)))) => self.execute_command(clock, token, |executor| {
-                executor.record_timer_event(tenant, id, &event)
-            }),
-            Ok(Err(reply)) => self.hold(HeldResponse::Reply(token, reply)),
-            Err(fault) => {
-                self.reply(token, Reply::Unknown(fault.to_string()));
-                self.stop(StopReason::Fault(fault));
-            }
-        }
-    }
-
-    // ---- versions of apply ----
-
-    pub(super) fn newest_version(&self) -> u32 {
-        *self.executor.service.versions().end()
-    }
-
-    /// Activates the newest version that this build supports, if all members support it.
-    ///
-    /// The activation is final: a build that does not support the version can no longer open the
-    /// state.
-    pub(super) fn activate_version(&mut self, clock: Clock, token: Token) {
-        if !self.accepts_writes() {
-            return self.reply(token, self.redirect());
-        }
-        match self.activate_newest_version(clock) {
-            Ok(Ok(version)) => {
-                let response = version.to_be_bytes().to_vec();
-                self.reply_with_entry(token, Reply::Done { response, repeated: false });
-            }
-            Ok(Err(reason)) => {
-                let reply = Reply::refused(Code::FailedPrecondition, reason);
-                self.hold(HeldResponse::Reply(token, reply));
-            }
-            Err(fault) => {
-                self.reply(token, Reply::Unknown(fault.to_string()));
-                self.stop(StopReason::Fault(fault));
-            }
-        }
-    }
-
-    /// Returns the activated version, or the reason for which none was activated.
-    pub(super) fn activate_newest_version(
-        &mut self,
-        clock: Clock,
-    ) -> Result<Result<u32, String>, Fault> {
-        let newest = self.newest_version();
-        let active = version::active(&self.executor.state)?;
-        if active >= newest {
-            return Ok(Err(format!(
-                "apply version {active} is already active, and this build supports no newer one"
-            )));
-        }
-        let migration = Migration::after(self.executor.service.schema(), active);
-        let newest = migration.map_or(newest, |migration| newest.min(migration.version - 1));
-        if newest == active {
-            return Ok(Err(format!(
-                "version {} replaces tables, so `migrate finish` activates it (see \
-                 docs/migrations.md)",
-                active + 1
-            )));
-        }
-        if let Err(reason) = self.check_version_support(newest) {
-            return Ok(Err(reason));
-        }
-        self.begin_entry(clock)?;
-        self.executor.activate_version(newest)?;
-        Ok(Ok(newest))
-    }
-
-    pub(super) fn check_version_support(&self, version: u32) -> Result<(), String> {
-        let (members, own) = (self.consensus.membership(), self.consensus.id());
-        self.peers.versions.check_support(version, members, own, self.ticks)
-    }
-
-    /// Activates the version with which an empty state begins: the newest one if all members
-    /// support it, otherwise the oldest one of this build.
-    pub(super) fn activate_first_version(&mut self) -> Result<(), Fault> {
-        let newest = self.newest_version();
-        let first = if self.check_version_support(newest).is_ok() {
-            newest
-        } else {
-            *self.executor.service.versions().start()
+impl Admission for (Turn<'_>, Token) {
+    fn admit(self, command: impl Command) {
+        let ((mut turn, token), policy) = (self, command.policy());
+        let bytes = turn.replica.executor.open_bytes();
+        let result = match turn.replica.check_policy(policy) {
+            Ok(None) => command.execute(&mut turn),
+            Ok(Some(rejection)) => Ok(rejection),
+            Err(fault) => return turn.replica.stop_at_request(token, fault),
         };
-        if first > FIRST_VERSION { self.executor.activate_version(first) } else { Ok(()) }
+        let replica = turn.replica;
+        let response = match (result, policy.after_fault) {
+            (Ok(response), _) => response,
+            (Err(CommandError::Refused(it)), _) => Response::AfterCommit(Reply::Refused(it)),
+            (Err(CommandError::Fault(fault)), AfterFault::Retry) => {
+                return replica.stop_at_request(token, fault);
+            }
+            (Err(CommandError::Fault(fault)), AfterFault::Report) => {
+                replica.reply(token, Reply::Unknown(fault.to_string()));
+                return replica.stop(StopReason::Fault(fault));
+            }
+        };
+        match response {
+            Response::AfterCommit(reply) | Response::Immediate(reply)
+                if replica.executor.open_bytes() > bytes =>
+            {
+                replica.reply_with_entry(token, reply)
+            }
+            Response::AfterCommit(reply) if replica.is_leader() => {
+                replica.hold(HeldResponse::Reply(token, reply))
+            }
+            Response::AfterCommit(reply) | Response::Immediate(reply) => {
+                replica.reply(token, reply)
+            }
+        }
+    }
+}
+
+impl Replica {
+    /// Returns the response to a command that cannot be executed now.
+    fn check_policy(&mut self, policy: Policy) -> Result<Option<Response>, Fault> {
+        let immediate = |reply| Ok(Some(Response::Immediate(reply)));
+        if policy.is_refused_if_fenced && self.is_fenced_leader()? {
+            return immediate(Reply::refused(Code::Unavailable, FENCED));
+        }
+        let is_responsible = match policy.runs_on {
+            RunsOn::Writer => self.accepts_writes(),
+            RunsOn::Leader => self.is_leader(),
+            RunsOn::AnyReplica => true,
+        };
+        if !is_responsible {
+            return immediate(self.redirect());
+        }
+        if let Some((format, name)) = policy.needs_format
+            && let Err(why) = self.executor.writer.active_format()?.require(format, name)
+            && !mutant("record written before its format is active")
+        {
+            return Ok(Some(Response::AfterCommit(Reply::refused(Code::FailedPrecondition, why))));
+        }
+        if policy.needs_disk_space && self.is_disk_low() {
+            let message = "the disk is nearly full; free some space, and repeat the command";
+            return immediate(Reply::refused(Code::ResourceExhausted, message));
+        }
+        let held = self.leader().map_or(0, |leader| leader.reads.held());
+        let is_full = self.executor.open_bytes() >= self.limits.entry_bytes_max;
+        let retry = Reply::Retry("the open entry cannot take the command");
+        match policy.needs_room {
+            Room::ForResponse if held >= self.limits.held_replies_max => {
+                immediate(Reply::Overloaded)
+            }
+            Room::ForExecution | Room::InEntry if self.must_pause_execution() => immediate(retry),
+            Room::InEntry if is_full => immediate(retry),
+            Room::None | Room::ForResponse | Room::ForExecution | Room::InEntry => Ok(None),
+        }
+    }
+
+    /// Returns true if this replica leads a cluster that a second site has replaced.
+    pub(super) fn is_fenced_leader(&mut self) -> Result<bool, Fault> {
+        Ok(self.is_leader()
+            && self.executor.memory.timelines.is_fenced(&self.executor.writer.state)?)
+    }
+
+    /// Stops the replica, because a request that is in no sealed entry could not read a row.
+    pub(super) fn stop_at_request(&mut self, token: Token, fault: Fault) {
+        self.reply(token, Reply::Retry(STOPPED));
+        self.stop(StopReason::Fault(fault));
+    }
+}
+
+impl LeaderContext for Turn<'_> {
+    fn entry(&mut self) -> EntryContext<'_> {
+        self.replica.executor.entry()
+    }
+
+    fn begin_entry(&mut self) -> Result<EntryContext<'_>, Fault> {
+        self.replica.begin_entry(self.clock)?;
+        Ok(self.entry())
+    }
+
+    fn make_room(&mut self) -> Result<RoomMade, StopReason> {
+        let replica = &mut *self.replica;
+        let is_full = replica.executor.open_bytes() >= replica.limits.entry_bytes_max;
+        if replica.must_pause_execution() || (is_full && !replica.can_seal()) {
+            return Ok(RoomMade::Later);
+        }
+        Ok(if is_full && !replica.seal()? { RoomMade::Rejected } else { RoomMade::Yes })
+    }
+
+    fn published(&self) -> &View {
+        &self.replica.view
+    }
+
+    fn clock(&self) -> Clock {
+        self.clock
+    }
+
+    fn ticks(&self) -> u64 {
+        self.replica.ticks
+    }
+
+    fn log_time(&mut self) -> Time {
+        self.replica.log_time(self.clock)
+    }
+
+    fn raise_log_time(&mut self, time: Time) {
+        self.replica.clock.seen(time);
+    }
+
+    fn reset_log_time(&mut self) {
+        self.replica.clock = LogClock::after(self.clock.wall.min(self.replica.clock.last()));
+    }
+
+    fn accepts_writes(&self) -> bool {
+        self.replica.accepts_writes()
+    }
+
+    fn is_disk_low(&self) -> bool {
+        self.replica.is_disk_low()
+    }
+
+    fn must_pause_execution(&self) -> bool {
+        self.replica.must_pause_execution()
+    }
+
+    fn can_take_background_step(&self) -> bool {
+        self.replica.can_take_background_step()
+    }
+
+    fn is_alone_and_idle(&self) -> bool {
+        self.replica.consensus.is_sole_voter()
+            && self.replica.executor.is_empty()
+            && self.replica.leader().is_some_and(|leader| leader.is_idle())
+    }
+
+    fn queued(&self, tenant: &str) -> usize {
+        self.replica.leader().map_or(0, |leader| leader.queue.len_of(tenant))
+    }
+
+    fn requested_fence(&self) -> Option<Fence> {
+        self.replica.archiver.as_ref().and_then(Archiver::requested_fence)
+    }
+
+    fn check_version_support(&self, version: u32) -> Result<(), String> {
+        self.replica.check_version_support(version)
+    }
+
+    fn check_format_support(&self, format: Format) -> Result<(), String> {
+        self.replica.check_format_support(format)
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        self.replica.effects.notices.push(notice);
+    }
+
+    fn request_turn(&mut self) {
+        self.replica.effects.needs_turn = true;
     }
 }

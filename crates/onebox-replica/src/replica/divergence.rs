@@ -53,8 +53,8 @@ impl Replica {
             {
                 if let Some((term, time)) = divergence.uncommitted {
                     divergence.is_confirmed = true;
-                    self.executor.state.commit_entry(at, term, time);
-                    let (chain, digest) = self.executor.state.committed_digests();
+                    self.executor.writer.state.commit_entry(at, term, time);
+                    let (chain, digest) = self.executor.writer.state.committed_digests();
                     let (index, chain, digest) = (at, chain.0, digest.0);
                     self.effects.applied.push(AppliedEntry {
                         index,
@@ -63,7 +63,7 @@ impl Replica {
                         digest,
                         is_partial: false,
                     });
-                    self.executor.state.request_flush();
+                    self.executor.writer.state.request_flush();
                     self.effects.notices.push(Notice::StateConfirmed { at });
                 }
             }
@@ -110,7 +110,7 @@ impl Replica {
             divergence.record_progress(self.ticks);
         }
         if divergence.is_confirmed
-            && self.executor.state.checkpoint_applied().index >= divergence.at
+            && self.executor.writer.state.checkpoint_applied().index >= divergence.at
         {
             return Err(StopReason::Reopen);
         }
@@ -141,7 +141,7 @@ impl Replica {
             return Err(StopReason::Diverged { at, what: format!("{what}; {advice}") });
         }
         if !self.executor.is_partial() {
-            self.comparison.diverged(at, self.executor.state.digest(), self.ticks);
+            self.comparison.diverged(at, self.executor.writer.state.digest(), self.ticks);
         }
         let mut divergence = Divergence::new(at, self.is_replaying(), self.ticks);
         divergence.uncommitted = Some((term, time));
@@ -167,7 +167,7 @@ impl Replica {
              new version of apply (see docs/upgrades.md), or start with an empty --data, which \
              discards all data";
         let (events_from, ..) = self.consensus.events();
-        let otherwise = if self.executor.state.checkpoint_applied().index == LogIndex(0) {
+        let otherwise = if self.executor.writer.state.checkpoint_applied().index == LogIndex(0) {
             // The state was built from the first entry on. Building it again gives the same result.
             "test this machine's memory"
         } else if events_from <= LogIndex(1) {

@@ -1,20 +1,18 @@
-//! Activates a format, and rejects the commands of a format that is not active.
+//! Activates the first format and the first version of `apply` of a new partition, and follows later
+//! activations of formats.
 //!
 //! Invariants: only an operator activates a format in a partition that an older build has created.
 //! After the activation, no build that lacks the format is part of a quorum.
 
 use std::sync::Arc;
 
-use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, FaultKind, Format, Time, format};
+use onebox_service::version::FIRST_VERSION;
+use onebox_service::{Fault, FaultKind, Format, Time, format};
 use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE};
 use onebox_store::{Disk, format_file};
 
-use super::reads::HeldResponse;
-use super::{Bootstrap, Replica, STOPPED};
-use crate::protocol::caller::Token;
-use crate::protocol::clock::Clock;
+use super::{Bootstrap, Replica};
 use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::StopReason;
 
@@ -63,47 +61,7 @@ impl Formats {
 }
 
 impl Replica {
-    /// Activates a format. Succeeds without an entry if the format is active already.
-    pub(super) fn activate_format(&mut self, clock: Clock, token: Token, format: Format) {
-        let Some(active) = self.format_for_command(token) else { return };
-        if active >= format {
-            let done = Reply::Done { response: Vec::new(), repeated: true };
-            return self.hold(HeldResponse::Reply(token, done));
-        }
-        match self.check_format_support(format) {
-            Ok(()) => self.execute_command(clock, token, |it| it.activate_format(format)),
-            Err(reason) => self.refuse_command(token, reason),
-        }
-    }
-
-    /// Returns true if a command that needs a format can be executed. Otherwise replies to it.
-    pub(super) fn admit_in_format(&mut self, token: Token, needed: Format, feature: &str) -> bool {
-        let Some(active) = self.format_for_command(token) else { return false };
-        if mutant("record written before its format is active") {
-            return true;
-        }
-        active.require(needed, feature).map_err(|why| self.refuse_command(token, why)).is_ok()
-    }
-
-    /// Returns the format in which a command would be executed. Otherwise replies to the command.
-    fn format_for_command(&mut self, token: Token) -> Option<Format> {
-        if !self.accepts_writes() {
-            self.reply(token, self.redirect());
-            return None;
-        }
-        let active = self.executor.active_format();
-        let stop = |fault| {
-            self.reply(token, Reply::Retry(STOPPED));
-            self.stop(StopReason::Fault(fault));
-        };
-        active.map_err(stop).ok()
-    }
-
-    fn refuse_command(&mut self, token: Token, reason: String) {
-        self.hold(HeldResponse::Reply(token, Reply::refused(Code::FailedPrecondition, reason)));
-    }
-
-    fn check_format_support(&self, format: Format) -> Result<(), String> {
+    pub(super) fn check_format_support(&self, format: Format) -> Result<(), String> {
         let (members, own) = (self.consensus.membership(), self.consensus.id());
         let own = (own, self.executor.format_max);
         self.peers.versions.check_format_support(format, members, own, self.ticks)
@@ -134,17 +92,38 @@ impl Replica {
 
     /// Notices an activation in the published state. The flush marks the disk, so that older builds refuse it.
     pub(super) fn follow_format(&mut self) -> Result<(), Fault> {
-        if self.executor.format_of_last_entry() <= self.formats.active {
+        if self.executor.writer.open.format <= self.formats.active {
             return Ok(());
         }
         let active = format::active(&self.view)?;
         if active > self.formats.active {
             self.formats.active = active;
             if active > self.formats.first {
-                self.executor.state.request_flush();
+                self.executor.writer.state.request_flush();
             }
             self.effects.notices.push(Notice::FormatActivated(active));
         }
         Ok(())
+    }
+
+    pub(super) fn newest_version(&self) -> u32 {
+        *self.executor.writer.service.versions().end()
+    }
+
+    pub(super) fn check_version_support(&self, version: u32) -> Result<(), String> {
+        let (members, own) = (self.consensus.membership(), self.consensus.id());
+        self.peers.versions.check_support(version, members, own, self.ticks)
+    }
+
+    /// Activates the version with which an empty state begins: the newest one if all members
+    /// support it, otherwise the oldest one of this build.
+    pub(super) fn activate_first_version(&mut self) -> Result<(), Fault> {
+        let newest = self.newest_version();
+        let first = if self.check_version_support(newest).is_ok() {
+            newest
+        } else {
+            *self.executor.writer.service.versions().start()
+        };
+        if first > FIRST_VERSION { self.executor.activate_version(first) } else { Ok(()) }
     }
 }

@@ -19,7 +19,8 @@ impl Replica {
         self.effects.jobs.extend(self.jobs.release_flush(synced));
         let queue = match &self.role {
             Role::AwaitingSnapshot(Some(divergence)) if divergence.is_confirmed => {
-                let (state, limits, ticks) = (&mut self.executor.state, &self.limits, self.ticks);
+                let (state, limits, ticks) =
+                    (&mut self.executor.writer.state, &self.limits, self.ticks);
                 return self.effects.jobs.extend(self.jobs.flush(state, synced, limits, ticks));
             }
             Role::AwaitingSnapshot(_) => return,
@@ -28,7 +29,7 @@ impl Replica {
         };
         let is_disk_low = self.is_disk_low();
         let (jobs, due) = (&mut self.jobs, &mut self.effects.jobs);
-        let (state, limits, ticks) = (&mut self.executor.state, &self.limits, self.ticks);
+        let (state, limits, ticks) = (&mut self.executor.writer.state, &self.limits, self.ticks);
         due.extend(jobs.flush(state, synced, limits, ticks));
         due.extend(jobs.merge(state));
         let needed_after = self.snapshot_sender.log_needed_after().filter(|_| !is_disk_low);
@@ -38,16 +39,16 @@ impl Replica {
         due.extend(jobs.shorten_log(state, needed_after, &mut self.consensus, limits, ticks));
         due.extend(jobs.prefetch(queue, &self.executor, &self.view, limits));
         let is_replaying = matches!(self.role, Role::Replaying { .. });
-        let state = &self.executor.state;
+        let state = &self.executor.writer.state;
         jobs.begin_scrubs(state, self.consensus.reader(), is_replaying, ticks);
         let committed = match mutant("uncommitted entries archived") {
             true => self.consensus.reader().last(),
             false => self.consensus.applied_index().min(synced),
         };
-        let uploads = self.is_leader() && !self.executor.erasures.is_checkpoint_partial();
+        let uploads = self.is_leader() && !self.executor.memory.erasures.is_checkpoint_partial();
         let upload_until = uploads.then_some(committed);
         if let Some(archiver) = &mut self.archiver {
-            let (state, reader) = (&mut self.executor.state, self.consensus.reader());
+            let (state, reader) = (&mut self.executor.writer.state, self.consensus.reader());
             self.effects
                 .jobs
                 .extend(archiver.next_job(state, reader, upload_until, ticks).map(Job::Archive));
@@ -88,7 +89,7 @@ impl Replica {
     /// Continues the jobs that take many ticks.
     pub(super) fn continue_jobs(&mut self) {
         if buggify("a flush is asked for early", 64) {
-            self.executor.state.request_flush();
+            self.executor.writer.state.request_flush();
         }
         self.effects.jobs.extend(self.jobs.continue_scrubs(self.ticks));
     }
@@ -104,7 +105,7 @@ impl Replica {
     /// Processes the result of a job.
     pub(super) fn finish_job(&mut self, done: JobDone) {
         let (state, ticks, notices) =
-            (&mut self.executor.state, self.ticks, &mut self.effects.notices);
+            (&mut self.executor.writer.state, self.ticks, &mut self.effects.notices);
         match done {
             JobDone::Flush(Ok(flushed)) => {
                 self.effects.discard.push(self.jobs.flushed(*flushed, state));
@@ -198,7 +199,7 @@ impl Replica {
         {
             return;
         }
-        let state = &mut self.executor.state;
+        let state = &mut self.executor.writer.state;
         if matches!(self.role, Role::AwaitingSnapshot(_))
             || state.checkpoint_applied() == state.applied()
         {

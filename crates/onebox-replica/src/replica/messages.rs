@@ -19,7 +19,8 @@ impl Replica {
             return;
         }
         if let Some(PeerBody::Raft(_)) = message.body
-            && let Err(fault) = self.executor.state.keys().check_id(message.keyring, "the message")
+            && let Err(fault) =
+                self.executor.writer.state.keys().check_id(message.keyring, "the message")
         {
             if self.is_joining() {
                 return self.stop(StopReason::Fault(fault));
@@ -96,7 +97,7 @@ impl Replica {
 
     /// Returns false while a follower has too many rows that are not in the checkpoint.
     fn can_take_entries(&self) -> bool {
-        self.executor.state.dirty_bytes() <= self.limits.dirty_bytes_max
+        self.executor.writer.state.dirty_bytes() <= self.limits.dirty_bytes_max
             || matches!(self.role, Role::Leader(_) | Role::AwaitingSnapshot(_))
     }
 
@@ -115,7 +116,7 @@ impl Replica {
             || self.peers.clocks.is_skewed();
         for message in &mut self.effects.messages {
             message.sent_at = clock.wall.0;
-            message.keyring = self.executor.state.keys().id();
+            message.keyring = self.executor.writer.state.keys().id();
             message.service_version_max = newest_version;
             message.format_max = self.executor.format_max.to_field();
             message.applied_index = applied;

@@ -18,7 +18,6 @@ use super::format::Formats;
 use super::reads::PositionReads;
 use super::{Replica, Role};
 use crate::archive::reader::ArchiveReader;
-use crate::capabilities::indexes::IndexFill;
 use crate::consensus::durability::{Durability, UncleanFile};
 use crate::consensus::{Consensus, Start};
 use crate::executor::Executor;
@@ -190,7 +189,7 @@ impl Replica {
             comparison.applied(checkpoint.applied.index, checkpoint.digest);
         }
         executor.format_max = format_max;
-        executor.reexecution = Reexecution::new(ack_policy.build());
+        executor.writer.reexecution = Reexecution::new(ack_policy.build());
         let replica = Replica {
             limits,
             ack_policy,
@@ -219,10 +218,7 @@ impl Replica {
             disk_space: DiskSpace::default(),
             sync_stall: SyncStall::default(),
             draining: false,
-            are_timers_due: false,
-            index_fill: IndexFill::default(),
-            migration: Default::default(),
-            removals: Default::default(),
+            destroy_keys_at: 0,
             formats,
             ticks: 0,
             write_position: log.writer.write_position(),

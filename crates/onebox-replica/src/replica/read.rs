@@ -9,13 +9,24 @@ use onebox_store::state::View;
 use super::effect::Query;
 use super::reads::HeldResponse;
 use super::{Replica, Role};
-use crate::executor::ExecutionOutcome;
+use crate::capabilities::migrations::steps::compare_read;
+use crate::capabilities::quotas;
+use crate::capabilities::timelines::FENCED;
 use crate::protocol::caller::{Consistency, Read, Token};
 use crate::protocol::clock::Clock;
+use crate::writer::outcome::ExecutionOutcome;
 use crate::writer::samples::Sampler;
 
 impl Replica {
     pub(super) fn admit_read(&mut self, read: Read) {
+        // The read would miss the writes of the site that has replaced this cluster.
+        match (read.consistency == Consistency::Linearizable).then(|| self.is_fenced_leader()) {
+            None | Some(Ok(false)) => {}
+            Some(Ok(true)) => {
+                return self.reply(read.token, Reply::refused(Code::Unavailable, FENCED));
+            }
+            Some(Err(fault)) => return self.stop_at_request(read.token, fault),
+        }
         let linearizable = self.leader().map_or(0, |leader| leader.reads.len());
         let is_full = matches!(read.consistency, Consistency::Linearizable)
             && linearizable >= self.limits.reads_waiting_max;
@@ -29,17 +40,20 @@ impl Replica {
         if is_full {
             return self.reply(read.token, Reply::Overloaded);
         }
-        let method = self.executor.service.schema().info(read.method).name;
-        if let Some(reply) = self.executor.slow_requests.reply_to(&read.tenant, method, &read.body)
+        let method = self.executor.writer.service.schema().info(read.method).name;
+        if let Some(reply) =
+            self.executor.writer.slow_requests.reply_to(&read.tenant, method, &read.body)
         {
             return self.reply(read.token, reply);
         }
-        match self.check_read_rate(&read) {
+        match quotas::check_read_rate(&mut self.executor.writer, &read) {
             Ok(None) => {}
             Ok(Some(refusal)) => return self.reply(read.token, Reply::Refused(refusal)),
             Err(fault) => return self.stop_at_request(read.token, fault),
         }
-        if let Err(fault) = self.compare_read(&read) {
+        if self.is_leader()
+            && let Err(fault) = compare_read(&mut self.executor.entry(), &read, self.clock.last())
+        {
             return self.stop_at_request(read.token, fault);
         }
         match read.consistency {
@@ -77,12 +91,12 @@ impl Replica {
     pub(super) fn run_reads(&mut self) {
         if let Role::Leader(leader) = &mut self.role {
             while let Some(read) = leader.reads.next_runnable() {
-                self.effects.queries.push(query(read, &self.view, &self.executor.sampler));
+                self.effects.queries.push(query(read, &self.view, &self.executor.writer.sampler));
             }
         }
         let applied = self.view.position().index;
         for read in self.position_reads.take_runnable(applied) {
-            self.effects.queries.push(query(read, &self.view, &self.executor.sampler));
+            self.effects.queries.push(query(read, &self.view, &self.executor.writer.sampler));
         }
     }
 
@@ -118,7 +132,8 @@ impl Replica {
     /// request, which adds such an entry.
     fn request_status(&mut self, clock: Clock, id: RequestId) -> Result<RequestStatus, Fault> {
         let time = self.last_entry_time();
-        let status = self.executor.requests.request_status(&self.executor.state, id, time)?;
+        let status =
+            self.executor.writer.requests.request_status(&self.executor.writer.state, id, time)?;
         if status != RequestStatus::Pending || self.log_time(clock) <= id.not_after {
             return Ok(status);
         }
@@ -141,7 +156,7 @@ impl Replica {
             return self.executor.entry_time();
         }
         let in_flight = self.leader().and_then(|leader| leader.last_time_in_flight());
-        in_flight.unwrap_or_else(|| self.executor.state.applied().time)
+        in_flight.unwrap_or_else(|| self.executor.writer.state.applied().time)
     }
 }
 

@@ -96,7 +96,7 @@ impl Replica {
     /// only after a majority has confirmed the state.
     pub(super) fn may_send_snapshot(&mut self, to: PeerId, request: &SnapshotRequest) -> bool {
         if matches!(self.role, Role::AwaitingSnapshot(_))
-            || self.executor.erasures.is_checkpoint_partial()
+            || self.executor.memory.erasures.is_checkpoint_partial()
         {
             return false;
         }
@@ -111,7 +111,7 @@ impl Replica {
 
     /// Begins to read the next requested chunk, unless one is being read.
     pub(super) fn read_snapshot_chunk(&mut self) {
-        let (state, bytes) = (&mut self.executor.state, self.limits.snapshot_chunk_bytes);
+        let (state, bytes) = (&mut self.executor.writer.state, self.limits.snapshot_chunk_bytes);
         self.effects
             .jobs
             .extend(self.snapshot_sender.next_job(state, bytes, self.ticks).map(Job::ReadRows));
@@ -164,11 +164,11 @@ impl Replica {
     /// Recent entries are only in the log. They are copied first, and the peer repeats its
     /// request.
     pub(super) fn serve_history(&mut self, to: PeerId, request: HistoryRequest) {
-        let (last, applied) = (LogIndex(request.last), self.executor.state.applied().index);
+        let (last, applied) = (LogIndex(request.last), self.executor.writer.state.applied().index);
         if last > self.consensus.reader().history().end().0 && last <= applied {
             self.jobs.request_history(last);
-            if last > self.executor.state.checkpoint_applied().index {
-                self.executor.state.request_flush();
+            if last > self.executor.writer.state.checkpoint_applied().index {
+                self.executor.writer.state.request_flush();
             }
         }
         self.history_sender.request(to, request);

@@ -14,7 +14,7 @@ use onebox_service::attempt::{Attempt, Command, Reply};
 use onebox_service::buggify::{self, buggify};
 use onebox_service::execute::BYTES_PER_COST;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Time, added_index};
+use onebox_service::{Code, Fault, Time};
 use onebox_store::LogIndex;
 use onebox_store::log::Appended;
 
@@ -22,9 +22,7 @@ use super::effect::{AppliedEntry, Effects};
 use super::leader::{Leader, SealedEntry};
 use super::reads::HeldResponse;
 use super::{Replica, Role, STOPPED};
-use crate::capabilities::timelines;
 use crate::consensus::{CommittedEntry, CommittedPayload};
-use crate::executor::{ExecutionOutcome, FiredTimer};
 use crate::health::confirmation::unconfirmed_reply;
 use crate::health::log_clock::{JumpLimits, LogClock};
 use crate::limits::{CLOCK_JUMP_MAX, REQUEST_COST, SHARED_TURN_COST_MAX};
@@ -35,6 +33,7 @@ use crate::protocol::notice::Notice;
 use crate::protocol::slow_requests::SlowRequest;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::fair_queue::{Queued, Size};
+use crate::writer::outcome::ExecutionOutcome;
 
 /// Ticks without a write after which a frame marks the end of the log: one second by default.
 const END_MARKER_TICKS: u64 = 20;
@@ -66,14 +65,14 @@ impl Replica {
         if leader.queue.has_room(&queued, max) && !buggify("the queue seems full", 256) {
             leader.queue.push(queued);
         } else {
-            self.executor.activity.count_rejection(queued.tenant());
+            self.executor.writer.activity.count_rejection(queued.tenant());
             self.reply(token, Reply::Overloaded);
         }
     }
 
     /// Refuses a request from now on, or holds it back, because it runs too long on some node.
     pub(super) fn add_slow_request(&mut self, clock: Clock, request: SlowRequest) {
-        if self.executor.slow_requests.add(clock.uptime, request.clone()) {
+        if self.executor.writer.slow_requests.add(clock.uptime, request.clone()) {
             self.effects.notices.push(Notice::SlowRequestRefused(request));
         }
     }
@@ -88,7 +87,7 @@ impl Replica {
         for _ in 0..self.limits.turn_requests_max {
             if self.executor.rows_used() > rows_max
                 || (turn_cost > SHARED_TURN_COST_MAX
-                    && self.executor.activity.has_several_tenants())
+                    && self.executor.writer.activity.has_several_tenants())
             {
                 break;
             }
@@ -111,9 +110,10 @@ impl Replica {
             if resigns {
                 self.reply(token, Reply::NotLeader(None));
             } else {
-                let cost_before = self.executor.cost();
+                let cost_before = self.executor.writer.cost();
                 self.execute(clock, token, &attempt)?;
-                turn_cost += self.charge(&(token, attempt), self.executor.cost() - cost_before);
+                turn_cost +=
+                    self.charge(&(token, attempt), self.executor.writer.cost() - cost_before);
             }
         }
         self.effects.needs_turn = self.leader().is_some_and(|leader| !leader.queue.is_empty());
@@ -123,76 +123,11 @@ impl Replica {
     /// Charges an executed attempt to its tenant. Returns the whole cost.
     fn charge(&mut self, attempt: &impl Queued, execution_cost: u64) -> u64 {
         let cost = REQUEST_COST + attempt.bytes() as u64 / BYTES_PER_COST + execution_cost;
-        self.executor.activity.count_cost(attempt.tenant(), cost);
+        self.executor.writer.activity.count_cost(attempt.tenant(), cost);
         if let Role::Leader(leader) = &mut self.role {
             leader.queue.charge(attempt.tenant(), cost);
         }
         cost
-    }
-
-    /// Executes the requests of timers that are due, a bounded number per turn. Timers come before
-    /// other requests, which could otherwise keep them waiting for ever.
-    pub(super) fn fire_timers(&mut self, clock: Clock) -> Result<(), StopReason> {
-        let is_possible = self.accepts_writes()
-            && !self.is_disk_low()
-            && !self.executor.is_partial()
-            && !self.has_started_paused();
-        if !std::mem::take(&mut self.are_timers_due) || !is_possible {
-            return Ok(());
-        }
-        let now = self.log_time(clock);
-        if self.executor.next_due_timer(now).map_err(StopReason::Fault)?.is_none()
-            || timelines::is_paused(&self.executor.state).map_err(StopReason::Fault)?
-        {
-            return Ok(());
-        }
-        let rows_max = self.executor.rows_used() + self.limits.turn_rows_max;
-        for _ in 0..self.limits.turn_timers_max {
-            if self.executor.rows_used() > rows_max {
-                break;
-            }
-            let is_full = self.executor.open_bytes() >= self.limits.entry_bytes_max;
-            if self.must_pause_execution() || (is_full && !self.can_seal()) {
-                // The turn in which an entry is committed continues.
-                self.are_timers_due = true;
-                return Ok(());
-            }
-            if is_full && !self.seal()? {
-                // The consensus rejects entries, for example during a leadership transfer. The next
-                // tick fires the timers of the undone entry again.
-                return Ok(());
-            }
-            let fired = self.begin_entry(clock).and_then(|()| self.executor.fire_timer());
-            match fired.map_err(StopReason::Fault)? {
-                None => return Ok(()),
-                Some(FiredTimer { failure: None, .. }) => {}
-                Some(FiredTimer { tenant, method, failure: Some(refusal) }) => {
-                    self.effects.notices.push(Notice::TimerFailed { tenant, method, refusal });
-                }
-            }
-        }
-        self.are_timers_due = true;
-        self.effects.needs_turn = true;
-        Ok(())
-    }
-
-    /// Executes one step of the fill of an added index, if this turn can seal an entry. Commits
-    /// thus pace the fill, and requests run between its steps.
-    pub(super) fn fill_index(&mut self, clock: Clock) -> Result<(), Fault> {
-        if !self.index_fill.is_due(self.ticks) || !self.can_take_background_step() {
-            return Ok(());
-        }
-        let schema = self.executor.service.schema();
-        let Some((index, tenant)) = added_index::next_fill(schema, &self.executor.state)? else {
-            self.index_fill.pause(self.ticks);
-            return Ok(());
-        };
-        self.begin_entry(clock)?;
-        let rows = self.executor.fill_index(index, tenant)?;
-        let next_tenant = index.next_tenant(&self.executor.state)?;
-        let report = self.index_fill.count_step(self.ticks, index, rows, next_tenant);
-        self.effects.notices.extend(report);
-        Ok(())
     }
 
     /// Returns true if this turn can execute and seal a step of background work.
@@ -214,7 +149,7 @@ impl Replica {
     }
 
     fn has_too_many_dirty_rows(&self) -> bool {
-        self.executor.state.dirty_bytes() > self.limits.dirty_bytes_max
+        self.executor.writer.state.dirty_bytes() > self.limits.dirty_bytes_max
     }
 
     fn execute(&mut self, clock: Clock, token: Token, attempt: &Attempt) -> Result<(), StopReason> {
@@ -227,7 +162,9 @@ impl Replica {
         let ended = ended.and_then(|outcome| {
             let is_repeated =
                 matches!(outcome, ExecutionOutcome::NoEffect(Reply::Done { repeated: true, .. }));
-            if is_repeated && self.confirmations.is_unconfirmed(attempt, &self.executor.state)? {
+            if is_repeated
+                && self.confirmations.is_unconfirmed(attempt, &self.executor.writer.state)?
+            {
                 return Ok(ExecutionOutcome::NoEffect(unconfirmed_reply()));
             }
             Ok(outcome)
@@ -238,7 +175,7 @@ impl Replica {
         })?;
         if let Some(observer) = &mut self.observer {
             let is_logged = matches!(ended, ExecutionOutcome::TookEffect(_));
-            observer.end(token, std::mem::take(&mut self.executor.call_rows), is_logged);
+            observer.end(token, std::mem::take(&mut self.executor.writer.call_rows), is_logged);
         }
         match ended {
             ExecutionOutcome::TookEffect(reply) => self.reply_with_entry(token, reply),
@@ -312,7 +249,7 @@ impl Replica {
         Ok(())
     }
 
-    fn can_seal(&self) -> bool {
+    pub(super) fn can_seal(&self) -> bool {
         !self.executor.is_empty() && self.has_room_for_entry()
     }
 
@@ -322,7 +259,7 @@ impl Replica {
             || self.can_pipeline(leader);
         // A follower may need the flush for its snapshot, and applies nothing until then.
         let may_run_ahead = leader.committed_unacknowledged() < self.limits.entries_unapplied_max
-            || self.executor.state.is_flush_blocked();
+            || self.executor.writer.state.is_flush_blocked();
         may_send && may_run_ahead && !self.consensus.is_disk_behind()
     }
 
@@ -462,21 +399,27 @@ impl Replica {
     /// Commits an entry, unless it reveals that the state diverged. Returns the entry's size.
     fn commit_entry(&mut self, entry: CommittedEntry) -> Result<usize, StopReason> {
         let CommittedEntry { index, term, payload, log_hash } = entry;
-        self.executor.state.set_log_hash(log_hash);
+        self.executor.writer.state.set_log_hash(log_hash);
         let mut bytes = 0;
         match payload {
-            CommittedPayload::Empty => {
-                self.executor.state.advance(index, term, self.executor.state.applied().time)
-            }
+            CommittedPayload::Empty => self.executor.writer.state.advance(
+                index,
+                term,
+                self.executor.writer.state.applied().time,
+            ),
             CommittedPayload::Membership(membership) => {
-                self.executor.state.set_membership(membership.encode());
-                self.executor.state.advance(index, term, self.executor.state.applied().time);
+                self.executor.writer.state.set_membership(membership.encode());
+                self.executor.writer.state.advance(
+                    index,
+                    term,
+                    self.executor.writer.state.applied().time,
+                );
                 self.membership_changed(index);
             }
             CommittedPayload::Data(data) => {
                 bytes = data.len();
                 if self.is_leader() && self.ack_policy.build().is_some() {
-                    let added = decrypt_entry(self.executor.state.keys(), &data)
+                    let added = decrypt_entry(self.executor.writer.state.keys(), &data)
                         .and_then(|data| self.confirmations.committed(index, &data, self.ticks));
                     added.map_err(|what| StopReason::CannotApply { at: index, what })?;
                 }
@@ -493,11 +436,11 @@ impl Replica {
                         }
                     },
                 };
-                self.executor.state.commit_entry(index, term, time);
+                self.executor.writer.state.commit_entry(index, term, time);
             }
         }
-        let (chain, digest) = self.executor.state.committed_digests();
-        self.executor.sampler.commit(index, chain);
+        let (chain, digest) = self.executor.writer.state.committed_digests();
+        self.executor.writer.sampler.commit(index, chain);
         let is_partial = self.executor.is_partial();
         if !is_partial {
             self.comparison.applied(index, digest);
@@ -531,15 +474,15 @@ impl Replica {
             self.executor.corrupt_state().map_err(StopReason::Fault)?;
         }
         if matches!(self.role, Role::Follower) {
-            self.executor.reexecution.begin_entry();
+            self.executor.writer.reexecution.begin_entry();
         }
-        let time_before = self.executor.state.applied().time;
+        let time_before = self.executor.writer.state.applied().time;
         let (time, difference) = self.executor.apply_and_compare(index, data)?;
         if time < time_before {
             // The entry sets log time back. The state rejects any other entry with an earlier time.
             self.clock = LogClock::after(time);
         }
-        let results = self.executor.reexecution.finish_entry();
+        let results = self.executor.writer.reexecution.finish_entry();
         self.effects.notices.extend(self.confirmations.applied(index, results));
         self.clock.seen(time);
         self.jobs.add_log_bytes(data.len());
@@ -561,7 +504,7 @@ impl Replica {
         };
         if is_complete {
             self.role = Role::Follower;
-            self.executor.state.set_replaying(false);
+            self.executor.writer.state.set_replaying(false);
         }
     }
 
@@ -605,7 +548,7 @@ impl Replica {
     /// Makes the committed state visible to readers.
     pub(super) fn publish(&mut self) {
         if self.has_readable_state() {
-            self.view = self.executor.state.publish();
+            self.view = self.executor.writer.state.publish();
             self.effects.publish = Some(self.view.clone());
             if let Err(fault) = self.follow_format() {
                 self.stop(StopReason::Fault(fault));

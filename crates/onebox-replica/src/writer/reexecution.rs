@@ -13,7 +13,7 @@ use onebox_service::timer::{self, Timer, TimerFired, TimerId};
 use onebox_service::{Fault, Keyspace, Schema, TenantId, Time};
 use prost::Message;
 
-use crate::executor::Executor;
+use super::StateWriter;
 use crate::log::entry::{Private, Record};
 use crate::log::record_kind::RecordKind;
 use crate::requests::request_hashes::RequestHashes;
@@ -97,68 +97,68 @@ impl Reexecution {
 /// # Errors
 /// The fault of reading a row.
 pub(crate) fn check(
-    executor: &mut Executor,
+    writer: &mut StateWriter,
     now: Time,
     record: &Record<'_>,
     private: &Private<'_>,
 ) -> Result<(), Fault> {
-    if executor.reexecution.unreproduced.is_none() || private.inputs.is_empty() {
+    if writer.reexecution.unreproduced.is_none() || private.inputs.is_empty() {
         return Ok(());
     }
     let is_refused = |inputs: &ExecutionInputs| {
-        let slow = &executor.slow_requests;
+        let slow = &writer.slow_requests;
         let reply = slow.reply_to(&inputs.tenant_name, record.method, private.request);
         matches!(reply, Some(Reply::Refused(_)))
     };
     let difference = match ExecutionInputs::decode(private.inputs) {
         Err(_) => Some("the logged inputs are invalid"),
-        Ok(inputs) if Some(inputs.build) != executor.reexecution.build => return Ok(()),
+        Ok(inputs) if Some(inputs.build) != writer.reexecution.build => return Ok(()),
         // The request would stop this follower again after each restart.
         Ok(inputs) if is_refused(&inputs) => None,
-        Ok(inputs) => match find_difference(executor, now, inputs, record, private)? {
+        Ok(inputs) => match find_difference(writer, now, inputs, record, private)? {
             None => return Ok(()),
             difference => difference,
         },
     };
     let (request, method) = (RequestHashes::of(record, private), record.method.to_owned());
-    let results = executor.reexecution.unreproduced.get_or_insert_default();
+    let results = writer.reexecution.unreproduced.get_or_insert_default();
     results.push(Unreproduced { request, method, difference });
     Ok(())
 }
 
 /// Runs the feature, undoes its writes, and describes how its result differs from the record.
 fn find_difference(
-    executor: &mut Executor,
+    writer: &mut StateWriter,
     now: Time,
     inputs: ExecutionInputs,
     record: &Record<'_>,
     private: &Private<'_>,
 ) -> Result<Option<&'static str>, Fault> {
     let ExecutionInputs { build: _, seed, tenant_name } = inputs;
-    let (schema, tenant) = (executor.service.schema(), record.tenant);
+    let (schema, tenant) = (writer.service.schema(), record.tenant);
     let Some(method) = schema.method(record.method) else {
         return Ok(Some("the method does not exist"));
     };
     let is_timer = record.kind == RecordKind::Timer;
-    let timer = if is_timer { fired_timer(executor, tenant, private)? } else { None };
+    let timer = if is_timer { fired_timer(writer, tenant, private)? } else { None };
     if is_timer && timer.is_none() {
         return Ok(Some("the timer does not exist"));
     }
     let caller = private.caller(record.caller);
-    let context = Context { tenant, now, seed, budget: executor.limits.budget, caller: &caller };
+    let context = Context { tenant, now, seed, budget: writer.limits.budget, caller: &caller };
     let (session, sequence) = (SessionId(record.session), Sequence(record.sequence));
     let id = RequestId { session, sequence, not_after: now };
-    let (service, state) = (&*executor.service, &mut executor.state);
+    let (service, state) = (&*writer.service, &mut writer.state);
     let (savepoint, mut events) = (state.savepoint(), RecordedEvents::default());
     let result = loop {
-        executor.running.begin(&tenant_name, schema.info(method).name, private.request, Some(id));
+        writer.running.begin(&tenant_name, schema.info(method).name, private.request, Some(id));
         let result = match &timer {
             Some(timer) => execute::fire(service, method, timer, state, &context, &mut events),
             None => {
                 execute::execute(service, method, private.request, state, &context, &mut events)
             }
         };
-        executor.running.end();
+        writer.running.end();
         state.rollback_to(savepoint);
         match &result {
             Err(Failure::Refused(refusal)) if function::is_compiling(refusal) => {
@@ -192,11 +192,11 @@ fn compile_function(schema: &Schema, method: &str, space: &dyn Keyspace) -> Resu
 
 /// Returns the timer that the first event of a record names.
 fn fired_timer(
-    executor: &Executor,
+    writer: &StateWriter,
     tenant: TenantId,
     private: &Private<'_>,
 ) -> Result<Option<Timer>, Fault> {
     let fired = private.events().next().and_then(|event| TimerFired::decode(event.data).ok());
     let Some(request) = fired.and_then(|fired| fired.request) else { return Ok(None) };
-    timer::get(&executor.state, tenant, TimerId::of(&request))
+    timer::get(&writer.state, tenant, TimerId::of(&request))
 }

@@ -1,5 +1,9 @@
 //! Tests of the activation of a format, and of `pause`, which needs format 4.
 
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::timelines::PauseOutgoing;
+use onebox_replica::capabilities::timelines::ResumeOutgoing;
+use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::{AckPolicy, Bootstrap, Durability, Input, Limits, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, FaultKind, Format};
@@ -36,13 +40,17 @@ fn command(harness: &mut Harness, input: impl FnOnce(Token) -> Input) -> Reply {
 }
 
 fn activate(harness: &mut Harness, format: Format) -> Reply {
-    command(harness, |token| Input::ActivateFormat(token, format))
+    command(harness, |token| {
+        Input::command(token, PartitionCommand::ActivateFormat(ActivateFormat(format)))
+    })
 }
 
 #[test]
 fn before_the_activation_pause_is_refused_and_the_old_build_can_return() {
     let mut harness = upgraded();
-    let refusal = command(&mut harness, Input::PauseOutgoing);
+    let refusal = command(&mut harness, |token| {
+        Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing))
+    });
     assert_refused(&refusal, Code::FailedPrecondition, "run `cluster format activate`");
     assert_eq!(was_repeated(&activate(&mut harness, Format(5))), Err(Code::FailedPrecondition));
     pass(&mut harness, 10 * SECOND);
@@ -64,11 +72,19 @@ fn an_activation_marks_the_disk_and_can_be_repeated() {
 fn a_pause_holds_timers_across_a_restart() {
     let mut harness = upgraded();
     activate(&mut harness, Format::V4);
-    assert_eq!(was_repeated(&command(&mut harness, Input::PauseOutgoing)), Ok(false));
+    assert_eq!(
+        was_repeated(&command(&mut harness, |token| Input::command(
+            token,
+            PartitionCommand::PauseOutgoing(PauseOutgoing)
+        ))),
+        Ok(false)
+    );
     let mut harness = harness.restarted(Limits::default());
     pass(&mut harness, 60 * SECOND);
     assert_eq!(harness.timers().len(), 1);
-    command(&mut harness, Input::ResumeOutgoing);
+    command(&mut harness, |token| {
+        Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing))
+    });
     pass(&mut harness, SECOND);
     assert_eq!(harness.timers().len(), 0);
 }

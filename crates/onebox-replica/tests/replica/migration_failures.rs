@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, TenantReplay, Verb};
 use onebox_replica::{Input, Limits};
 use onebox_service::attempt::Reply;
@@ -223,7 +224,7 @@ impl Migrating {
     /// Sends a command, and gives the background steps time to end.
     fn send(&mut self, command: MigrationCommand) -> Reply {
         let token = self.harness.token();
-        self.harness.inputs.push(Input::Migrate(token, Box::new(command)));
+        self.harness.inputs.push(Input::command(token, PartitionCommand::Migrate(command)));
         for _ in 0..30 {
             self.harness.run_until_idle();
             self.harness.tick();
@@ -368,7 +369,10 @@ fn a_rebuild_switches_beside_an_active_function_only_with_force() {
     let activate = FunctionCommand::change(registry::Verb::Activate, store.module.id(), 0);
     for command in [store, activate] {
         let token = migrating.harness.token();
-        migrating.harness.inputs.push(Input::Function(token, Box::new(command)));
+        migrating
+            .harness
+            .inputs
+            .push(Input::command(token, PartitionCommand::Function(Box::new(command))));
         migrating.harness.run_until_idle();
     }
     let words = "the functions of Panic fail after the switch if they read retired";

@@ -1,8 +1,8 @@
 //! Properties of entries, memberships, request ids and event ids: decoding returns what was
 //! encoded, and other bytes cause no panic.
 
-use onebox_replica::entry::{Entry, EntryHeader, EntryWriter, NewRecord, RecordKind};
 use onebox_replica::capabilities::events::{EventCursor, EventPosition};
+use onebox_replica::entry::{Entry, EntryHeader, EntryWriter, NewRecord, RecordKind};
 use onebox_replica::request_ids::{RequestIds, RequestOwner};
 use onebox_replica::{Membership, TimelineId};
 use onebox_service::attempt::{RequestId, Sequence, SessionId};

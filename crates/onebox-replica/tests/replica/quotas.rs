@@ -1,5 +1,6 @@
 //! Tests of the quotas of tenants, and of the report of their usage.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::limits::{CACHED_TENANTS_MAX, TENANT_IDLE_SECONDS_MAX};
 use onebox_replica::{Input, Limits, Token};
 use onebox_service::Code;
@@ -34,12 +35,13 @@ pub(crate) fn command<R: Message + Default>(
 
 fn limit(harness: &mut Harness, tenant: Option<&str>, quota: Quota) -> Quota {
     let change = QuotaChange { tenant: tenant.map(str::to_owned), quota, reset: false };
-    command(harness, |token| Input::ChangeQuota(token, Box::new(change)))
+    command(harness, |token| Input::command(token, PartitionCommand::ChangeQuota(change)))
 }
 
 fn usage(harness: &mut Harness, after: Option<&str>) -> Vec<TenantUsage> {
     let query = UsageQuery { after: after.map(str::to_owned), has_default_tenant: true };
-    command::<UsageReport>(harness, |token| Input::Usage(token, query)).tenants
+    command::<UsageReport>(harness, |token| Input::command(token, PartitionCommand::Usage(query)))
+        .tenants
 }
 
 fn bytes(max: u64) -> Quota {

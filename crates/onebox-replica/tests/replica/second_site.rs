@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use fastrand::Rng;
+use onebox_replica::PartitionCommand;
 use onebox_replica::archive::{ArchiveConfig, Descriptor};
 use onebox_replica::capabilities::timelines;
 use onebox_replica::capabilities::timelines::Fence;
+use onebox_replica::capabilities::timelines::ResumeOutgoing;
 use onebox_replica::copies::second_site::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
 use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
 use onebox_replica::copies::verify;
@@ -118,7 +120,10 @@ impl Primary for BusyPrimary {
         }
         for site in self.rival.into_iter().chain([site]) {
             let token = self.harness.token();
-            self.harness.inputs.push(Input::Fence(token, Fence { timeline: OLD, site }));
+            self.harness.inputs.push(Input::command(
+                token,
+                PartitionCommand::Fence(Fence { timeline: OLD, site }),
+            ));
         }
         self.harness.run_until_idle();
         self.transmit()
@@ -233,7 +238,10 @@ impl Sites {
         let mut new = new.reopened(Limits::default(), Replay::Correct);
         new.run_until_idle();
         let token = new.token();
-        new.inputs.push(Input::BeginTimeline(token, EndedTimeline { id: OLD, last }));
+        new.inputs.push(Input::command(
+            token,
+            PartitionCommand::BeginTimeline(EndedTimeline { id: OLD, last }),
+        ));
         (last, new)
     }
 }
@@ -341,10 +349,15 @@ fn a_fence_stops_writes_timers_and_linearizable_reads_also_after_a_restart() {
     let timer = Request { key: "cell".to_owned(), steps: SECOND, ..Request::default() };
     harness.execute(call(session, 1, SCHEDULE, &timer));
     let mut rejected = vec![harness.send(set(session, 2, "queued", b""))];
-    harness.inputs.push(Input::Fence(fence, Fence { timeline: OLD, site: PeerId(8) }));
+    harness.inputs.push(Input::command(
+        fence,
+        PartitionCommand::Fence(Fence { timeline: OLD, site: PeerId(8) }),
+    ));
     for _ in 0..2 {
         let resume = harness.token();
-        harness.inputs.push(Input::ResumeOutgoing(resume));
+        harness
+            .inputs
+            .push(Input::command(resume, PartitionCommand::ResumeOutgoing(ResumeOutgoing)));
         rejected.extend([resume, harness.read("cell"), harness.send(set(session, 3, "late", b""))]);
         pass(&mut harness, 40);
         for token in rejected.drain(..) {

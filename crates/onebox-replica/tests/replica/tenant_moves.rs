@@ -1,5 +1,6 @@
 //! Tests of the limits of a move, and of cases that its simulation does not have.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::{MoveCommand, Step};
 use onebox_replica::limits::{
     MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_CLOCK_SKEW_MAX, MOVE_LONG_PAUSES_MAX,
@@ -27,7 +28,9 @@ impl Moving {
     fn start() -> Moving {
         let (mut source, session) = with_tenants(Limits::default());
         let start = Box::new(MoveCommand::of_operator(Step::Start, "second", (0, 1)));
-        command::<MoveCommand>(&mut source, |token| Input::Move(token, start));
+        command::<MoveCommand>(&mut source, |token| {
+            Input::command(token, PartitionCommand::Move(start))
+        });
         let next = MoveCommand::first(source.replica.view()).unwrap().expect("the move has begun");
         Moving { partitions: [source, Harness::new(Limits::default())], session, next }
     }
@@ -35,7 +38,8 @@ impl Moving {
     /// Relays at least one command, until the next command has this step.
     fn run_until(&mut self, step: Step) {
         let to = self.next.recipient().expect("the move continues") as usize;
-        let input = |token| Input::Move(token, Box::new(self.next.clone()));
+        let input =
+            |token| Input::command(token, PartitionCommand::Move(Box::new(self.next.clone())));
         self.next = command(&mut self.partitions[to], input);
         if self.next.step() != step {
             self.run_until(step);

@@ -1,6 +1,8 @@
 //! Tests of a partition whose log time is set back.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines;
+use onebox_replica::capabilities::timelines::ResetTime;
 use onebox_replica::limits::TIME_RESET_KEYS_MAX;
 use onebox_replica::{Input, Limits};
 use onebox_service::attempt::Reply;
@@ -22,7 +24,7 @@ pub(crate) fn reset(harness: &mut Harness) -> usize {
     let step = |tenant| {
         steps += 1;
         let token = harness.token();
-        harness.inputs.push(Input::ResetTime(token, tenant));
+        harness.inputs.push(Input::command(token, PartitionCommand::ResetTime(ResetTime(tenant))));
         harness.run_until_idle();
         Ok(harness.reply(token).expect("every step gets a reply").clone())
     };
@@ -62,7 +64,9 @@ fn log_time_is_not_set_back_while_a_request_is_in_flight() {
     let (session, token) = (harness.session(), harness.token());
     harness.send(set(session, 1, "cell", b""));
     harness.turn();
-    harness.inputs.push(Input::ResetTime(token, TenantId::PLATFORM));
+    harness
+        .inputs
+        .push(Input::command(token, PartitionCommand::ResetTime(ResetTime(TenantId::PLATFORM))));
     harness.run_until_idle();
     assert_refused(harness.reply(token).expect("a reply"), Code::FailedPrecondition, "cannot set");
 }

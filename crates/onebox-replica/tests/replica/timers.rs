@@ -1,5 +1,7 @@
 //! Tests of timers: when requests execute, and what happens after failures.
 
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::timelines::ResumeOutgoing;
 use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
 use onebox_replica::{EndedTimeline, Input, Limits, TimelineId};
 use onebox_service::Code;
@@ -46,7 +48,7 @@ fn events(harness: &Harness) -> u64 {
 fn command(harness: &mut Harness, command: TimerCommand) -> Reply {
     let token = harness.token();
     let command = TimerCommand { tenant: "default".to_owned(), ..command };
-    harness.inputs.push(Input::TimerCommand(token, Box::new(command)));
+    harness.inputs.push(Input::command(token, PartitionCommand::Timers(command)));
     harness.run_until_idle();
     harness.reply(token).expect("every command gets a reply").clone()
 }
@@ -84,12 +86,12 @@ fn timers_wait_while_outgoing_work_is_paused() {
     schedule(&mut harness, "cell", 10 * SECOND, 0, false);
     let ended = EndedTimeline { id: TimelineId(1), last: harness.replica.status().last };
     let begin = harness.token();
-    harness.inputs.push(Input::BeginTimeline(begin, ended));
+    harness.inputs.push(Input::command(begin, PartitionCommand::BeginTimeline(ended)));
     harness.run_until_idle();
     pass(&mut harness, 60 * SECOND);
     assert_eq!((events(&harness), harness.timers().len()), (1, 1));
     let resume = harness.token();
-    harness.inputs.push(Input::ResumeOutgoing(resume));
+    harness.inputs.push(Input::command(resume, PartitionCommand::ResumeOutgoing(ResumeOutgoing)));
     harness.run_until_idle();
     pass(&mut harness, 0);
     assert_eq!((events(&harness), harness.timers().len()), (3, 0));
@@ -99,7 +101,9 @@ fn timers_wait_while_outgoing_work_is_paused() {
 fn a_replica_that_starts_paused_waits_for_the_next_resume() {
     let resume = |harness: &mut Harness| {
         let token = harness.token();
-        harness.inputs.push(Input::ResumeOutgoing(token));
+        harness
+            .inputs
+            .push(Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing)));
         harness.run_until_idle();
     };
     let mut harness = Harness::new(Limits::default());

@@ -16,6 +16,8 @@ pub(crate) mod tenant_creation;
 
 use std::collections::BTreeMap;
 
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::versions::ActivateVersion;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Input, MembershipChange, PeerId};
 use onebox_service::buggify;
@@ -100,7 +102,9 @@ impl Simulation {
             let change =
                 QuotaChange { tenant: Some(TENANTS[OTHER].to_owned()), quota, reset: true };
             self.tally.meet(Capability::Quotas);
-            self.admin_request(leader, |token| Input::ChangeQuota(token, Box::new(change)));
+            self.admin_request(leader, |token| {
+                Input::command(token, PartitionCommand::ChangeQuota(change))
+            });
         }
     }
 
@@ -202,7 +206,9 @@ impl Simulation {
             || (one_is_old && self.random.one_in(8))
         {
             self.activating |= all_upgraded;
-            self.admin_request(leader, Input::ActivateVersion);
+            self.admin_request(leader, |token| {
+                Input::command(token, PartitionCommand::ActivateVersion(ActivateVersion))
+            });
         }
     }
 }

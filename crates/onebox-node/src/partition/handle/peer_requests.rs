@@ -2,8 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::residences_version;
 use onebox_replica::capabilities::timelines::Fence;
+use onebox_replica::capabilities::timelines::PauseOutgoing;
+use onebox_replica::capabilities::timelines::ResumeOutgoing;
+use onebox_replica::capabilities::versions::ActivateFormat;
+use onebox_replica::capabilities::versions::ActivateVersion;
 use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Format, Time};
@@ -68,9 +73,9 @@ impl PartitionHandle {
                 let done = Reply::Done { response: Vec::new(), repeated: false };
                 self.respond(ReplyTo::Peer(responder), done, LogIndex(0));
             }
-            Some(RequestBody::SetApiKey(key)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::SetApiKey(token, Box::new(key))))
-            }
+            Some(RequestBody::SetApiKey(key)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, PartitionCommand::SetApiKey(key)))
+            }),
             Some(RequestBody::ApiKeys(())) => {
                 let keys = self.api_keys().to_vec();
                 responder.respond(PeerResponse {
@@ -82,25 +87,25 @@ impl PartitionHandle {
                 });
             }
             Some(RequestBody::Timers(command)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::TimerCommand(token, Box::new(command)))
+                Ok(Input::command(token, PartitionCommand::Timers(command)))
             }),
-            Some(RequestBody::Erasure(command)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::Erasure(token, command)))
-            }
-            Some(RequestBody::Migrate(command)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::Migrate(token, command.into())))
-            }
-            Some(RequestBody::Function(command)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::Function(token, command)))
-            }
-            Some(RequestBody::Move(command)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::Move(token, command)))
-            }
-            Some(RequestBody::Usage(query)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::Usage(token, query)))
-            }
+            Some(RequestBody::Erasure(command)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, PartitionCommand::Erasure(command)))
+            }),
+            Some(RequestBody::Migrate(command)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, PartitionCommand::Migrate(command)))
+            }),
+            Some(RequestBody::Function(command)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, PartitionCommand::Function(command)))
+            }),
+            Some(RequestBody::Move(command)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, PartitionCommand::Move(command)))
+            }),
+            Some(RequestBody::Usage(query)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, PartitionCommand::Usage(query)))
+            }),
             Some(RequestBody::ChangeQuota(change)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::ChangeQuota(token, Box::new(change)))
+                Ok(Input::command(token, PartitionCommand::ChangeQuota(change)))
             }),
             Some(RequestBody::CreateCluster(_)) => {
                 let cluster = self.peers.get().map_or("", |peers| peers.cluster());
@@ -266,16 +271,23 @@ pub(super) fn admin_input(token: Token, command: AdminCommand) -> Result<Input, 
             command.change().map(|change| Input::ChangeMembership(token, change))
         }
         AdminCommandKind::Transfer => Some(Input::TransferLeadership(token, PeerId(command.node))),
-        AdminCommandKind::Activate => Some(Input::ActivateVersion(token)),
-        AdminCommandKind::Resume => Some(Input::ResumeOutgoing(token)),
-        AdminCommandKind::Pause => Some(Input::PauseOutgoing(token)),
-        AdminCommandKind::ActivateFormat => {
-            Some(Input::ActivateFormat(token, Format(command.format)))
+        AdminCommandKind::Activate => {
+            Some(Input::command(token, PartitionCommand::ActivateVersion(ActivateVersion)))
         }
+        AdminCommandKind::Resume => {
+            Some(Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing)))
+        }
+        AdminCommandKind::Pause => {
+            Some(Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing)))
+        }
+        AdminCommandKind::ActivateFormat => Some(Input::command(
+            token,
+            PartitionCommand::ActivateFormat(ActivateFormat(Format(command.format))),
+        )),
         AdminCommandKind::Fence => {
             let fence =
                 Fence { timeline: TimelineId(command.timeline), site: PeerId(command.node) };
-            Some(Input::Fence(token, fence))
+            Some(Input::command(token, PartitionCommand::Fence(fence)))
         }
         AdminCommandKind::Drain | AdminCommandKind::Unspecified => None,
     }

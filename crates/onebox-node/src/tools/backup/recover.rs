@@ -7,7 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines;
+use onebox_replica::capabilities::timelines::ResetTime;
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::copies::survivor::{LogEnd, Survivor, have_quorum, most_complete};
 use onebox_replica::{EndedTimeline, Input, PeerId};
@@ -196,7 +198,9 @@ impl RecoveryPlan {
                 new.begin_timeline(service, number, EndedTimeline { id: ended, last })?;
             if reason == RecoveryReason::LogTimeAhead {
                 timelines::reset_time(|tenant| {
-                    replica.execute(|token| Input::ResetTime(token, tenant))
+                    replica.execute(|token| {
+                        Input::command(token, PartitionCommand::ResetTime(ResetTime(tenant)))
+                    })
                 })?;
             }
             ties.push(replica.ties()?);

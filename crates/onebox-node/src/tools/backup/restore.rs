@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::copies::Progress;
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Replica};
@@ -214,7 +215,8 @@ impl NewData<'_> {
         ended: EndedTimeline,
     ) -> Result<OfflineReplica, String> {
         let mut replica = self.open(service, partition)?;
-        let begun = replica.execute(|token| Input::BeginTimeline(token, ended));
+        let begun =
+            replica.execute(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)));
         begun.map_err(|error| format!("cannot restore partition {partition}: {error}"))?;
         Ok(replica)
     }

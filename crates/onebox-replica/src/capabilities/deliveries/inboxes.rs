@@ -10,7 +10,7 @@ use onebox_service::message::{Outbox, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 
-use super::{CommandError, refuse};
+use crate::capabilities::seam::{CommandError, refuse};
 
 /// The end of the error that allows a reset of the outbox.
 pub(super) const RESTORED: &str = "one side was restored (see docs/messages.md#after-a-restore)";

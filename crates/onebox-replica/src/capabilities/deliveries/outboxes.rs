@@ -11,7 +11,8 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal};
 
 use super::inboxes::RESTORED;
-use super::{CommandError, Scope, refuse, shortened};
+use super::{Scope, shortened};
+use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::RETURNED_MESSAGES_MAX;
 
 /// Stores the result of a delivery. `service` is the name of this service.

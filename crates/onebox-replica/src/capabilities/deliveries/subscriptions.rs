@@ -15,7 +15,8 @@ use onebox_service::delivery_rows::{DeliveryRow, activate, deactivate};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 
-use super::{CommandError, Scope, refuse, shortened};
+use super::{Scope, shortened};
+use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::PARKED_EVENTS_MAX;
 
 /// Executes an action on the subscription of `scope`.

@@ -3,6 +3,7 @@
 //! Invariant: a migration and a move of a tenant never overlap in a partition, and the version of a
 //! migration is activated only in a state in which all tenants have complete new tables.
 
+use onebox_service::attempt::Reply;
 use onebox_service::function::registry::Registry;
 use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{Action, Replay};
@@ -11,18 +12,66 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
 
+use super::steps::last_event;
+use super::steps::{is_migration_held, take_migration_step};
 use super::{ListedTenant, Listing, MigrationCommand, TenantReplay, Verb};
-use crate::capabilities::deliveries::CommandError;
 use crate::capabilities::moves;
+use crate::capabilities::seam::{
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response, Room, RunsOn,
+};
+use crate::capabilities::versions::Version;
+use crate::is_removed;
 use crate::limits::{
     MIGRATION_LISTED_MAX, MIGRATION_ROWS_PER_SECOND_DEFAULT, REPLAY_BYTES_MAX, REPLAY_EVENTS_MAX,
 };
 use crate::tenants::directory;
-use crate::{Executor, is_removed};
+
+impl Command for MigrationCommand {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Writer,
+            is_refused_if_fenced: true,
+            needs_format: None,
+            needs_disk_space: self.verb() == Verb::Replay,
+            needs_room: if self.verb() == Verb::List { Room::ForExecution } else { Room::InEntry },
+            after_fault: AfterFault::Retry,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        match self.verb() {
+            Verb::List => {
+                let listing = list(&mut leader.entry(), self.tenant)?;
+                return Ok(Response::done(&Listing {
+                    is_disk_low: leader.is_disk_low(),
+                    ..listing
+                }));
+            }
+            Verb::Replay if is_migration_held(&leader.entry()) => {
+                return Ok(Response::Immediate(Reply::Retry(
+                    "a step of the migration runs too long",
+                )));
+            }
+            Verb::Replay => {}
+            Verb::Start | Verb::Switch | Verb::Back | Verb::Cancel | Verb::Finish => {
+                leader.entry().memory.migrations.schedule.restart();
+            }
+        }
+        execute(leader, self).map(|()| Response::done(&()))
+    }
+}
+
+/// Checks that the leader and all other members support a version.
+fn check_support(leader: &mut impl LeaderContext, version: u32) -> Result<(), String> {
+    if version > *leader.entry().writer.service.versions().end() {
+        return Err(format!("the leader's build lacks version {version}; upgrade it"));
+    }
+    leader.check_version_support(version)
+}
 
 /// Returns one page of the progress.
-pub(crate) fn list(executor: &mut Executor, first: u64) -> Result<Listing, Fault> {
-    let (state, first) = (&executor.state, first.max(TenantId::DEFAULT.0));
+fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
+    let (state, first) = (&entry.writer.state, first.max(TenantId::DEFAULT.0));
     let last = directory::last_tenant(state)?.0;
     let end = first.saturating_add(MIGRATION_LISTED_MAX).min(last + 1);
     let mut tenants = Vec::new();
@@ -32,13 +81,18 @@ pub(crate) fn list(executor: &mut Executor, first: u64) -> Result<Listing, Fault
             id: tenant.0,
             name: directory::tenant_name(state, tenant)?,
             progress: (!is_removed(state, tenant)?).then_some(progress),
-            last_event: executor.requests.tenants.get(state, tenant)?.map_or(0, |it| it.last_event),
+            last_event: entry
+                .writer
+                .requests
+                .tenants
+                .get(state, tenant)?
+                .map_or(0, |it| it.last_event),
         });
     }
     Ok(Listing {
         active_version: version::active(state)?,
         partition: PartitionProgress::read(state)?,
-        compared: executor.comparison.result().clone(),
+        compared: entry.memory.migrations.comparison.result().clone(),
         tenants,
         next: if end > last { 0 } else { end },
         is_disk_low: false,
@@ -62,23 +116,22 @@ fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
     Err(CommandError::Refused(Refusal::platform(Code::FailedPrecondition, message)))
 }
 
-/// Executes any command but `List`. `check_support` checks that all members support a version.
-pub(crate) fn execute(
-    executor: &mut Executor,
-    command: MigrationCommand,
-    check_support: impl Fn(u32) -> Result<(), String>,
-) -> Result<(), CommandError> {
-    if command.version > version::active(&executor.state)? {
-        check_support(command.version).or_else(refused)?;
+/// Executes any command but `List`.
+fn execute(leader: &mut impl LeaderContext, command: MigrationCommand) -> Result<(), CommandError> {
+    if command.version > version::active(&leader.begin_entry()?.writer.state)? {
+        check_support(leader, command.version).or_else(refused)?;
     }
-    let row = PartitionProgress::read(&executor.state)?;
-    let pending = Migration::pending(executor.service.schema(), &executor.state)?;
+    let writer = leader.entry().writer;
+    let row = PartitionProgress::read(&writer.state)?;
+    let pending = Migration::pending(writer.service.schema(), &writer.state)?;
+    let support = pending.map_or(Ok(()), |migration| check_support(leader, migration.version));
+    let entry = &mut leader.entry();
     if let (Verb::Switch, Stage::Running, Some(migration)) = (command.verb(), row.stage(), pending)
         && !command.accepts_functions
     {
-        check_functions(&executor.state, migration)?;
+        check_functions(&entry.writer.state, migration)?;
     }
-    let wipe_at = executor.entry_time().0.saturating_add(command.wipe_after);
+    let wipe_at = entry.writer.open.time.0.saturating_add(command.wipe_after);
     let for_all = |stage: Stage, wants_new| PartitionProgress {
         stage: stage as i32,
         wants_new,
@@ -99,9 +152,9 @@ pub(crate) fn execute(
             return refused("this build lacks the migration; use the build that has it");
         }
         (Verb::Start, stage, Some(migration)) => {
-            check_support(migration.version).or_else(refused)?;
+            support.or_else(refused)?;
             let row = match stage {
-                Stage::Idle => begin(executor, migration)?,
+                Stage::Idle => begin(entry, migration)?,
                 Stage::Cancelling => for_all(Stage::Running, false),
                 Stage::Running | Stage::Finished => row,
             };
@@ -116,19 +169,19 @@ pub(crate) fn execute(
             for_all(Stage::Running, verb == Verb::Switch)
         }
         (verb @ (Verb::Switch | Verb::Back), ..) => {
-            let tenant = existing(executor, command.tenant)?;
+            let tenant = existing(entry, command.tenant)?;
             let tenant = tenant.map_or_else(|| refused("the tenant does not exist"), Ok)?;
-            executor.take_migration_step(tenant, Action::Choose(verb == Verb::Switch))?;
+            take_migration_step(entry, tenant, Action::Choose(verb == Verb::Switch))?;
             return Ok(());
         }
-        (Verb::Replay, _, Some(migration)) => return replay(executor, migration, command.replays),
+        (Verb::Replay, _, Some(migration)) => return replay(entry, migration, command.replays),
         (Verb::Finish, _, Some(migration)) => {
-            check_support(migration.version).or_else(refused)?;
-            finish(executor, migration)?;
+            support.or_else(refused)?;
+            finish(entry, migration)?;
             PartitionProgress { stage: Stage::Finished as i32, wipe_at, ..row }
         }
     };
-    executor.take_migration_step(TenantId::PLATFORM, Action::Partition(new))?;
+    take_migration_step(entry, TenantId::PLATFORM, Action::Partition(new))?;
     Ok(())
 }
 
@@ -147,17 +200,21 @@ fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), Com
     ))
 }
 
-fn existing(executor: &Executor, id: u64) -> Result<Option<TenantId>, Fault> {
-    let ids = TenantId::DEFAULT.0..=directory::last_tenant(&executor.state)?.0;
-    Ok((ids.contains(&id) && !is_removed(&executor.state, TenantId(id))?).then_some(TenantId(id)))
+fn existing(entry: &EntryContext<'_>, id: u64) -> Result<Option<TenantId>, Fault> {
+    let ids = TenantId::DEFAULT.0..=directory::last_tenant(&entry.writer.state)?.0;
+    Ok((ids.contains(&id) && !is_removed(&entry.writer.state, TenantId(id))?)
+        .then_some(TenantId(id)))
 }
 
-fn begin(executor: &Executor, migration: Migration) -> Result<PartitionProgress, CommandError> {
-    let (state, version) = (&executor.state, migration.version);
+fn begin(
+    entry: &EntryContext<'_>,
+    migration: Migration,
+) -> Result<PartitionProgress, CommandError> {
+    let (state, version) = (&entry.writer.state, migration.version);
     if version::active(state)? + 1 < version {
         return refused(format!("run `cluster activate` first, for version {}", version - 1));
     }
-    if added_index::next_fill(executor.service.schema(), state)?.is_some() {
+    if added_index::next_fill(entry.writer.service.schema(), state)?.is_some() {
         return refused("an index is being filled; retry later");
     }
     if moves::has_unfinished_move(state, |_| true)? {
@@ -173,37 +230,37 @@ fn begin(executor: &Executor, migration: Migration) -> Result<PartitionProgress,
     })
 }
 
-fn finish(executor: &mut Executor, migration: Migration) -> Result<(), CommandError> {
+fn finish(entry: &mut EntryContext<'_>, migration: Migration) -> Result<(), CommandError> {
     let is_behind = |row: Option<TenantProgress>| {
         let row = row.unwrap_or_default();
         let is_early = mutant("migration finished too early") && row.uses_new_tables();
         row.phase() != Phase::Switched && !is_early
     };
-    if let Some(tenant) = find_tenant(&executor.state, is_behind)? {
-        let name = directory::tenant_name(&executor.state, tenant)?;
+    if let Some(tenant) = find_tenant(&entry.writer.state, is_behind)? {
+        let name = directory::tenant_name(&entry.writer.state, tenant)?;
         return refused(format!("tenant {name:?} has not switched; run `migrate switch`"));
     }
-    Ok(executor.activate_version(migration.version)?)
+    Ok(entry.log(TenantId::PLATFORM, &Version(migration.version))?)
 }
 
 fn replay(
-    executor: &mut Executor,
+    entry: &mut EntryContext<'_>,
     migration: Migration,
     replays: Vec<TenantReplay>,
 ) -> Result<(), CommandError> {
     let events: usize = replays.iter().map(|it| it.replay.events.len()).sum();
     let bytes: usize = replays.iter().map(Message::encoded_len).sum();
-    let bytes_max = 2 * REPLAY_BYTES_MAX + executor.limits.budget.bytes_max as usize;
+    let bytes_max = 2 * REPLAY_BYTES_MAX + entry.writer.limits.budget.bytes_max as usize;
     if events.max(replays.len()) > REPLAY_EVENTS_MAX || bytes > bytes_max {
         return refused(format!("the command has {events} events in {bytes} bytes; send fewer"));
     }
     for TenantReplay { tenant, replay } in replays {
-        let Some(tenant) = existing(executor, tenant)? else { continue };
-        let row = TenantProgress::read(&executor.state, tenant)?.unwrap_or_default();
+        let Some(tenant) = existing(entry, tenant)? else { continue };
+        let row = TenantProgress::read(&entry.writer.state, tenant)?.unwrap_or_default();
         let is_next = row.events == replay.from || mutant("earlier events applied twice");
         if migration.kind == Kind::Rebuild && row.awaits_events() && is_next {
-            let is_last = replay.to.last_event == executor.last_event(tenant)?;
-            executor.take_migration_step(tenant, Action::Replay(Replay { is_last, ..replay }))?;
+            let is_last = replay.to.last_event == last_event(entry, tenant)?;
+            take_migration_step(entry, tenant, Action::Replay(Replay { is_last, ..replay }))?;
         }
     }
     Ok(())

@@ -10,9 +10,12 @@ use onebox_service::migration::{Kind, Migration};
 use onebox_service::{Fault, TenantId, Time};
 
 use super::commands::find_tenant;
+use super::steps::{is_migration_held, last_event, take_migration_step};
+use crate::capabilities::seam::{EntryContext, LeaderContext};
+use crate::is_removed;
 use crate::limits::REPLAY_EVENTS_MAX;
+use crate::protocol::notice::Notice;
 use crate::tenants::directory;
-use crate::{Executor, is_removed};
 
 /// The tenants that a pass visits in one tick.
 const VISITS_PER_TICK: u64 = 256;
@@ -22,6 +25,28 @@ const PASS_PAUSE_TICKS: u64 = 10;
 const TURN_MICROS: u64 = 50_000;
 /// A step counts as at least this many rows.
 const STEP_ROWS_MIN: u64 = 4;
+
+/// Executes the next steps, if this turn can seal an entry.
+pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
+    let (ticks, uptime) = (leader.ticks(), leader.clock().uptime);
+    if !leader.entry().memory.migrations.schedule.is_due(ticks, uptime)
+        || !leader.can_take_background_step()
+        || is_migration_held(&leader.entry())
+    {
+        return Ok(());
+    }
+    // The steps borrow the rest of the memory.
+    let mut schedule = std::mem::take(&mut leader.entry().memory.migrations.schedule);
+    if let Some(current) = schedule.current(&mut leader.entry(), ticks)? {
+        if leader.log_time() < current.begins_at() {
+            schedule.wait(ticks);
+        } else if schedule.run(&mut leader.begin_entry()?, &current, (ticks, uptime))? {
+            leader.notify(Notice::MigrationEnded);
+        }
+    }
+    leader.entry().memory.migrations.schedule = schedule;
+    Ok(())
+}
 
 /// The schedule of one replica.
 #[derive(Debug, Default)]
@@ -39,21 +64,21 @@ pub(crate) struct Schedule {
 }
 
 /// The migration of a partition at one moment.
-pub(crate) struct Current {
+struct Current {
     partition: PartitionProgress,
     kind: Option<Kind>,
 }
 
 impl Current {
     /// Returns the log time before which there is no work.
-    pub(crate) fn begins_at(&self) -> Time {
+    fn begins_at(&self) -> Time {
         Time(self.partition.wipe_at)
     }
 }
 
 impl Schedule {
     /// Returns true if a turn may have work.
-    pub(crate) fn is_due(&self, ticks: u64, uptime: u64) -> bool {
+    fn is_due(&self, ticks: u64, uptime: u64) -> bool {
         ticks >= self.visit_at || (!self.busy.is_empty() && uptime >= self.step_at)
     }
 
@@ -63,23 +88,23 @@ impl Schedule {
     }
 
     /// Waits for the next tick, because no work is possible.
-    pub(crate) fn wait(&mut self, ticks: u64) {
+    fn wait(&mut self, ticks: u64) {
         *self = Schedule { visit_at: ticks + 1, ..Schedule::default() };
     }
 
-    /// Returns the migration that is in progress, and prepares the executor for it.
-    pub(crate) fn current(
+    /// Returns the migration that is in progress, and prepares the leader for it.
+    fn current(
         &mut self,
-        executor: &mut Executor,
+        entry: &mut EntryContext<'_>,
         ticks: u64,
     ) -> Result<Option<Current>, Fault> {
-        let partition = PartitionProgress::read(&executor.state)?;
+        let partition = PartitionProgress::read(&entry.writer.state)?;
         let stage = partition.stage();
-        let pending = Migration::pending(executor.service.schema(), &executor.state)?;
+        let pending = Migration::pending(entry.writer.service.schema(), &entry.writer.state)?;
         let kind = pending.map(|migration| migration.kind);
         let is_rebuilding = stage == Stage::Running && kind == Some(Kind::Rebuild);
-        executor.recent_events.set_active(is_rebuilding);
-        executor.comparison.set_active(is_rebuilding);
+        entry.memory.migrations.recent_events.set_active(is_rebuilding);
+        entry.memory.migrations.comparison.set_active(is_rebuilding);
         if stage == Stage::Idle {
             self.wait(ticks);
             return Ok(None);
@@ -88,33 +113,33 @@ impl Schedule {
     }
 
     /// Visits tenants and executes steps, in the open entry. Returns true if the migration ended.
-    pub(crate) fn run(
+    fn run(
         &mut self,
-        executor: &mut Executor,
+        entry: &mut EntryContext<'_>,
         current: &Current,
         (ticks, uptime): (u64, u64),
     ) -> Result<bool, Fault> {
-        if ticks >= self.visit_at && self.visit(executor, current, ticks)? {
-            return end_if_complete(executor, current);
+        if ticks >= self.visit_at && self.visit(entry, current, ticks)? {
+            return end_if_complete(entry, current);
         }
         if uptime < self.step_at {
             return Ok(false);
         }
-        let (limits, rate) = (executor.limits, u64::from(current.partition.rows_per_second.max(1)));
+        let (limits, rate) =
+            (entry.writer.limits, u64::from(current.partition.rows_per_second.max(1)));
         let rows_max = (rate * TURN_MICROS / 1_000_000).clamp(1, limits.index_fill_rows_max.into());
         let bytes_max = limits.index_fill_bytes_max.min(limits.entry_bytes_max as u32);
         let mut rows = 0;
         while rows < rows_max
-            && executor.open_bytes() < limits.entry_bytes_max
+            && entry.writer.open_bytes() < limits.entry_bytes_max
             && let Some(&tenant) =
                 self.busy.range(TenantId(self.last + 1)..).next().or(self.busy.first())
         {
             self.last = tenant.0;
             let quantum = Quantum { rows_max: (rows_max - rows) as u32, bytes_max };
-            match next_action(executor, current, tenant, quantum)? {
+            match next_action(entry, current, tenant, quantum)? {
                 Some(action) => {
-                    rows +=
-                        (executor.take_migration_step(tenant, action)? as u64).max(STEP_ROWS_MIN);
+                    rows += (take_migration_step(entry, tenant, action)? as u64).max(STEP_ROWS_MIN);
                 }
                 None => drop(self.busy.remove(&tenant)),
             }
@@ -126,15 +151,15 @@ impl Schedule {
     /// Visits the next tenants. Returns true at the end of a pass, if no tenant has work.
     fn visit(
         &mut self,
-        executor: &mut Executor,
+        entry: &mut EntryContext<'_>,
         current: &Current,
         ticks: u64,
     ) -> Result<bool, Fault> {
-        let last = directory::last_tenant(&executor.state)?.0;
+        let last = directory::last_tenant(&entry.writer.state)?.0;
         let (first, end) = (self.visited + 1, last.min(self.visited + VISITS_PER_TICK));
         for tenant in (first..=end).map(TenantId) {
             let smallest = Quantum { rows_max: 1, bytes_max: 1 };
-            if next_action(executor, current, tenant, smallest)?.is_some() {
+            if next_action(entry, current, tenant, smallest)?.is_some() {
                 self.busy.insert(tenant);
             }
         }
@@ -147,31 +172,36 @@ impl Schedule {
 
 /// Returns the next step of a tenant, if one is possible now.
 fn next_action(
-    executor: &mut Executor,
+    entry: &mut EntryContext<'_>,
     current: &Current,
     tenant: TenantId,
     quantum: Quantum,
 ) -> Result<Option<Action>, Fault> {
-    let row = TenantProgress::read(&executor.state, tenant)?;
+    let row = TenantProgress::read(&entry.writer.state, tenant)?;
     let work = step::next_work(current.kind, &current.partition, row.as_ref());
-    if work.is_none() || is_removed(&executor.state, tenant)? {
+    if work.is_none() || is_removed(&entry.writer.state, tenant)? {
         return Ok(None);
     }
     if work != Some(Work::AwaitEvents) {
         return Ok(Some(Action::Advance(quantum)));
     }
-    let (from, last) = (row.unwrap_or_default().events, executor.last_event(tenant)?);
+    let (from, last) = (row.unwrap_or_default().events, last_event(entry, tenant)?);
     let quantum = Quantum { rows_max: quantum.rows_max.min(REPLAY_EVENTS_MAX as u32), ..quantum };
-    Ok(executor.recent_events.replay(tenant, from, last, quantum).map(Action::Replay))
+    Ok(entry
+        .memory
+        .migrations
+        .recent_events
+        .replay(tenant, from, last, quantum)
+        .map(Action::Replay))
 }
 
 /// Removes the row of a cancelled or wiped migration, once no tenant has a row.
-fn end_if_complete(executor: &mut Executor, current: &Current) -> Result<bool, Fault> {
+fn end_if_complete(entry: &mut EntryContext<'_>, current: &Current) -> Result<bool, Fault> {
     if current.partition.stage() == Stage::Running
-        || find_tenant(&executor.state, |row| row.is_some())?.is_some()
+        || find_tenant(&entry.writer.state, |row| row.is_some())?.is_some()
     {
         return Ok(false);
     }
     let end = Action::Partition(PartitionProgress::default());
-    executor.take_migration_step(TenantId::PLATFORM, end).map(|_| true)
+    take_migration_step(entry, TenantId::PLATFORM, end).map(|_| true)
 }

@@ -3,15 +3,14 @@
 //! Invariant: the switch happens only while the destination has committed the current rows. A
 //! response of the destination counts only in the epoch and the phase of its command.
 
-use onebox_service::row_numbers;
-use onebox_service::{Code, Fault, KeyspaceMut, TenantId};
+use onebox_service::{Code, Fault, KeyspaceMut, TenantId, row_numbers};
 
 use super::export::Export;
 use super::{
     Context, ERASED, Move, MoveCommand, Phase, Residence, Step, read, redirect, retire, serve,
     write,
 };
-use crate::capabilities::deliveries::{CommandError, refuse};
+use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::MOVE_CLOCK_SKEW_MAX;
 use crate::tenants::directory;
 use crate::tenants::tenant_rows::TenantRows;

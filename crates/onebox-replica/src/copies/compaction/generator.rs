@@ -63,7 +63,7 @@ impl Generator {
     /// # Errors
     /// An event cannot be applied, or the store or the disk failed.
     pub fn add(&mut self, events: &RecordedEvents) -> Result<(), Fault> {
-        let last = self.executor.state.applied();
+        let last = self.executor.writer.state.applied();
         let (time, sequence) = (Time(last.time.0 + 1), Sequence(last.index.0));
         self.executor.begin_entry(time, last.index.0)?;
         let id = RequestId { session: self.session, sequence, not_after: time };
@@ -81,9 +81,10 @@ impl Generator {
     /// The store or the disk failed.
     pub fn finish(mut self) -> Result<(), Fault> {
         self.upload.append(std::mem::take(&mut self.entries))?;
-        self.executor.state.request_flush();
+        self.executor.writer.state.request_flush();
         self.flush()?;
-        let (source, mut rows) = (self.executor.state.snapshot(), CheckpointUpload::default());
+        let (source, mut rows) =
+            (self.executor.writer.state.snapshot(), CheckpointUpload::default());
         while let Some(after) = rows.next_key() {
             let chunk = read_chunk(&source, after, self.config.chunk_bytes)?;
             rows.add(&self.upload, source.keys(), &chunk)?;
@@ -93,11 +94,11 @@ impl Generator {
 
     fn commit(&mut self) -> Result<(), Fault> {
         let (time, data) = (self.executor.entry_time(), self.executor.seal_entry()?);
-        let (index, term) = (self.executor.state.applied().index.next(), Term(1));
+        let (index, term) = (self.executor.writer.state.applied().index.next(), Term(1));
         let entry = LogEntry { index, term, kind: KIND_DATA, data };
         self.hash = hash_after(self.hash, &entry);
-        self.executor.state.set_log_hash(self.hash);
-        self.executor.state.commit_entry(index, term, time);
+        self.executor.writer.state.set_log_hash(self.hash);
+        self.executor.writer.state.commit_entry(index, term, time);
         self.entries.push(entry);
         if self.entries.iter().map(|it| it.data.len()).sum::<usize>() >= self.config.chunk_bytes {
             self.upload.append(std::mem::take(&mut self.entries))?;
@@ -106,8 +107,8 @@ impl Generator {
     }
 
     fn flush(&mut self) -> Result<(), Fault> {
-        while let Some(job) = self.executor.state.begin_flush() {
-            drop(self.executor.state.flushed(job.run()?));
+        while let Some(job) = self.executor.writer.state.begin_flush() {
+            drop(self.executor.writer.state.flushed(job.run()?));
         }
         Ok(())
     }

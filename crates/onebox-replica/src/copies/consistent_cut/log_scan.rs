@@ -157,21 +157,10 @@ impl ScannedEntry {
 /// Returns the name of a write that a client or an operator has requested. The cluster repeats the
 /// other records by itself.
 fn acknowledged_write<'r>(record: &Record<'r>) -> Option<&'r str> {
-    use RecordKind::*;
-    match record.kind {
-        Call => Some(record.method),
-        CreateTenant => Some("CreateTenant"),
-        SetApiKey => Some("SetApiKey"),
-        SetQuota => Some("SetQuota"),
-        ActivateVersion => Some("ActivateVersion"),
-        ActivateFormat => Some("ActivateFormat"),
-        Function => Some("commands for functions"),
-        Removal => Some("steps of an erasure or a move"),
-        MoveTenant => Some("steps of a move"),
-        Migrate => Some("steps of a migration"),
-        OpenSession | TouchSession | Withdraw | PlaceTenant | BeginTimeline | ResumeOutgoing
-        | Refuse | Timer | FillIndex | Delivery | Received | ResetTime | Fence | RemoveRows
-        | ImportRows | PauseOutgoing => None,
+    if record.kind == RecordKind::Call {
+        Some(record.method)
+    } else {
+        record.kind.properties().lost_as
     }
 }
 

@@ -11,19 +11,18 @@ use onebox_service::delivery::{Inbox, Source};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::message::{MessageSent, Outbox};
-use onebox_service::row_numbers;
-use onebox_service::{Address, Event, Fault, Keyspace, TenantId, Time};
+use onebox_service::{Address, Event, Fault, Keyspace, TenantId, Time, row_numbers};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use prost::Message;
 
+use crate::capabilities::erasure::removal::RemovalChange;
 use crate::capabilities::events::EventCursor;
 use crate::capabilities::moves::{Batch, Move};
-use crate::executor::RemovalChange;
 use crate::log::entry::Record;
 use crate::log::record_kind::RecordKind;
 use crate::log::row_changes::{RowChange, RowChanges};
-use crate::log::rows::{self};
+use crate::log::rows;
 use crate::protocol::peer::SnapshotChunk;
 
 /// The tenants of a partition, their moves, and the numbers of their messages.
@@ -195,9 +194,7 @@ impl Change {
                 let change = RemovalChange::decode(private.request).map_err(invalid)?;
                 out.extend(change.name.map(Change::Erased));
             }
-            OpenSession | TouchSession | Withdraw | ActivateVersion | BeginTimeline
-            | ResumeOutgoing | Refuse | SetApiKey | FillIndex | ResetTime | Fence | SetQuota
-            | RemoveRows | Migrate | Function | ActivateFormat | PauseOutgoing => {}
+            kind => assert!(!kind.properties().has_ties, "no rule reads the ties of {kind:?}"),
         }
         Ok(())
     }

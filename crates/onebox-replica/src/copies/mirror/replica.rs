@@ -15,6 +15,7 @@ use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE, SnapshotImport, State,
 use onebox_store::{Disk, LogIndex, NodeId};
 
 use super::{Cluster, Header, Lag, Owner, Position, Progress, Source};
+use crate::capabilities::Memory;
 use crate::capabilities::timelines::{self, EndedTimelines};
 use crate::copies::archived_state::RebuildOptions;
 use crate::limits::MIRROR_REPLAY_BYTES_MAX;
@@ -23,6 +24,7 @@ use crate::log::rows::{self};
 use crate::protocol::peer::SnapshotRequest;
 use crate::tenants::directory;
 use crate::transfer::snapshot_transfer::ImportJob;
+use crate::writer::StateWriter;
 use crate::{Executor, Limits, StopReason, TimelineId};
 
 pub(super) struct LocalReplica {
@@ -239,7 +241,8 @@ impl LocalReplica {
     fn rebase(&mut self) -> Result<(), Fault> {
         let Phase::Following(following) = &mut self.phase else { return Ok(()) };
         (following.base, following.changes) = (following.position(), Changes::default());
-        let Executor { state, erasures, .. } = &mut following.executor;
+        let Executor { writer: StateWriter { state, .. }, memory: Memory { erasures, .. }, .. } =
+            &mut following.executor;
         let tenants = erasures.destroyable(state)?;
         if !tenants.is_empty() {
             self.disk.destroy_keys(&tenants)?;
@@ -330,19 +333,19 @@ impl Following {
 
     fn apply(&mut self, schema: &Schema, entry: &LogEntry) -> Result<(), StopReason> {
         let LogEntry { index, term, kind, ref data } = *entry;
-        let before = self.executor.state.applied();
+        let before = self.executor.writer.state.applied();
         if index != before.index.next() || term < before.term {
             let what = "it does not continue the mirror's log".to_owned();
             return Err(StopReason::Diverged { at: index, what });
         }
         self.unflushed += data.len() as u64;
         if kind != KIND_DATA || data.is_empty() {
-            self.executor.state.advance(index, term, before.time);
+            self.executor.writer.state.advance(index, term, before.time);
             return Ok(());
         }
         let time = self.executor.apply_entry(index, data)?;
-        self.executor.state.sealed_keys().for_each(|key| self.changes.add(schema, key));
-        self.executor.state.commit_entry(index, term, time);
+        self.executor.writer.state.sealed_keys().for_each(|key| self.changes.add(schema, key));
+        self.executor.writer.state.commit_entry(index, term, time);
         Ok(())
     }
 }

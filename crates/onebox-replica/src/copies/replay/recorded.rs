@@ -15,11 +15,11 @@ use onebox_service::{
 use prost::Message;
 
 use super::{Case, Change};
-use crate::executor::{request_seed, timer_seed};
 use crate::log::entry::{EntryHeader, Private, Record};
 use crate::log::record_kind::RecordKind;
 use crate::log::refusal_message::RefusalMessage;
 use crate::writer::samples::Sample;
+use crate::writer::seeds::{request_seed, timer_seed};
 use crate::{Executor, Limits};
 
 /// A request from a record or a sample.
@@ -66,7 +66,7 @@ impl<'r> Recorded<'r> {
             let fired = first_event::<TimerFired>(private).and_then(|fired| fired.request);
             let request = fired.or_else(|| failed.as_ref()?.request.clone());
             let id = TimerId::of(&request.unwrap_or_default());
-            timer = timer::get(&executor.state, tenant, id)?;
+            timer = timer::get(&executor.writer.state, tenant, id)?;
             (timer_seed(header.seed, id, offset as usize), None, failed.map(Refused::Timer))
         } else if record.kind == RecordKind::Received {
             let response = (!private.response.is_empty()).then_some(private.response);

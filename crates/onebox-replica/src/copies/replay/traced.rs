@@ -9,7 +9,8 @@ use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId};
 use onebox_store::state::State;
 use prost::Message;
 
-use super::{Case, Recorded};
+use super::Case;
+use super::recorded::Recorded;
 use crate::Executor;
 
 /// Runs a request, and returns its results with the earlier values of all rows that it has read.
@@ -18,9 +19,9 @@ pub(super) fn export(
     method: MethodId,
     recorded: &Recorded<'_>,
 ) -> Result<Case, Fault> {
-    let (service, limits) = (&*executor.service, &executor.limits);
+    let (service, limits) = (&*executor.writer.service, &executor.writer.limits);
     let (keys, mut events) = (RefCell::default(), RecordedEvents::default());
-    let got = executor.state.with_rollback(|state| {
+    let got = executor.writer.state.with_rollback(|state| {
         recorded.run(service, method, limits, &mut Traced { state, keys: &keys }, &mut events)
     })?;
     let mut case = recorded.case(service, method, got, &events);
@@ -28,7 +29,7 @@ pub(super) fn export(
     let fired = recorded.timer.as_ref().filter(|timer| timer.every_micros == 0);
     let fired = fired.map(|timer| Bytes::from(timer.encode_to_vec()));
     for key in keys.into_inner() {
-        let value = executor.state.get(&key)?.filter(|value| Some(value) != fired.as_ref());
+        let value = executor.writer.state.get(&key)?.filter(|value| Some(value) != fired.as_ref());
         case.rows.extend(value.map(|value| (key, value)));
     }
     Ok(case)

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the consistent cut of a backup has every write that was acknowledged before it began.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::copies::backup::{self, BackupFetch, OldEntries, Part};
 use onebox_replica::copies::consistent_cut;
 use onebox_replica::copies::restore::RestoredPartition;
@@ -101,7 +102,10 @@ impl Simulation {
                 .is_some_and(|it| it.replica.status().is_leader)
                 && let Some(token) = self.register(replica, PendingCaller::Backup(round))
             {
-                self.give(replica, Input::Usage(token, backup::confirmation()));
+                self.give(
+                    replica,
+                    Input::command(token, PartitionCommand::Usage(backup::confirmation())),
+                );
             }
         }
     }

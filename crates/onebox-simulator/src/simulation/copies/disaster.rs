@@ -6,6 +6,7 @@
 mod copies;
 mod rewind;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
@@ -217,7 +218,7 @@ impl Simulation {
                 let ended = EndedTimeline { id: self.timeline, last: cut.ends[partition].last };
                 node.partition = partition;
                 node.take_turns().map_err(|what| (CONTINUES, what))?;
-                node.send(|token| Input::BeginTimeline(token, ended))
+                node.send(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))
                     .map_err(|what| (CONTINUES, what))?;
                 let checker = &mut self.partitions[partition].checker;
                 checker.entries_logged(&std::mem::take(&mut node.logged))?;

@@ -7,7 +7,9 @@
 
 use std::sync::Arc;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines;
+use onebox_replica::capabilities::timelines::ResetTime;
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::copies::survivor::{LogEnd, Survivor, most_complete};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
@@ -160,7 +162,9 @@ impl Lost<'_> {
         recovered.take_turns().map_err(|what| (LOSS, what))?;
         self.check_entries(&recovered, held)?;
         let ended = EndedTimeline { id: self.timeline, last };
-        recovered.send(|token| Input::BeginTimeline(token, ended)).map_err(|what| (LOSS, what))?;
+        recovered
+            .send(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))
+            .map_err(|what| (LOSS, what))?;
         self.check_positions(&recovered, last)?;
         self.check_requests(&mut recovered, held)?;
         self.check_time_reset(&mut recovered, held).map_err(|what| (RESET, what))?;
@@ -209,7 +213,10 @@ impl Lost<'_> {
     fn check_time_reset(&self, recovered: &mut LoneReplica, held: LogIndex) -> Result<(), String> {
         let not_after = Time(recovered.running().replica.status().time.0 - 1);
         recovered.machine.clock_ahead = -TIME_RESET;
-        timelines::reset_time(|tenant| recovered.send(|token| Input::ResetTime(token, tenant)))?;
+        timelines::reset_time(|tenant| {
+            recovered
+                .send(|token| Input::command(token, PartitionCommand::ResetTime(ResetTime(tenant))))
+        })?;
         let time = recovered.running().replica.status().time.0;
         if time > recovered.machine.wall_time(recovered.now) {
             return Err(format!("log time {time} is still ahead of the clock"));

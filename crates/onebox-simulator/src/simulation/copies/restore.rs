@@ -1,6 +1,7 @@
 //! Verifies the archive at the end of a run, and restores random moments from a copy of the store,
 //! as `archive verify` and `restore --at` do. Store faults and power losses interrupt the restores.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::archive::Archive;
 use onebox_replica::copies::{ArchivedState, Moment, RebuildOptions, Verified};
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership};
@@ -156,7 +157,7 @@ impl Simulation {
         self.compare_state(partition, restored.running().state(), last)?;
         restored.take_turns()?;
         let ended = EndedTimeline { id: self.timeline, last };
-        restored.send(|token| Input::BeginTimeline(token, ended))?;
+        restored.send(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))?;
         for tenant in restored.machine.keyring.keys(partition).destroyed() {
             erased_tenants_are_gone::check_restored(&restored.machine, partition, tenant)
                 .map_err(|(_, what)| what)?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
 use onebox_replica::{Input, PeerId};
 use onebox_service::attempt::Reply;
@@ -65,7 +66,13 @@ impl Simulation {
             if (!begins || self.leader(replica.partition) == Some(replica))
                 && let Some(token) = self.register(replica, caller)
             {
-                self.give(replica, Input::Erasure(token, ErasureCommand { tenant: name, begins }));
+                self.give(
+                    replica,
+                    Input::command(
+                        token,
+                        PartitionCommand::Erasure(ErasureCommand { tenant: name, begins }),
+                    ),
+                );
             }
         }
     }

@@ -2,6 +2,7 @@
 //! back random ones. Some commands arrive late, or twice.
 
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_service::attempt::Reply;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
@@ -34,7 +35,7 @@ impl Simulation {
         let revision = self.partitions[to.partition].checker.functions.revision;
         let caller = PendingCaller::Functions { acts: command.verb() == Verb::List, revision };
         if let Some(token) = self.register(to, caller) {
-            self.give(to, Input::Function(token, command));
+            self.give(to, Input::command(token, PartitionCommand::Function(command)));
         }
     }
 

@@ -2,6 +2,7 @@
 //! directions, cancels it, and finishes it after the last fault at the latest.
 
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
 use onebox_replica::copies::{Added, Feeder};
 use onebox_replica::entry::KIND_DATA;
@@ -26,7 +27,7 @@ impl Simulation {
     /// Queries the progress. The operator acts on the response.
     pub(crate) fn operate_migration(&mut self, leader: ReplicaId) {
         if let Some(token) = self.register(leader, PendingCaller::MigrationProgress) {
-            self.give(leader, Input::Migrate(token, Box::new(Verb::List.into())));
+            self.give(leader, Input::command(token, PartitionCommand::Migrate(Verb::List.into())));
         }
     }
 
@@ -72,7 +73,9 @@ impl Simulation {
                 );
             }
         }
-        self.admin_request(leader, |token| Input::Migrate(token, Box::new(command)));
+        self.admin_request(leader, |token| {
+            Input::command(token, PartitionCommand::Migrate(command))
+        });
     }
 
     fn next_migration_command(

@@ -4,6 +4,7 @@
 use std::ops::ControlFlow;
 
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::mover::{COMMAND_TIME_MAX, MoverStep};
 use onebox_replica::capabilities::moves::{MoveCommand, Step, is_moving};
 use onebox_service::attempt::Reply;
@@ -41,7 +42,9 @@ impl Simulation {
         let step = if self.random.one_in(5) { Step::Cancel } else { Step::Start };
         let command = MoveCommand::of_operator(step, &tenant.name, (from as u32, to as u32));
         if let Some(leader) = self.leader(from) {
-            self.admin_request(leader, |token| Input::Move(token, Box::new(command)));
+            self.admin_request(leader, |token| {
+                Input::command(token, PartitionCommand::Move(Box::new(command)))
+            });
         }
     }
 
@@ -115,7 +118,7 @@ impl Simulation {
         command: MoveCommand,
     ) {
         if let Some(token) = self.register(to, PendingCaller::Mover(mover)) {
-            self.give(to, Input::Move(token, Box::new(command)));
+            self.give(to, Input::command(token, PartitionCommand::Move(Box::new(command))));
         }
     }
 

@@ -4,7 +4,11 @@
 //! The previous release is this code with an older `format_max`. The process tests run the real one.
 
 use onebox_replica::Input;
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines;
+use onebox_replica::capabilities::timelines::PauseOutgoing;
+use onebox_replica::capabilities::timelines::ResumeOutgoing;
+use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_service::Format;
 
 use crate::plan::faults::Fault;
@@ -55,10 +59,14 @@ impl Simulation {
         let (has_faults, may_pause) = (self.phase == Phase::Faults, self.injects(Fault::Restart));
         let random = &mut self.release_upgrade.random;
         if is_paused && (!has_faults || random.one_in(3)) {
-            self.admin_request(leader, Input::ResumeOutgoing);
+            self.admin_request(leader, |token| {
+                Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing))
+            });
         } else if may_pause && random.one_in(if is_current { 64 } else { 8 }) {
             // Before the activation, the leader must refuse this.
-            self.admin_request(leader, Input::PauseOutgoing);
+            self.admin_request(leader, |token| {
+                Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing))
+            });
         } else if !is_current && (!has_faults || random.one_in(8)) {
             self.activate_format(leader);
         }
@@ -85,6 +93,8 @@ impl Simulation {
         } else if !self.machines.iter().any(is_known_as_old) {
             return;
         }
-        self.admin_request(leader, |token| Input::ActivateFormat(token, Format::NEWEST));
+        self.admin_request(leader, |token| {
+            Input::command(token, PartitionCommand::ActivateFormat(ActivateFormat(Format::NEWEST)))
+        });
     }
 }

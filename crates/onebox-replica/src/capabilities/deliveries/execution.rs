@@ -1,0 +1,392 @@
+//! Executes a [`DeliveryCommand`] into the open entry.
+//!
+//! Each message and each followed event becomes a record with its events. One more record contains
+//! the rows of the command, such as the new position. All are in the same entry, so the effect of a
+//! message and the proof of its execution are committed together.
+
+use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
+use onebox_service::delivery::{
+    BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, DeliveryCommand, DeliveryResponse, FollowedEvents,
+    MessageBatch, Operation, PARKED, ProgressAction, ProgressCommand, Source, Subscription,
+    SubscriptionAction, SubscriptionCommand,
+};
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::message::{DeliveryRefused, MESSAGE_BYTES_MAX, OUTBOXES_MAX, Outbox, Receipt};
+use onebox_service::mutant::mutant;
+use onebox_service::timer::TimerId;
+use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
+use prost::Message;
+
+use super::inboxes::OpenInbox;
+use super::{Scope, outboxes, shortened, subscriptions};
+use crate::capabilities::seam::{CommandError, EntryContext, refuse};
+use crate::limits::SUBSCRIPTIONS_MAX;
+use crate::log::entry::NewRecord;
+use crate::log::record_kind::RecordKind;
+use crate::log::row_changes::{LoggedKeyspace, RowChanges};
+use crate::tenants::{directory, quotas};
+use crate::writer::outcome::{ExecutionOutcome, done};
+use crate::writer::records::platform_record;
+use crate::writer::seeds::request_seed;
+
+/// A message or a followed event.
+struct Incoming<'i> {
+    tenant: TenantId,
+    tenant_name: &'i str,
+    from: &'i Address,
+    number: u64,
+    /// The full name of the request.
+    name: &'i str,
+    body: &'i [u8],
+    has_reply: bool,
+    is_skipped: bool,
+}
+
+/// Executes an encoded [`DeliveryCommand`] of a tenant.
+pub(crate) fn execute_delivery(
+    entry: &mut EntryContext<'_>,
+    attempt: &Attempt,
+    (tenant_name, body): (&str, &[u8]),
+    disk_is_low: bool,
+) -> Result<ExecutionOutcome, Fault> {
+    let refused = |refusal| Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
+    let Some(tenant) = directory::tenant(&entry.writer.state, tenant_name)? else {
+        if let Some(erased) = directory::erased_refusal(&entry.writer.state, tenant_name)?
+            && let Some(response) = skip_messages(body, &erased)
+        {
+            return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response.encode_to_vec())));
+        }
+        return refused(directory::absent_tenant(&entry.writer.state, tenant_name)?);
+    };
+    if let Some(redirect) = entry.memory.moves.check_pause(tenant, tenant_name) {
+        return refused(redirect);
+    }
+    if body.len() > COMMAND_BYTES_MAX {
+        let message = format!("the delivery exceeds the limit of {COMMAND_BYTES_MAX} bytes");
+        return refused(Refusal::platform(Code::ResourceExhausted, message));
+    }
+    let DeliveryCommand { name, operation } = DeliveryCommand::decode(body).unwrap_or_default();
+    let disk_is_low = disk_is_low && !operation.as_ref().is_some_and(is_read_only);
+    if let Some(refusal) = entry.check_admission(attempt, disk_is_low) {
+        return Ok(refusal);
+    }
+    let scope = Scope { tenant, name: &name, now: entry.writer.open.time };
+    let mut log = RowChanges::default();
+    let response = match run_operation(entry, scope, tenant_name, operation, &mut log) {
+        Ok(response) => {
+            entry.writer.rows_used += (response.outboxes.len() + response.parked.len()) as u64;
+            response.encode_to_vec()
+        }
+        Err(CommandError::Fault(fault)) => return Err(fault),
+        Err(CommandError::Refused(refusal)) => {
+            assert!(log.changes.is_empty(), "a refused command wrote rows: {refusal:?}");
+            return refused(refusal);
+        }
+    };
+    if log.changes.is_empty() {
+        return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response)));
+    }
+    entry.writer.rows_used += log.changes.len() as u64;
+    let record = NewRecord {
+        tenant,
+        request: &log.encode_to_vec(),
+        response: &response,
+        ..platform_record(RecordKind::Delivery, attempt)
+    };
+    entry.add_record(record, &RecordedEvents::default())?;
+    Ok(ExecutionOutcome::TookEffect(done(response, false)))
+}
+
+fn run_operation(
+    entry: &mut EntryContext<'_>,
+    scope: Scope<'_>,
+    tenant_name: &str,
+    operation: Option<Operation>,
+    log: &mut RowChanges,
+) -> Result<DeliveryResponse, CommandError> {
+    let space = &mut LoggedKeyspace { space: &mut entry.writer.state, log };
+    let service = entry.writer.service.schema().name;
+    match operation {
+        Some(Operation::List(())) => Ok(DeliveryResponse {
+            subscriptions: Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?,
+            // The outbox of replies does not count towards the limit.
+            outboxes: Outbox::all(space, scope.tenant, OUTBOXES_MAX + 1)?,
+            sources: Source::all(space, scope.tenant, usize::MAX)?,
+            ..DeliveryResponse::default()
+        }),
+        Some(Operation::Subscription(SubscriptionCommand { action: Some(action) })) => {
+            let quota = entry.writer.requests.tenants.quota(space, scope.tenant)?.subscriptions;
+            let max = quotas::maximum(quota).min(SUBSCRIPTIONS_MAX as u64);
+            subscriptions::execute(space, scope, action, max as usize)
+        }
+        Some(Operation::Progress(ProgressCommand { action: Some(action) })) => match action {
+            ProgressAction::Delivered(delivered) => {
+                outboxes::store_receipts(space, scope, service, delivered)
+            }
+            ProgressAction::Skip(number) => outboxes::skip(space, scope, service, number),
+            ProgressAction::Return(last) => outboxes::give_back(space, scope, service, last),
+            ProgressAction::Retry(()) => outboxes::retry(space, scope),
+            ProgressAction::RetrySource(()) => {
+                let row = Source::get(space, scope.tenant, &scope.name)?.unwrap_or_default();
+                store_source(space, scope, row.position, "")
+            }
+            ProgressAction::Reset(()) => outboxes::reset(space, scope),
+            ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
+        },
+        Some(Operation::Receive(batch)) => receive(entry, scope.tenant, tenant_name, &batch, log),
+        Some(Operation::Follow(events)) => follow(entry, scope, tenant_name, events, log),
+        Some(Operation::Subscription(_) | Operation::Progress(_)) | None => {
+            refuse(Code::Unimplemented, "the build of the leader does not have this command")
+        }
+    }
+}
+
+/// Executes the first messages of a batch. Fails only if not even one has a receipt.
+fn receive(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    tenant_name: &str,
+    batch: &MessageBatch,
+    log: &mut RowChanges,
+) -> Result<DeliveryResponse, CommandError> {
+    if batch.messages.is_empty() {
+        // The sender only checks that the tenant exists.
+        return Ok(DeliveryResponse::default());
+    }
+    let inbox = OpenInbox::open(&entry.writer.state, tenant, batch)?;
+    let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, entry.writer.rows_used);
+    let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;
+    for (number, message) in numbers.zip(&batch.messages).take(BATCH_MAX) {
+        let request_hash = TimerId::of(&message.request).0 as u64 ^ message.sent_at;
+        let incoming = Incoming {
+            tenant,
+            tenant_name,
+            from: &batch.from,
+            number,
+            name: message.request.name(),
+            body: &message.request.value,
+            has_reply: message.has_reply,
+            is_skipped: number <= batch.outbox.skipped,
+        };
+        let earlier = inbox.earlier_receipt(&entry.writer.state, number, request_hash).transpose();
+        let receipt = match earlier.unwrap_or_else(|| execute_incoming(entry, &incoming)) {
+            Err(CommandError::Refused(_)) if !receipts.is_empty() => break,
+            receipt => receipt?,
+        };
+        bytes += receipt.encoded_len();
+        receipts.push(Receipt { request_hash, ..receipt });
+        if bytes >= BATCH_BYTES || must_end_batch(entry, rows_before) {
+            break;
+        }
+    }
+    inbox.close(&mut LoggedKeyspace { space: &mut entry.writer.state, log }, &receipts)?;
+    Ok(DeliveryResponse { receipts, ..DeliveryResponse::default() })
+}
+
+/// Executes the first events of a followed service, and stores the position after them.
+fn follow(
+    entry: &mut EntryContext<'_>,
+    scope: Scope<'_>,
+    tenant_name: &str,
+    FollowedEvents { after, page, error }: FollowedEvents,
+    log: &mut RowChanges,
+) -> Result<DeliveryResponse, CommandError> {
+    let stored = Source::get(&entry.writer.state, scope.tenant, &scope.name)?.unwrap_or_default();
+    if stored.position != after && !mutant("position of followed events not compared") {
+        // Another node has delivered these events.
+        return Ok(DeliveryResponse::default());
+    }
+    let from = Address::new(scope.name, tenant_name);
+    let (mut executed, rows_before) = (0, entry.writer.rows_used);
+    for event in page.events.iter().take(BATCH_MAX) {
+        let incoming = Incoming {
+            tenant: scope.tenant,
+            tenant_name,
+            from: &from,
+            number: event.sequence,
+            name: &String::from_utf8_lossy(&event.name),
+            body: &event.data,
+            has_reply: false,
+            is_skipped: false,
+        };
+        match execute_incoming(entry, &incoming) {
+            Err(CommandError::Refused(_)) if executed > 0 => break,
+            receipt => receipt?,
+        };
+        executed += 1;
+        if must_end_batch(entry, rows_before) {
+            break;
+        }
+    }
+    let is_complete = executed == page.events.len() || mutant("rest of followed events lost");
+    let position = if is_complete { page.next } else { page.events[executed - 1].position() };
+    store_source(
+        &mut LoggedKeyspace { space: &mut entry.writer.state, log },
+        scope,
+        position,
+        &error,
+    )
+}
+
+/// Returns true if the entry is full, or if the batch has used the rows of a whole turn.
+fn must_end_batch(entry: &EntryContext<'_>, rows_before: u64) -> bool {
+    entry.writer.open_bytes() >= entry.writer.limits.entry_bytes_max
+        || entry.writer.rows_used - rows_before > entry.writer.limits.turn_rows_max
+}
+
+/// Adds the record of a message or a followed event. A refusal by the feature is a result, too.
+///
+/// # Errors
+/// A later attempt may succeed, for example with a corrected build. Nothing was written.
+fn execute_incoming(
+    entry: &mut EntryContext<'_>,
+    incoming: &Incoming<'_>,
+) -> Result<Receipt, CommandError> {
+    let Incoming { tenant, from, number, name, .. } = *incoming;
+    let (caller, savepoint) = (from.caller(), entry.writer.state.savepoint());
+    let mut recorded = RecordedEvents::default();
+    let (method, result) = if incoming.is_skipped {
+        let refusal = Refusal::platform(Code::Aborted, "an operator has skipped the message");
+        (None, Err(Failure::Refused(refusal)))
+    } else {
+        let method = method_of(entry, incoming, &caller)?;
+        (Some(method), run_incoming(entry, incoming, method, &caller, &mut recorded))
+    };
+    if result.is_err() {
+        entry.writer.state.rollback_to(savepoint);
+        recorded.clear();
+    }
+    let receipt = match result {
+        Ok(response) => Receipt::of(number, Ok(response)),
+        Err(Failure::Fault(fault)) => return Err(fault.into()),
+        Err(Failure::Bug(bug)) => {
+            return refuse(Code::Internal, format!("the code for {name} failed: {bug}"));
+        }
+        Err(Failure::Refused(refusal)) if refusal.is_temporary() => {
+            return refuse(refusal.code, refusal.message);
+        }
+        Err(Failure::Refused(refusal)) => {
+            let message = shortened(&refusal.message);
+            let receipt = Receipt::of(number, Err(Refusal { message, ..refusal }));
+            let Receipt { refusal, reason, .. } = receipt.clone();
+            let event = DeliveryRefused { from: from.clone(), number, refusal, reason };
+            recorded.push_encoded(DeliveryRefused::ID, &event.encode_to_vec());
+            receipt
+        }
+    };
+    let request = method.map(|method| entry.writer.service.redact_request(method, incoming.body));
+    let record = NewRecord {
+        tenant,
+        sequence: number,
+        caller: &caller.name,
+        roles: &caller,
+        method: method.map_or("", |method| entry.writer.service.schema().info(method).name),
+        request: &request.unwrap_or_default(),
+        response: &receipt.response,
+        ..platform_record(RecordKind::Received, &entry.writer.without_session())
+    };
+    entry.add_record(record, &recorded)?;
+    Ok(receipt)
+}
+
+/// Returns the method of a request, if it may run now.
+fn method_of(
+    entry: &EntryContext<'_>,
+    incoming: &Incoming<'_>,
+    caller: &Caller,
+) -> Result<MethodId, CommandError> {
+    let Incoming { tenant_name, name, body, .. } = *incoming;
+    let schema = entry.writer.service.schema();
+    let Some(method) = schema.feature_of_request(name) else {
+        let message = format!("this build of {} has no feature for {name}", schema.name);
+        return refuse(Code::Unimplemented, message);
+    };
+    let info = schema.info(method);
+    info.check_caller(caller).map_err(CommandError::Refused)?;
+    match entry.writer.slow_requests.reply_to(tenant_name, info.name, body) {
+        None => Ok(method),
+        Some(Reply::Refused(refusal)) => {
+            refuse(Code::Aborted, format!("{PARKED}{}", refusal.message))
+        }
+        Some(_) => {
+            let message = format!("another node still runs a request to {}", info.name);
+            refuse(Code::Unavailable, message)
+        }
+    }
+}
+
+/// Runs the feature. Returns the response if the sender needs it.
+fn run_incoming(
+    entry: &mut EntryContext<'_>,
+    incoming: &Incoming<'_>,
+    method: MethodId,
+    caller: &Caller,
+    recorded: &mut RecordedEvents,
+) -> Result<Vec<u8>, Failure> {
+    let refused = |code, message| Failure::Refused(Refusal::platform(code, message));
+    if entry.writer.service.preparation(method).is_some() {
+        let message = format!("{} has a prepared field, and cannot be a message", incoming.name);
+        return Err(refused(Code::InvalidArgument, message));
+    }
+    // No gateway has checked the rules of the fields.
+    let body = entry.writer.service.request_from_binary(method, incoming.body);
+    let body = body.map_err(|bad| refused(Code::InvalidArgument, bad.to_string()))?;
+    let now = entry.writer.open.time;
+    // The size of the entry so far distinguishes the requests in it.
+    let sequence = Sequence(entry.writer.open_bytes() as u64);
+    let id = RequestId { session: SessionId(0), sequence, not_after: now };
+    let (seed, budget) = (request_seed(entry.writer.open.seed, id), entry.writer.limits.budget);
+    let context = Context { tenant: incoming.tenant, now, seed, budget, caller };
+    let name = entry.writer.service.schema().info(method).name;
+    entry.writer.running.begin(incoming.tenant_name, name, incoming.body, Some(id));
+    let result = execute::execute(
+        &*entry.writer.service,
+        method,
+        &body,
+        &mut entry.writer.state,
+        &context,
+        recorded,
+    );
+    entry.writer.running.end();
+    // A feature may use time without rows. The minimum limits the number of features in a turn.
+    entry.writer.rows_used +=
+        recorded.rows_used().max(entry.writer.limits.turn_rows_max / BATCH_MAX as u64);
+    entry.writer.other_cost += recorded.other_cost();
+    match result? {
+        _ if !incoming.has_reply => Ok(Vec::new()),
+        response if response.len() > MESSAGE_BYTES_MAX => {
+            let message = format!("the response exceeds {MESSAGE_BYTES_MAX} bytes");
+            Err(refused(Code::ResourceExhausted, message))
+        }
+        response => Ok(entry.writer.service.redact_response(method, &response).into_owned()),
+    }
+}
+
+fn is_read_only(operation: &Operation) -> bool {
+    let get = SubscriptionCommand { action: Some(SubscriptionAction::Get(())) };
+    [Operation::List(()), Operation::Subscription(get)].contains(operation)
+}
+
+fn store_source(
+    space: &mut LoggedKeyspace<'_>,
+    scope: Scope<'_>,
+    position: String,
+    error: &str,
+) -> Result<DeliveryResponse, CommandError> {
+    let source = Source { service: scope.name.to_owned(), position, error: shortened(error) };
+    source.put(space, scope.tenant, &scope.name)?;
+    Ok(DeliveryResponse { sources: vec![source], ..DeliveryResponse::default() })
+}
+
+/// Returns the receipts of the skipped messages to an erased tenant. The tenant may have executed
+/// these messages before its erasure, so only an operator can give them up.
+fn skip_messages(command: &[u8], erased: &Refusal) -> Option<DeliveryResponse> {
+    let Operation::Receive(batch) = DeliveryCommand::decode(command).ok()?.operation? else {
+        return None;
+    };
+    let numbers = batch.outbox.delivered.saturating_add(1)..=batch.outbox.skipped;
+    let receipts: Vec<_> =
+        numbers.take(BATCH_MAX).map(|number| Receipt::of(number, Err(erased.clone()))).collect();
+    (!receipts.is_empty()).then(|| DeliveryResponse { receipts, ..DeliveryResponse::default() })
+}

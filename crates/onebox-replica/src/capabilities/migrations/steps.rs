@@ -1,0 +1,172 @@
+//! Logs and applies the steps of a migration, under the watchdog.
+
+use onebox_service::attempt::Reply;
+use onebox_service::execute::{Context, Failure, RecordedEvents};
+use onebox_service::migration::progress::TenantProgress;
+use onebox_service::migration::step::{self, Action};
+use onebox_service::{ANONYMOUS, Fault, MethodId, TenantId, Time};
+use prost::Message;
+
+use super::comparison::Comparison;
+use super::recent_events::RecentEvents;
+use super::schedule::Schedule;
+use crate::capabilities::seam::{Build, EntryContext, Place, PlatformRecord};
+use crate::capabilities::versions;
+use crate::limits::MIGRATION_PROBLEM_BYTES_MAX;
+use crate::log::entry::RecordKind;
+use crate::protocol::caller::Read;
+use crate::tenants::directory;
+use crate::writer::StateWriter;
+use onebox_service::migration::step::Step;
+
+/// The tenant and the method under which the watchdog reports a step. No tenant can have this name.
+const WATCHED_STEP: (&str, &str) = ("(migration)", "migration step");
+
+/// What a leader remembers about a migration. No row depends on it.
+#[derive(Default)]
+pub(crate) struct MigrationMemory {
+    pub(crate) schedule: Schedule,
+    pub(crate) recent_events: RecentEvents,
+    pub(crate) comparison: Comparison,
+}
+
+impl MigrationMemory {
+    /// Keeps the events of a new record, if a rebuild has not caught up with the tenant.
+    pub(crate) fn keep_events(
+        &mut self,
+        writer: &StateWriter,
+        (tenant, first): (TenantId, u64),
+        events: &RecordedEvents,
+    ) -> Result<(), Fault> {
+        if self.recent_events.is_active()
+            && !events.is_empty()
+            && TenantProgress::read(&writer.state, tenant)?.is_none_or(|it| it.awaits_events())
+        {
+            self.recent_events.add(tenant, first, writer.open.time, events);
+        }
+        Ok(())
+    }
+}
+
+impl PlatformRecord for Action {
+    const KIND: RecordKind = RecordKind::Migrate;
+    type Output = usize;
+    type Error = Failure;
+
+    fn to_request(&self) -> Vec<u8> {
+        Step { action: Some(self.clone()) }.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
+        let action = Step::decode(request).ok().and_then(|step| step.action);
+        let action = action.ok_or("a migration step is invalid")?;
+        if let Action::Partition(row) = &action
+            && row.version > 0
+        {
+            versions::check_is_supported(build.service, row.version)?;
+        }
+        Ok(action)
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<usize, Failure> {
+        step::execute(&*entry.writer.service, &mut entry.writer.state, place.tenant, self)
+    }
+}
+
+/// Executes a step into the open entry, and returns the number of its rows. If code of the
+/// service fails, logs that problem instead of the step.
+pub(crate) fn take_migration_step(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    action: Action,
+) -> Result<usize, Fault> {
+    entry.writer.assert_entry_has_begun();
+    let savepoint = entry.writer.state.savepoint();
+    let mut problem = match log_watched(entry, tenant, &action) {
+        Ok(rows) => return Ok(rows),
+        Err(Failure::Fault(fault)) => return Err(fault),
+        Err(Failure::Bug(message)) => message,
+        Err(Failure::Refused(refusal)) => refusal.message,
+    };
+    assert!(!matches!(action, Action::Fail(_)), "cannot store a problem: {problem}");
+    entry.writer.state.rollback_to(savepoint);
+    problem.truncate(problem.floor_char_boundary(MIGRATION_PROBLEM_BYTES_MAX));
+    take_migration_step(entry, tenant, Action::Fail(problem))
+}
+
+/// Lets the watchdog see a step that runs code of the service. Fails if an earlier step of the
+/// tenant has never ended on some node.
+fn log_watched(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    action: &Action,
+) -> Result<usize, Failure> {
+    let runs_code = step::runs_code(&*entry.writer.service, &entry.writer.state, tenant, action);
+    if !runs_code.map_err(Failure::Fault)? {
+        return entry.log(tenant, action);
+    }
+    let ((name, method), body) = (WATCHED_STEP, tenant.0.to_be_bytes());
+    if let Some(Reply::Refused(_)) = entry.writer.slow_requests.reply_to(name, method, &body) {
+        return Err(Failure::Bug("a step has not ended in time on some node".to_owned()));
+    }
+    entry.writer.running.begin(name, method, &body, None);
+    let result = entry.log(tenant, action);
+    entry.writer.running.end();
+    result
+}
+
+/// Returns true while a step runs too long on some node, and may still turn out to be endless.
+pub(crate) fn is_migration_held(entry: &EntryContext<'_>) -> bool {
+    let (name, method) = WATCHED_STEP;
+    matches!(entry.writer.slow_requests.reply_to(name, method, &[]), Some(Reply::Retry(_)))
+}
+
+/// Returns the number of a tenant's last event, including the open entry.
+pub(crate) fn last_event(entry: &mut EntryContext<'_>, tenant: TenantId) -> Result<u64, Fault> {
+    Ok(entry
+        .writer
+        .requests
+        .tenants
+        .get(&entry.writer.state, tenant)?
+        .map_or(0, |row| row.last_event))
+}
+
+/// Runs a request with both versions of a rebuild. The watchdog covers both runs.
+pub(crate) fn compare_versions(
+    entry: &mut EntryContext<'_>,
+    request @ (tenant, method, body): (&str, MethodId, &[u8]),
+    context: &Context<'_>,
+) -> Result<(), Fault> {
+    entry.writer.running.begin(tenant, entry.writer.service.schema().info(method).name, body, None);
+    let compared = entry.memory.migrations.comparison.compare(
+        &*entry.writer.service,
+        &mut entry.writer.state,
+        request,
+        context,
+    );
+    entry.writer.running.end();
+    compared
+}
+
+/// Sometimes runs a query with both versions of a rebuild. The query has the budget of a write,
+/// because writes wait meanwhile.
+pub(crate) fn compare_read(
+    entry: &mut EntryContext<'_>,
+    read: &Read,
+    now: Time,
+) -> Result<(), Fault> {
+    if entry.writer.service.schema().info(read.method).read_only
+        && entry.memory.migrations.comparison.selects(true)
+        && let Some(tenant) = directory::tenant(&entry.writer.state, &read.tenant)?
+    {
+        let context = Context {
+            tenant,
+            now,
+            seed: 0,
+            budget: entry.writer.limits.budget,
+            caller: &ANONYMOUS,
+        };
+        compare_versions(entry, (&read.tenant, read.method, &read.body), &context)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! Changes the quotas of tenants, and refuses the requests that exceed them.
+
+mod usage;
+
+use onebox_service::execute::RecordedEvents;
+use onebox_service::message::MessageSent;
+use onebox_service::migration::progress::TenantProgress;
+use onebox_service::usage::{Quota, QuotaChange};
+use onebox_service::{Event, Fault, Format, Refusal, TenantId};
+use prost::Message;
+
+use super::seam::{
+    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
+    Policy, Response, Room, RunsOn, decode_message,
+};
+use crate::limits::REQUEST_COST;
+use crate::log::entry::RecordKind;
+use crate::protocol::caller::{Consistency, Read};
+use crate::tenants::{directory, quotas};
+use crate::writer::StateWriter;
+
+impl Command for QuotaChange {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Writer,
+            is_refused_if_fenced: true,
+            needs_format: self.quota.messages.map(|_| (Format::V4, "a quota of messages")),
+            needs_disk_space: false,
+            needs_room: Room::None,
+            after_fault: AfterFault::Retry,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let state = &leader.entry().writer.state;
+        let tenant = match &self.tenant {
+            None => TenantId::PLATFORM,
+            Some(name) => match directory::tenant(state, name)? {
+                Some(tenant) => tenant,
+                None => return Err(CommandError::Refused(directory::absent_tenant(state, name)?)),
+            },
+        };
+        let old = quotas::own(state, tenant)?;
+        let new = self.quota.or(if self.reset { Quota::default() } else { old });
+        if new != old {
+            leader.begin_entry()?.log(tenant, &new)?;
+        }
+        Ok(Response::done(&quota(leader.entry().writer, tenant)?))
+    }
+}
+
+impl PlatformRecord for Quota {
+    const KIND: RecordKind = RecordKind::SetQuota;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
+        decode_message(request, "a quota")
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
+        entry.writer.requests.tenants.set_quota(&mut entry.writer.state, place.tenant, *self)
+    }
+}
+
+/// Counts a read. Returns its refusal if the tenant sends too many requests.
+pub(crate) fn check_read_rate(
+    writer: &mut StateWriter,
+    read: &Read,
+) -> Result<Option<Refusal>, Fault> {
+    let name = &read.tenant;
+    let Some(tenant) = directory::tenant(&writer.state, name)? else { return Ok(None) };
+    let refusal = match read.consistency {
+        Consistency::Rerun => None,
+        Consistency::Linearizable | Consistency::AtLeast(_) => check_rate(writer, tenant, name)?,
+    };
+    writer.activity.count_cost(name, REQUEST_COST);
+    Ok(refusal)
+}
+
+/// Returns the quota in effect.
+fn quota(writer: &mut StateWriter, tenant: TenantId) -> Result<Quota, Fault> {
+    writer.requests.tenants.quota(&writer.state, tenant)
+}
+
+/// Counts a request. Returns its refusal if the tenant sends too many.
+pub(crate) fn check_rate(
+    writer: &mut StateWriter,
+    tenant: TenantId,
+    name: &str,
+) -> Result<Option<Refusal>, Fault> {
+    let max = quotas::maximum(quota(writer, tenant)?.requests_per_second);
+    Ok((!writer.activity.admit(name, max)).then(|| quotas::rate_exceeded(name, max)))
+}
+
+/// Returns a refusal if a request enlarges a tenant beyond its quota.
+pub(crate) fn check_growth(
+    writer: &mut StateWriter,
+    tenant: TenantId,
+    name: &str,
+    recorded: &RecordedEvents,
+) -> Result<Option<Refusal>, Fault> {
+    let sends = recorded.iter().any(|(id, _)| id == MessageSent::ID);
+    if sends && let Some(max) = quota(writer, tenant)?.messages.filter(|max| *max > 0) {
+        let (waiting, rows) = quotas::waiting_messages(&writer.state, tenant, max)?;
+        writer.rows_used += rows;
+        if waiting > max {
+            writer.activity.count_rejection(name);
+            return Ok(Some(quotas::messages_exceeded(name, max)));
+        }
+    }
+    check_bytes(writer, tenant, name)
+}
+
+/// Checks the writes since the previous record.
+fn check_bytes(
+    writer: &mut StateWriter,
+    tenant: TenantId,
+    name: &str,
+) -> Result<Option<Refusal>, Fault> {
+    let growth = writer.state.growth() - writer.open.counted;
+    if growth <= 0 {
+        return Ok(None);
+    }
+    let stored = writer.requests.tenants.get(&writer.state, tenant)?.map_or(0, |row| row.bytes);
+    let needed = stored.saturating_add_signed(growth);
+    let max = quotas::maximum(quota(writer, tenant)?.bytes);
+    // A tenant has some rows twice during a migration.
+    if needed <= max || TenantProgress::read(&writer.state, tenant)?.is_some() {
+        return Ok(None);
+    }
+    writer.activity.count_rejection(name);
+    Ok(Some(quotas::bytes_exceeded(name, needed, max)))
+}

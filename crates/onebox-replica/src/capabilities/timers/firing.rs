@@ -1,0 +1,270 @@
+//! Executes the requests of the timers that are due, on the leader.
+
+use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
+use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::mutant::mutant;
+use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
+use onebox_service::{
+    ANONYMOUS, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, TenantId, Time,
+};
+use prost::Message;
+
+use crate::capabilities::seam::{EntryContext, LeaderContext, RoomMade};
+use crate::capabilities::timelines;
+use crate::log::entry::{NewRecord, RecordKind};
+use crate::protocol::notice::Notice;
+use crate::protocol::stop_reason::StopReason;
+use crate::tenants::tenant_removal;
+use crate::writer::records::platform_record;
+use crate::writer::seeds::timer_seed;
+
+/// The progress of the search for due timers. It only saves reads.
+#[derive(Debug)]
+pub(crate) struct TimerSearch {
+    /// A timer may be due. Set at every tick, and at every turn while there are more.
+    pub(crate) is_due: bool,
+    /// All timers up to this one have fired. Log time has reached it, so no new timer comes before
+    /// it.
+    fired: DueTimer,
+    /// No timer is due at this time. Only valid until the next entry.
+    checked: Time,
+}
+
+impl Default for TimerSearch {
+    fn default() -> TimerSearch {
+        TimerSearch { is_due: false, fired: DueTimer::end_of(Time(0)), checked: Time(0) }
+    }
+}
+
+impl TimerSearch {
+    /// Records that an entry begins, which may add timers.
+    pub(crate) fn begin_entry(&mut self) {
+        self.checked = Time(0);
+    }
+
+    /// Searches all timers again, because some were skipped or undone.
+    pub(crate) fn forget(&mut self) {
+        *self = TimerSearch { is_due: self.is_due, ..TimerSearch::default() };
+    }
+}
+
+/// A timer whose request was executed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FiredTimer {
+    /// The tenant of the timer.
+    pub tenant: TenantId,
+    /// The name of the method. Empty if this build does not have it, or if the timer was skipped.
+    pub method: &'static str,
+    /// The reason if the request was refused or has failed.
+    pub failure: Option<Refusal>,
+}
+
+/// Executes the requests of timers that are due, a bounded number per turn. Timers come before other
+/// requests, which could otherwise keep them waiting for ever.
+pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
+    let is_possible = leader.accepts_writes() && !leader.is_disk_low();
+    let memory = leader.entry().memory;
+    if !std::mem::take(&mut memory.timers.is_due)
+        || !is_possible
+        || memory.erasures.is_state_partial()
+        || memory.timelines.paused_after.is_some()
+    {
+        return Ok(());
+    }
+    let now = leader.log_time();
+    let mut entry = leader.entry();
+    if next_due_timer(&mut entry, now)?.is_none() || timelines::is_paused(&entry.writer.state)? {
+        return Ok(());
+    }
+    let rows_max = entry.writer.rows_used + entry.writer.limits.turn_rows_max;
+    for _ in 0..entry.writer.limits.turn_timers_max {
+        if leader.entry().writer.rows_used > rows_max {
+            break;
+        }
+        match leader.make_room()? {
+            RoomMade::Yes => {}
+            RoomMade::Later => {
+                // The turn in which an entry is committed continues.
+                leader.entry().memory.timers.is_due = true;
+                return Ok(());
+            }
+            // The next tick fires the timers of the undone entry again.
+            RoomMade::Rejected => return Ok(()),
+        }
+        match fire_timer(&mut leader.begin_entry()?)? {
+            None => return Ok(()),
+            Some(FiredTimer { failure: None, .. }) => {}
+            Some(FiredTimer { tenant, method, failure: Some(refusal) }) => {
+                leader.notify(Notice::TimerFailed { tenant, method, refusal });
+            }
+        }
+    }
+    leader.entry().memory.timers.is_due = true;
+    leader.request_turn();
+    Ok(())
+}
+
+/// Returns the first timer that is due at this time.
+pub(crate) fn next_due_timer(
+    entry: &mut EntryContext<'_>,
+    at: Time,
+) -> Result<Option<DueTimer>, Fault> {
+    let after = entry.memory.timers.fired.max(DueTimer::end_of(entry.memory.timers.checked));
+    let first = timer::first_due(&entry.writer.state, after, at)?;
+    if first.is_none() {
+        entry.memory.timers.checked = at;
+    }
+    Ok(first)
+}
+
+/// Executes the request of the first timer that is due, in the open entry. Returns what it did,
+/// or `None` if no timer is due at the time of the entry.
+pub(crate) fn fire_timer(entry: &mut EntryContext<'_>) -> Result<Option<FiredTimer>, Fault> {
+    entry.writer.assert_entry_has_begun();
+    let now = entry.writer.open.time;
+    let Some(due) = next_due_timer(entry, now)? else {
+        entry.memory.timers.fired = DueTimer::end_of(now);
+        return Ok(None);
+    };
+    entry.memory.timers.fired = due;
+    let DueTimer { tenant, id, .. } = due;
+    if tenant_removal::is_removed(&entry.writer.state, tenant)?
+        || entry.memory.moves.are_timers_paused(&entry.writer.state, tenant)?
+    {
+        return Ok(Some(FiredTimer { tenant, method: "", failure: None }));
+    }
+    let timer = timer::get(&entry.writer.state, tenant, id)?.ok_or_else(|| {
+        let detail = "the row of a timer is missing";
+        Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
+    })?;
+    let savepoint = entry.writer.state.savepoint();
+    let mut recorded = std::mem::take(&mut entry.writer.open.recorded);
+    let held = slow_timer(entry, tenant, &timer);
+    let (method, result) = match held.clone() {
+        Some((method, refusal)) => (method, Err(Failure::Refused(refusal))),
+        None => run_timer(entry, tenant, &timer, id, &mut recorded),
+    };
+    let mut inputs = Vec::new();
+    let failure = match result {
+        Err(Failure::Fault(fault)) => return Err(fault),
+        Err(Failure::Bug(message)) => Some(Refusal::platform(Code::Internal, message)),
+        Err(Failure::Refused(refusal)) => Some(refusal),
+        Ok(encoded) => {
+            inputs = encoded;
+            None
+        }
+    };
+    if let Some(refusal) = &failure {
+        entry.writer.state.rollback_to(savepoint);
+        recorded.clear();
+        let failed = match held {
+            Some(_) if !mutant("endless timer retried") => timer.held(now, refusal),
+            Some(_) | None => timer.failed(now, refusal, !method.is_empty()),
+        };
+        recorded.push_encoded(TimerFailed::ID, &failed.encode_to_vec());
+        apply_timer_events(entry, tenant, &recorded)?;
+    }
+    let record = NewRecord {
+        tenant,
+        method,
+        request: timer.request.as_ref().map_or(&[][..], |request| &request.value),
+        inputs: &inputs,
+        ..platform_record(RecordKind::Timer, &entry.writer.without_session())
+    };
+    let added = entry.add_record(record, &recorded);
+    entry.writer.open.recorded = recorded;
+    added?;
+    Ok(Some(FiredTimer { tenant, method, failure }))
+}
+
+/// Records an event of a timer that an operator has changed, in the open entry.
+pub(crate) fn record_timer_event(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    id: EventId,
+    event: &[u8],
+) -> Result<(), Fault> {
+    let mut recorded = RecordedEvents::default();
+    recorded.push_encoded(id, event);
+    apply_timer_events(entry, tenant, &recorded)?;
+    let record = platform_record(RecordKind::Timer, &entry.writer.without_session());
+    entry.add_record(NewRecord { tenant, ..record }, &recorded)
+}
+
+fn apply_timer_events(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    recorded: &RecordedEvents,
+) -> Result<(), Fault> {
+    let (events, now) = (recorded.iter(), entry.writer.open.time);
+    let applied =
+        execute::apply(&*entry.writer.service, events, &mut entry.writer.state, tenant, now);
+    applied.map_err(|failure| match failure {
+        Failure::Fault(fault) => fault,
+        Failure::Bug(_) | Failure::Refused(_) => {
+            panic!("the events of timers can always be applied: {failure:?}")
+        }
+    })
+}
+
+/// Returns the method and the refusal of a timer whose request runs too long on some node.
+fn slow_timer(
+    entry: &EntryContext<'_>,
+    tenant: TenantId,
+    timer: &Timer,
+) -> Option<(&'static str, Refusal)> {
+    let (schema, request) = (entry.writer.service.schema(), timer.request.as_ref()?);
+    let name = schema.methods.iter().find(|method| method.request == request.name())?.name;
+    // The reports of timers have the id of their tenant instead of its name.
+    let refusal =
+        match entry.writer.slow_requests.reply_to(&tenant.to_string(), name, &request.value)? {
+            Reply::Refused(Refusal { code, message, .. }) => {
+                Refusal::platform(code, format!("parked until `timers retry`: {message}"))
+            }
+            _ => Refusal::platform(Code::Unavailable, "another node still runs the request"),
+        };
+    Some((name, refusal))
+}
+
+/// Runs the request of a timer. Returns the name of its method, and the failure or the encoded
+/// inputs for a re-execution.
+fn run_timer(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    timer: &Timer,
+    id: TimerId,
+    recorded: &mut RecordedEvents,
+) -> (&'static str, Result<Vec<u8>, Failure>) {
+    let schema = entry.writer.service.schema();
+    let request = timer.request.clone().unwrap_or_default();
+    let found = schema.methods.iter().position(|method| method.request == request.name());
+    let Some(position) = found else {
+        let message = format!("this build has no method with the request {}", request.name());
+        return ("", Err(Failure::Bug(message)));
+    };
+    let method = MethodId(position as u16);
+    let name = schema.info(method).name;
+    let tenant_name = tenant.to_string();
+    let seed = timer_seed(entry.writer.open.seed, id, entry.writer.open_bytes());
+    let sequence = Sequence(id.0 as u64);
+    let id = RequestId { session: SessionId(0), sequence, not_after: entry.writer.open.time };
+    let context = Context {
+        tenant,
+        now: entry.writer.open.time,
+        seed,
+        budget: entry.writer.limits.budget,
+        caller: &ANONYMOUS,
+    };
+    entry.writer.running.begin(&tenant_name, name, &request.value, Some(id));
+    let result = execute::fire(
+        &*entry.writer.service,
+        method,
+        timer,
+        &mut entry.writer.state,
+        &context,
+        recorded,
+    );
+    entry.writer.running.end();
+    entry.writer.rows_used += recorded.rows_used();
+    (name, result.map(|_| entry.writer.reexecution.inputs(&tenant_name, &context, recorded)))
+}

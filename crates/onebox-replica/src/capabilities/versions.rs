@@ -1,0 +1,145 @@
+//! Activates versions of the service's `apply`, and formats of onebox.
+//!
+//! Invariant: an activation needs the support of all members, and is final. A build that lacks the
+//! active version or format can no longer open the state.
+
+use onebox_service::attempt::Reply;
+use onebox_service::migration::Migration;
+use onebox_service::{Code, Fault, Format, Service, TenantId, added_index, format, version};
+
+use super::seam::{
+    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
+    Policy, Response, Room, RunsOn, refuse,
+};
+use crate::log::entry::RecordKind;
+
+/// Activates the newest version of `apply` that the leader's build supports. The response is the
+/// version (4 bytes, big endian).
+#[derive(Debug, Clone, Copy)]
+pub struct ActivateVersion;
+
+impl Command for ActivateVersion {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Writer,
+            is_refused_if_fenced: true,
+            needs_format: None,
+            needs_disk_space: false,
+            needs_room: Room::None,
+            after_fault: AfterFault::Report,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let writer = leader.entry().writer;
+        let (newest, active) = (*writer.service.versions().end(), version::active(&writer.state)?);
+        if active >= newest {
+            let message = format!(
+                "apply version {active} is already active, and this build supports no newer one"
+            );
+            return refuse(Code::FailedPrecondition, message);
+        }
+        let migration = Migration::after(writer.service.schema(), active);
+        let newest = migration.map_or(newest, |migration| newest.min(migration.version - 1));
+        if newest == active {
+            let message = format!(
+                "version {} replaces tables, so `migrate finish` activates it (see \
+                 docs/migrations.md)",
+                active + 1
+            );
+            return refuse(Code::FailedPrecondition, message);
+        }
+        leader
+            .check_version_support(newest)
+            .or_else(|why| refuse(Code::FailedPrecondition, why))?;
+        leader.begin_entry()?.log(TenantId::PLATFORM, &Version(newest))?;
+        Ok(Response::bytes(newest.to_be_bytes().to_vec()))
+    }
+}
+
+/// The activation of a version of `apply`.
+pub(crate) struct Version(pub(crate) u32);
+
+impl PlatformRecord for Version {
+    const KIND: RecordKind = RecordKind::ActivateVersion;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.0.to_be_bytes().to_vec()
+    }
+
+    fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
+        let version =
+            u32::from_be_bytes(request.try_into().map_err(|_| "a version is not 4 bytes")?);
+        check_is_supported(build.service, version).map(|()| Version(version))
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
+        added_index::activate_version(
+            entry.writer.service.schema(),
+            &mut entry.writer.state,
+            self.0,
+        )
+    }
+}
+
+/// Checks that this build can apply the events of a version.
+pub(crate) fn check_is_supported(service: &dyn Service, version: u32) -> Result<(), String> {
+    let supported = service.versions();
+    if supported.contains(&version) {
+        return Ok(());
+    }
+    Err(format!(
+        "it needs version {version} of apply, and this build supports {} to {}",
+        supported.start(),
+        supported.end()
+    ))
+}
+
+/// Activates a format. Succeeds without an entry if the format is active already.
+#[derive(Debug, Clone, Copy)]
+pub struct ActivateFormat(pub Format);
+
+impl Command for ActivateFormat {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Writer,
+            is_refused_if_fenced: true,
+            needs_format: None,
+            needs_disk_space: false,
+            needs_room: Room::None,
+            after_fault: AfterFault::Report,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        if leader.entry().writer.active_format()? >= self.0 {
+            return Ok(Response::AfterCommit(Reply::Done { response: Vec::new(), repeated: true }));
+        }
+        leader.check_format_support(self.0).or_else(|why| refuse(Code::FailedPrecondition, why))?;
+        leader.begin_entry()?.log(TenantId::PLATFORM, &self)?;
+        Ok(Response::done(&()))
+    }
+}
+
+impl PlatformRecord for ActivateFormat {
+    const KIND: RecordKind = RecordKind::ActivateFormat;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.0.encode().to_vec()
+    }
+
+    fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
+        let format = Format::decode(request).filter(|format| *format <= build.format);
+        Ok(ActivateFormat(format.ok_or("an activated format is invalid")?))
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
+        let (format, before) = (self.0, std::mem::replace(&mut entry.writer.open.format, self.0));
+        assert!(place.index.is_some() || format > before, "format {format} follows {before}");
+        format::set_active(&mut entry.writer.state, format)
+    }
+}

@@ -1,0 +1,289 @@
+//! Executes a call of a method into the open entry. This is the hot path.
+
+use std::borrow::Cow;
+
+use onebox_service::attempt::{Attempt, Reply};
+use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::mutant::mutant;
+use onebox_service::{Caller, Code, Fault, MethodId, Refusal, TenantId, function};
+use onebox_store::state::Savepoint;
+use prost::Message;
+
+use super::Executor;
+use crate::capabilities::migrations::steps::compare_versions;
+use crate::capabilities::quotas;
+use crate::log::entry::{NewRecord, RecordKind};
+use crate::log::refusal_message::RefusalMessage;
+use crate::requests::REFUSED;
+use crate::requests::idempotency_keys::KnownKey;
+use crate::tenants::directory;
+use crate::writer::outcome::{ExecutionOutcome, done, refuse};
+use crate::writer::records::platform_record;
+use crate::writer::samples::Unlogged;
+use crate::writer::seeds::request_seed;
+
+/// Tenant name, method, encoded request, idempotency key and caller.
+type Call<'a> = (&'a str, MethodId, &'a [u8], Option<&'a str>, &'a Caller);
+
+impl Executor {
+    pub(super) fn call(
+        &mut self,
+        attempt: &Attempt,
+        (tenant_name, method, body, key, caller): Call<'_>,
+        disk_is_low: bool,
+    ) -> Result<ExecutionOutcome, Fault> {
+        let Some(tenant) = directory::tenant(&self.writer.state, tenant_name)? else {
+            let refusal = directory::absent_tenant(&self.writer.state, tenant_name)?;
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
+        };
+        if let Some(redirect) = self.memory.moves.check_pause(tenant, tenant_name) {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(redirect)));
+        }
+        let method_name = self.writer.service.schema().info(method).name;
+        let logged_request = self.writer.service.redact_request(method, body);
+        let fingerprint = key.map_or(0, |_| match self.writer.service.preparation(method) {
+            Some(steps) => {
+                fingerprint(caller, method_name, &steps.public_part(&*self.writer.service, body))
+            }
+            None => fingerprint(caller, method_name, &logged_request),
+        });
+        if let Some(key) = key
+            && let Some(outcome) = self.check_key((tenant, tenant_name), key, fingerprint)?
+        {
+            return Ok(outcome);
+        }
+        if let Some(reply) = self.writer.slow_requests.reply_to(tenant_name, method_name, body) {
+            return Ok(ExecutionOutcome::NoEffect(reply));
+        }
+        if let Some(refusal) = self.entry().check_admission(attempt, disk_is_low) {
+            return Ok(refusal);
+        }
+        if let Some(refusal) = quotas::check_rate(&mut self.writer, tenant, tenant_name)? {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
+        }
+        let context = Context {
+            tenant,
+            now: self.writer.open.time,
+            seed: self
+                .fixed_seed
+                .unwrap_or_else(|| request_seed(self.writer.open.seed, attempt.id)),
+            budget: self.writer.limits.budget,
+            caller,
+        };
+        if self.memory.migrations.comparison.selects(false) {
+            compare_versions(&mut self.entry(), (tenant_name, method, body), &context)?;
+        }
+        let savepoint = self.writer.state.savepoint();
+        let mut recorded = std::mem::take(&mut self.writer.open.recorded);
+        self.writer.running.begin(tenant_name, method_name, body, Some(attempt.id));
+        let result = execute::execute(
+            &*self.writer.service,
+            method,
+            body,
+            &mut self.writer.state,
+            &context,
+            &mut recorded,
+        );
+        self.writer.running.end();
+        self.writer.rows_used += recorded.rows_used();
+        self.writer.call_rows = recorded.row_counts();
+        self.writer.other_cost += recorded.other_cost();
+        if result.is_err() || (recorded.is_empty() && key.is_none()) {
+            let write = Unlogged { method, body, context: &context, result: &result };
+            self.writer.sampler.offer(
+                &*self.writer.service,
+                write,
+                &self.writer.state,
+                self.writer.open_bytes(),
+            );
+        }
+        let outcome = match result {
+            // This refusal is not sampled, because a replay has no quotas. It is not stored under
+            // the idempotency key, because a retry should succeed once the tenant has room.
+            Ok(_)
+                if let Some(refusal) =
+                    quotas::check_growth(&mut self.writer, tenant, tenant_name, &recorded)? =>
+            {
+                self.writer.state.rollback_to(savepoint);
+                ExecutionOutcome::NoEffect(Reply::Refused(refusal))
+            }
+            Ok(mut response) => {
+                // A service copies a message only to remove its secret fields.
+                let has_secrets = matches!(logged_request, Cow::Owned(_));
+                let mut logged_response = self.writer.service.redact_response(method, &response);
+                let mut inputs = Vec::new();
+                if !has_secrets && matches!(logged_response, Cow::Borrowed(_)) {
+                    inputs = self.writer.reexecution.inputs(tenant_name, &context, &recorded);
+                    if !inputs.is_empty() {
+                        self.writer.reexecution.buggify_response(&mut response);
+                    }
+                    logged_response = Cow::Borrowed(&response);
+                }
+                let record = NewRecord {
+                    tenant,
+                    method: method_name,
+                    request: &logged_request,
+                    response: &logged_response,
+                    idempotency_key: key.unwrap_or(""),
+                    fingerprint,
+                    caller: &caller.name,
+                    roles: caller,
+                    inputs: &inputs,
+                    ..platform_record(RecordKind::Call, attempt)
+                };
+                match self.record_call(record, &recorded, savepoint)? {
+                    CallRecord::Added => ExecutionOutcome::TookEffect(done(response, false)),
+                    CallRecord::NoEvents => ExecutionOutcome::NoEffect(Reply::NoChange(response)),
+                    CallRecord::TooLarge(message) => refuse(Code::ResourceExhausted, message),
+                }
+            }
+            Err(failure) => {
+                self.writer.state.rollback_to(savepoint);
+                match (key, failure) {
+                    // After a temporary refusal, the caller tries again under the same key.
+                    (Some(key), Failure::Refused(refusal))
+                        if !refusal.is_temporary() && !mutant("refusal not stored") =>
+                    {
+                        self.refuse_key(attempt, tenant, (key, fingerprint), refusal)?
+                    }
+                    (_, failure) => failed_call(method_name, failure)?,
+                }
+            }
+        };
+        self.writer.open.recorded = recorded;
+        Ok(outcome)
+    }
+
+    /// Stores the refusal of a call under its idempotency key. Otherwise another attempt with the
+    /// same key could succeed after its caller has received the refusal.
+    fn refuse_key(
+        &mut self,
+        attempt: &Attempt,
+        tenant: TenantId,
+        (idempotency_key, fingerprint): (&str, u128),
+        refusal: Refusal,
+    ) -> Result<ExecutionOutcome, Fault> {
+        let response = RefusalMessage::from(refusal.clone()).encode_to_vec();
+        let record = NewRecord {
+            tenant,
+            method: REFUSED,
+            response: &response,
+            idempotency_key,
+            fingerprint,
+            ..platform_record(RecordKind::Refuse, attempt)
+        };
+        self.entry().add_record(record, &RecordedEvents::default())?;
+        Ok(ExecutionOutcome::TookEffect(Reply::Refused(refusal)))
+    }
+
+    /// Returns the reply for a refusal in the request table.
+    pub(super) fn stored_refusal(&self, encoded: &[u8]) -> Reply {
+        let refusal = RefusalMessage::decode(encoded).unwrap_or_default();
+        Reply::Refused(refusal.refusal(self.writer.service.schema()))
+    }
+
+    /// Returns the outcome if the idempotency key decides it.
+    fn check_key(
+        &mut self,
+        (tenant, name): (TenantId, &str),
+        key: &str,
+        fingerprint: u128,
+    ) -> Result<Option<ExecutionOutcome>, Fault> {
+        let now = self.writer.open.time;
+        let tenant = match mutant("tenants share idempotency keys") {
+            true => TenantId::DEFAULT,
+            false => tenant,
+        };
+        Ok(
+            match self.writer.requests.known_key(
+                &self.writer.state,
+                tenant,
+                key,
+                fingerprint,
+                now,
+            )? {
+                KnownKey::New => None,
+                KnownKey::Answered(response) => {
+                    Some(ExecutionOutcome::NoEffect(done(response, true)))
+                }
+                KnownKey::Refused(refusal) => {
+                    Some(ExecutionOutcome::NoEffect(self.stored_refusal(&refusal)))
+                }
+                KnownKey::DifferentRequest => Some(refuse(
+                    Code::Aborted,
+                    "this Idempotency-Key was used for a different request; use a new key for each \
+                 request",
+                )),
+                KnownKey::TableFull(max) => {
+                    self.writer.activity.count_rejection(name);
+                    let message = format!(
+                        "tenant {name:?} has too many idempotency keys: its quota is {max}; retry \
+                     when some have expired"
+                    );
+                    Some(refuse(Code::ResourceExhausted, message))
+                }
+            },
+        )
+    }
+
+    /// Adds a successful call to the open entry, unless it recorded no events or its response is
+    /// too large to retain.
+    fn record_call(
+        &mut self,
+        record: NewRecord<'_>,
+        recorded: &RecordedEvents,
+        savepoint: Savepoint,
+    ) -> Result<CallRecord, Fault> {
+        let (bytes, bytes_max) = (record.response.len(), self.writer.limits.response_bytes_max);
+        if bytes > bytes_max {
+            self.writer.state.rollback_to(savepoint);
+            return Ok(CallRecord::TooLarge(format!(
+                "the response has {bytes} bytes, and the limit is {bytes_max}; nothing was \
+                 changed; request less data at once"
+            )));
+        }
+        // With an idempotency key, the response is stored. Otherwise a later attempt could change
+        // something after its caller has received this response.
+        if recorded.is_empty() && record.idempotency_key.is_empty() {
+            return Ok(CallRecord::NoEvents);
+        }
+        self.entry().add_record(record, recorded)?;
+        Ok(CallRecord::Added)
+    }
+}
+
+/// Whether a successful call was added to the open entry.
+enum CallRecord {
+    Added,
+    NoEvents,
+    TooLarge(String),
+}
+
+fn failed_call(method: &'static str, failure: Failure) -> Result<ExecutionOutcome, Fault> {
+    match failure {
+        Failure::Refused(refusal) if function::is_compiling(&refusal) => {
+            Ok(ExecutionOutcome::NoEffect(Reply::Retry(function::COMPILING)))
+        }
+        Failure::Refused(refusal) => Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal))),
+        Failure::Bug(message) => {
+            let reply = Reply::refused(
+                Code::Internal,
+                format!("the code of {method} failed; the request changed nothing: {message}"),
+            );
+            Ok(ExecutionOutcome::Bug { reply, method, message })
+        }
+        Failure::Fault(fault) => Err(fault),
+    }
+}
+
+/// Hashes a request and the name of its caller, to recognize a different request with the same
+/// idempotency key. The response to one caller must not be repeated to another.
+pub(crate) fn fingerprint(caller: &Caller, method: &str, request: &[u8]) -> u128 {
+    let mut hash = xxhash_rust::xxh3::Xxh3::new();
+    hash.update(&(caller.name.len() as u64).to_le_bytes());
+    hash.update(caller.name.as_bytes());
+    hash.update(&(method.len() as u64).to_le_bytes());
+    hash.update(method.as_bytes());
+    hash.update(request);
+    hash.digest128()
+}

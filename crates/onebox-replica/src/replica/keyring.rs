@@ -1,0 +1,55 @@
+//! Destroys the keys of erased tenants, and stops a leader whose keyring does not fit its log.
+
+use onebox_service::{Fault, FaultKind, TenantId};
+
+use super::Replica;
+use super::job::Job;
+use crate::protocol::notice::Notice;
+
+/// Ticks until the next attempt to write the keyring: five seconds by default.
+const KEYRING_RETRY_TICKS: u64 = 100;
+
+impl Replica {
+    /// Begins to destroy the keys that the checkpoint no longer needs.
+    pub(super) fn destroy_keys(&mut self) -> Result<(), Fault> {
+        // A snapshot that is on its way replaces the checkpoint, and may be older than the erasure.
+        if self.ticks < self.destroy_keys_at || self.snapshot_receiver.progress().is_some() {
+            return Ok(());
+        }
+        let tenants = self.executor.memory.erasures.destroyable(&mut self.executor.writer.state)?;
+        if !tenants.is_empty() {
+            self.destroy_keys_at = u64::MAX;
+            self.effects.jobs.push(Job::DestroyKeys(tenants));
+        }
+        Ok(())
+    }
+
+    pub(super) fn keys_destroyed(&mut self, result: Result<Vec<TenantId>, Fault>) {
+        self.destroy_keys_at = self.ticks;
+        match result {
+            Ok(tenants) => self.executor.memory.erasures.destroyed(&tenants),
+            Err(fault) => {
+                self.destroy_keys_at += KEYRING_RETRY_TICKS;
+                self.effects.notices.push(Notice::KeyringNotWritten(fault));
+            }
+        }
+    }
+
+    /// Stops a leader with a partial state. Its log lacks an erasure that its keyring has. Only the
+    /// idle node of a restore may be in this condition, until it begins its timeline.
+    pub(super) fn check_keyring(&self) -> Result<(), Fault> {
+        let Some(tenant) = self.executor.memory.erasures.unreadable().first() else {
+            return Ok(());
+        };
+        let has_requests =
+            self.leader().is_some_and(|it| !it.queue.is_empty() || !it.reads.is_empty());
+        if !has_requests && self.executor.is_empty() && self.consensus.is_sole_voter() {
+            return Ok(());
+        }
+        let detail = format!(
+            "the key of {tenant} is destroyed, but this cluster has not erased that tenant; use a \
+             keyring of this cluster, and rebuild checkpoint.redb (see docs/encryption.md)"
+        );
+        Err(Fault::new(FaultKind::Keyring, "use", "the keyring", detail))
+    }
+}

@@ -1,0 +1,38 @@
+//! The results of executing an attempt.
+
+use onebox_service::Code;
+use onebox_service::attempt::Reply;
+
+/// The result of executing an attempt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ExecutionOutcome {
+    /// The request is in the open entry. The reply must wait for its commit.
+    TookEffect(Reply),
+    /// The request wrote nothing. The reply must wait for the commit of the entries it read from.
+    NoEffect(Reply),
+    /// The service's code panicked, and the request wrote nothing. The reply must wait as for
+    /// `NoEffect`.
+    Bug {
+        /// The refusal for the caller.
+        reply: Reply,
+        /// Name of the method.
+        method: &'static str,
+        /// The panic message.
+        message: String,
+    },
+}
+
+pub(crate) fn refuse(code: Code, message: impl Into<String>) -> ExecutionOutcome {
+    ExecutionOutcome::NoEffect(Reply::refused(code, message))
+}
+
+pub(crate) fn deadline_exceeded() -> ExecutionOutcome {
+    refuse(
+        Code::DeadlineExceeded,
+        "the deadline passed before the request was executed; it changed nothing",
+    )
+}
+
+pub(crate) fn done(response: Vec<u8>, repeated: bool) -> Reply {
+    Reply::Done { response, repeated }
+}
