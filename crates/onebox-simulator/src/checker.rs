@@ -240,7 +240,10 @@ impl Checker {
         tenant: &mut Tenant,
     ) -> Result<(), Violation> {
         let Tenant { history, accepted, role, .. } = tenant;
-        history.commits.push(commit);
+        // No request depends on the deletion of the rows that a move has left behind.
+        if record.kind != RecordKind::RemoveRows {
+            history.commits.push(commit);
+        }
         history.add((commit, retention), record, private)?;
         let position = |number| EventPosition { entry: commit.index, number };
         self.events.extend(private.events().map(|event| (record.tenant, position(event.number))));

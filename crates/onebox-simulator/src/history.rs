@@ -46,7 +46,7 @@ pub(crate) struct History {
     pub(crate) served: Option<Place>,
     /// The home partition has recorded that another partition creates the tenant.
     pub(crate) is_placed: bool,
-    /// The entries that concern the tenant.
+    /// The entries on which later requests of the tenant depend.
     pub(crate) commits: Vec<Commit>,
     /// For each event: the position of its id in `ids`, its entry, and its hash.
     pub(crate) events: Vec<(usize, LogIndex, u64)>,

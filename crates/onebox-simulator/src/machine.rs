@@ -69,6 +69,8 @@ pub(crate) struct Machine {
     pub(crate) committed: Vec<LogIndex>,
     /// For each partition, the number of committed entries in the log and the history on the disk.
     pub(crate) events: Vec<u64>,
+    /// For each partition, the last commit index in a log frame. A checkpoint can be ahead of it.
+    pub(crate) commit_in_log: BTreeMap<usize, LogIndex>,
     /// The virtual time until which the process is suspended.
     pub(crate) paused_until: u64,
     /// The time before which the operator does not add the removed node again.
@@ -281,6 +283,7 @@ impl Machine {
             incarnation: 0,
             committed: Vec::new(),
             events: Vec::new(),
+            commit_in_log: BTreeMap::new(),
             paused_until: 0,
             removed_until: 0,
             removal_requested_at: None,
@@ -493,6 +496,7 @@ impl Machine {
         self.committed.clear();
         self.received_reports = ReceivedReports::default();
         self.events.clear();
+        self.commit_in_log.clear();
         if mutant("wiped node keeps its identity") {
             return;
         }
@@ -558,6 +562,16 @@ impl Machine {
         replicas.try_for_each(|(running, promises)| promises.check_start(&running.replica))
     }
 
+    /// Stops counting the entries whose commit only a lost checkpoint has recorded. The node cannot
+    /// tell them from uncommitted ones, and fetches them again after a snapshot.
+    pub(crate) fn lose_checkpoint(&mut self, partition: usize) {
+        let in_log = self.commit_in_log.get(&partition).map_or(0, |index| index.0);
+        let committed = self.committed.get(partition).map_or(0, |index| index.0);
+        if let Some(events) = self.events.get_mut(partition) {
+            *events = events.saturating_sub(committed.saturating_sub(in_log));
+        }
+    }
+
     fn record_events(&mut self, partition: usize) {
         let missing =
             self.running(partition).map_or(0, |running| running.replica.status().events_missing);
@@ -597,6 +611,8 @@ impl Machine {
         let (input, committed) = log.written.take()?;
         drop(log);
         self.committed[partition] = self.committed[partition].max(committed);
+        let in_log = self.commit_in_log.entry(partition).or_default();
+        *in_log = committed.max(*in_log);
         self.record_events(partition);
         Some(input)
     }

@@ -62,6 +62,8 @@ impl Simulation {
         let second = self.second_service.iter_mut().map(|second| &mut second.replica.machine);
         self.machines.iter_mut().chain(second).for_each(|machine| machine.skipped = micros);
         self.gateways.iter_mut().for_each(|gateway| gateway.skipped = micros);
+        // The reports about slow requests have expired meanwhile.
+        self.machines.iter_mut().for_each(|it| it.received_reports = Default::default());
         self.tally.meet(Capability::SkippedDays);
         let note = TraceEventKind::Note(format!("all clocks skip {}", seconds(micros)));
         self.trace.add(self.now, Location::Cluster, note);

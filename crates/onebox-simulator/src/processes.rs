@@ -127,6 +127,7 @@ impl Simulation {
             disk.sync_folder("")
         };
         if is_checkpoint && disk.and_then(move_aside).is_ok() {
+            self.machines[machine].lose_checkpoint(replica.partition);
             // Another partition may have a corrupt checkpoint, too.
             self.machines[machine].checkpoint_corrupted = self.partitions.len() > 1;
         } else {
