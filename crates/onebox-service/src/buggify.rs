@@ -25,6 +25,8 @@ struct Run {
     counts: FireCounts,
     /// The points that no longer fire.
     disabled: Vec<&'static str>,
+    /// A point that does not fire at present.
+    suspended: Option<&'static str>,
 }
 
 #[cfg(feature = "buggify")]
@@ -43,6 +45,7 @@ pub fn buggify(name: &'static str, once_in: u64) -> bool {
             xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), run.seed).is_multiple_of(2);
         let fires = is_enabled
             && !run.disabled.contains(&name)
+            && run.suspended != Some(name)
             && xxhash_rust::xxh3::xxh3_64_with_seed(&run.calls.to_le_bytes(), run.seed)
                 .is_multiple_of(once_in);
         let count = run.counts.entry(name).or_default();
@@ -71,13 +74,25 @@ pub fn happened(_name: &str) -> bool {
 /// Starts a simulation run on this thread.
 pub fn begin(_seed: u64) {
     #[cfg(feature = "buggify")]
-    RUN.set(Some(Run { seed: _seed, calls: 0, counts: FireCounts::new(), disabled: Vec::new() }));
+    RUN.set(Some(Run {
+        seed: _seed,
+        calls: 0,
+        counts: FireCounts::new(),
+        disabled: Vec::new(),
+        suspended: None,
+    }));
 }
 
 /// Disables a point for the rest of the simulation run on this thread.
 pub fn disable(_name: &'static str) {
     #[cfg(feature = "buggify")]
     RUN.with_borrow_mut(|run| run.iter_mut().for_each(|run| run.disabled.push(_name)));
+}
+
+/// Keeps one point from firing until the next call.
+pub fn suspend(_name: Option<&'static str>) {
+    #[cfg(feature = "buggify")]
+    RUN.with_borrow_mut(|run| run.iter_mut().for_each(|run| run.suspended = _name));
 }
 
 /// Runs code that [`buggify`] does not affect, in the middle of a simulation run. `work` must not

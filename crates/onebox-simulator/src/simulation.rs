@@ -605,6 +605,9 @@ impl Simulation {
         if let Some(until) = self.paused_until(machine) {
             return self.at(until, Event::Turn(replica, incarnation));
         }
+        // With a corrupt disk beside it, no majority could decide whose state is correct.
+        let has_corrupt_disk = self.machines.iter().any(|machine| machine.corrupted);
+        buggify::suspend(has_corrupt_disk.then_some(LEADER_MEMORY_FAILS));
         if self.machines[machine]
             .running(partition)
             .is_some_and(|running| running.endless_turn.is_some())
