@@ -43,9 +43,12 @@ impl Simulation {
                 }
             }
             // An injected memory failure (`buggify`) causes one divergence if it is in a follower.
+            // With fewer than three voters, a learner follows the wrong voter.
             Notice::Diverged { .. }
                 if buggify::happened(LEADER_MEMORY_FAILS)
-                    || (buggify::happened("memory fails") && !self.has_diverged) =>
+                    || (buggify::happened("memory fails")
+                        && (!self.has_diverged
+                            || self.partitions[partition].members.1.voters.len() < 3)) =>
             {
                 self.has_diverged = true;
                 self.trace.add(self.now, location, TraceEventKind::Note(format!("{notice:?}")));

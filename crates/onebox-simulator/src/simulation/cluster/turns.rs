@@ -1,9 +1,10 @@
 //! Runs the turns of replicas, and performs their effects: log frames, jobs, queries and messages.
 
+use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Durability, Input, Job, JobDone, Query};
 use onebox_service::attempt::Reply;
 use onebox_service::execute::{self, Context};
-use onebox_service::{Code, Failure};
+use onebox_service::{Code, Failure, buggify};
 use onebox_store::Disk;
 
 use crate::plan::capabilities::Capability;
