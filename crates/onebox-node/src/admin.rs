@@ -13,8 +13,9 @@ pub(crate) mod leaders;
 pub(crate) mod observer;
 mod relay_client;
 mod status;
-mod timers;
+mod tenant_commands;
 
+pub use onebox_replica::PartitionCommand;
 pub use onebox_replica::capabilities::api_keys::ApiKey;
 pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
 
@@ -23,4 +24,4 @@ pub use self::api_keys::{NewApiKey, api_keys, create_api_key, revoke_api_key};
 pub use self::commands::{Command, SameHost, command};
 pub use self::creation::{NewCluster, create_cluster};
 pub use self::status::{ClusterStatus, KnownNode, status, statuses};
-pub use self::timers::command_timers;
+pub use self::tenant_commands::command_tenant;

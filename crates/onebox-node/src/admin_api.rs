@@ -198,7 +198,14 @@ impl AdminApi {
             let command = timer_command(&request)?;
             tracing::info!(caller = request.caller, ?command, "executing an admin command");
             tokio::task::spawn_blocking(move || {
-                admin::command_timers(schema, &settings, &at, &command).map(drop)
+                admin::command_tenant(
+                    schema,
+                    &settings,
+                    &at,
+                    &command.tenant,
+                    admin::PartitionCommand::Timers(command.clone()),
+                )
+                .map(drop)
             })
         } else {
             let command = self.cluster_command(&request).await?;

@@ -24,6 +24,7 @@ pub mod versions;
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::mutant::mutant;
 use onebox_service::usage::{Quota, QuotaChange, UsageQuery};
+use prost::Message;
 
 use self::seam::{Admission, EntryContext, LeaderContext, Logged};
 use crate::log::entry::RecordKind;
@@ -66,7 +67,41 @@ pub enum PartitionCommand {
     Erasure(erasure::ErasureCommand),
 }
 
+/// A command on its way to another node.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct EncodedCommand {
+    /// Selects the command. A number is never used again.
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    /// The fields of the command.
+    #[prost(bytes = "vec", tag = "2")]
+    pub request: Vec<u8>,
+}
+
 impl PartitionCommand {
+    /// Encodes the command for another node. Returns `None` if the protocol between nodes has an
+    /// older form for it, or if it never leaves its node.
+    #[must_use]
+    pub fn encode(&self) -> Option<EncodedCommand> {
+        use PartitionCommand::*;
+        let (number, request) = match self {
+            PauseOutgoing(_) => (1, Vec::new()),
+            ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
+            | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
+            | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
+        };
+        Some(EncodedCommand { number, request })
+    }
+
+    /// Decodes a command. Returns `None` if this build does not have it.
+    #[must_use]
+    pub fn decode(encoded: &EncodedCommand) -> Option<PartitionCommand> {
+        match (encoded.number, &encoded.request[..]) {
+            (1, []) => Some(PartitionCommand::PauseOutgoing(timelines::PauseOutgoing)),
+            _ => None,
+        }
+    }
+
     /// Passes the command to the admission, as its own type.
     pub(crate) fn submit(self, admission: impl Admission) {
         match self {

@@ -2,10 +2,24 @@
 //! [`take_turn`](turn::take_turn) performs the effects in the only correct order.
 //!
 //! This crate uses no clock, thread, socket, file or async runtime. Time and randomness arrive with
-//! the inputs, the disk is a trait, and the host runs each long [`Job`](effect::Job) on another
+//! the inputs, the disk is a trait, and the host runs each long [`Job`] on another
 //! thread. FORMAT.md describes the layouts of log entries and messages.
 //!
-//! Reading order: [`input`], [`effect`], [`turn`], [`replica`], then the components of a replica.
+//! The modules are layers. Each one imports only from those above it in this table.
+//!
+//! | module | content |
+//! |---|---|
+//! | `limits`, `protocol` | the limits, and the types that cross the boundary of a replica |
+//! | `log` | the stored forms of entries and rows |
+//! | `tenants`, `requests` | the names of tenants; sessions, responses and idempotency keys |
+//! | `writer` | the state and the open entry |
+//! | `consensus` | Raft, and the formation of a cluster |
+//! | `capabilities` | timers, deliveries, moves and the others, behind one seam |
+//! | `executor` | executes calls, and applies entries |
+//! | `transfer`, `archive` | snapshots and history for peers; the upload to an object store |
+//! | `health` | clocks, disks and divergence |
+//! | `replica` | the state machine that joins them; begin at `input`, `effect` and `turn` |
+//! | `copies`, `legacy` | programs that work on a copy of the data |
 
 pub mod archive;
 pub mod capabilities;

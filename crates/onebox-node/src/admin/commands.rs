@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::timelines::PauseOutgoing;
 use onebox_replica::entry::RecordKind;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Schema};
@@ -78,7 +80,7 @@ impl Command {
         }
     }
 
-    fn message(self) -> AdminCommand {
+    fn request(self) -> RequestBody {
         let (kind, node) = match self {
             Command::Add(node) => (AdminCommandKind::AddLearner, node),
             Command::Remove(node) => (AdminCommandKind::Remove, node),
@@ -87,12 +89,13 @@ impl Command {
             Command::Activate => (AdminCommandKind::Activate, 0),
             Command::Drain(node) => (AdminCommandKind::Drain, node),
             Command::Resume => (AdminCommandKind::Resume, 0),
-            Command::Pause => (AdminCommandKind::Pause, 0),
+            Command::Pause => return PartitionCommand::PauseOutgoing(PauseOutgoing).into(),
             Command::ActivateFormat(_) => (AdminCommandKind::ActivateFormat, 0),
         };
         let allow_same_host = matches!(self, Command::Promote(_, SameHost::Allowed));
         let format = if let Command::ActivateFormat(format) = self { format.0 } else { 0 };
-        AdminCommand { kind: kind as i32, node, allow_same_host, timeline: 0, format }
+        let kind = kind as i32;
+        RequestBody::AdminCommand(AdminCommand { kind, node, allow_same_host, timeline: 0, format })
     }
 
     /// Checks that a partition has the format of the command. The leader checks this, too, but a
@@ -241,7 +244,7 @@ impl AdminClient<'_> {
         let known = status.known.iter().find(|known| known.node == node);
         let unknown = || format!("node {node:x} is not in the peer registry; check the status");
         let address = &address.of_member(known.ok_or_else(unknown)?);
-        let body = RequestBody::AdminCommand(Command::Drain(node).message());
+        let body = Command::Drain(node).request();
         let AdminResponse { hello, response } = self
             .request(address, body)
             .await
@@ -289,7 +292,7 @@ impl AdminClient<'_> {
             // attempt waits.
             let is_in_progress = attempt > 0 && status.is_changing;
             if !is_in_progress && let Some(leader) = self.leader(address).await? {
-                let body = RequestBody::AdminCommand(command.message());
+                let body = command.request();
                 let response = self.request(&leader.address, body).await;
                 let reply = response
                     .map(|response| response.response.reply.map(|reply| reply.decode(self.schema)));

@@ -150,10 +150,8 @@ impl AdminApi {
 }
 
 async fn command(handle: &PartitionHandle, command: FunctionCommand) -> Outcome<Registry> {
-    let command = Box::new(command);
-    let input = |token| Input::command(token, PartitionCommand::Function(command.clone()));
     let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
-    send(handle, input, RequestBody::Function(command.clone()), until).await
+    send(handle, PartitionCommand::Function(Box::new(command)), until).await
 }
 
 fn unfit(reason: String) -> Refusal {

@@ -133,6 +133,7 @@ fn describe(packet: &Packet) -> Option<String> {
     match packet.body.as_ref()? {
         Body::Request(request) => match request.body.as_ref()? {
             RequestBody::AdminCommand(it) => Some(format!("{:?} {:x}", it.kind(), it.node)),
+            RequestBody::Command(it) => Some(format!("command {}", it.number)),
             RequestBody::SetApiKey(key) => Some(format!("set the API key {:?}", key.id)),
             RequestBody::Timers(it) if it.action() != TimerAction::List => {
                 Some(format!("{:?} a timer of {:?}", it.action(), it.tenant))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use onebox_replica::{Input, Token};
+use onebox_replica::PartitionCommand;
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Refusal};
 use prost::Message;
@@ -17,12 +17,11 @@ pub(crate) const STATUS_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Repeats a command until a leader executes or refuses it.
 pub(crate) async fn send<R: Message + Default>(
     handle: &PartitionHandle,
-    input: impl Fn(Token) -> Input,
-    body: RequestBody,
+    command: PartitionCommand,
     until: Instant,
 ) -> Result<R, Refusal> {
     while Instant::now() < until {
-        match tokio::time::timeout_at(until, handle.command_leader(&input, body.clone())).await {
+        match tokio::time::timeout_at(until, handle.command_leader(command.clone())).await {
             Ok(Ok(Reply::Done { response, .. })) => {
                 let response = R::decode(&response[..]);
                 return response

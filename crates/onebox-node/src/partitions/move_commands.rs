@@ -34,8 +34,6 @@ pub(crate) async fn send(
     command: MoveCommand,
     timeout: Duration,
 ) -> Outcome<MoveCommand> {
-    let command = Box::new(command);
-    let input = |token| Input::command(token, PartitionCommand::Move(command.clone()));
-    leader_commands::send(to, input, RequestBody::Move(command.clone()), Instant::now() + timeout)
+    leader_commands::send(to, PartitionCommand::Move(Box::new(command)), Instant::now() + timeout)
         .await
 }

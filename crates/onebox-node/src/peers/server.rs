@@ -339,6 +339,7 @@ pub(super) fn is_admin_request(request: &PeerRequest) -> bool {
                 | RequestBody::Usage(_)
                 | RequestBody::Erasure(_)
                 | RequestBody::Migrate(_)
+                | RequestBody::Command(_)
         )
     )
 }

@@ -9,6 +9,7 @@ use onebox_replica::capabilities::erasure::ErasureCommand;
 use onebox_replica::capabilities::migrations::MigrationCommand;
 use onebox_replica::capabilities::moves::MoveCommand;
 use onebox_replica::capabilities::timers::TimerCommand;
+use onebox_replica::capabilities::{EncodedCommand, PartitionCommand};
 use onebox_replica::refusal_message::RefusalMessage;
 use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
@@ -129,7 +130,7 @@ pub(crate) struct PeerRequest {
     pub(crate) partition: u32,
     #[prost(
         oneof = "RequestBody",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26, 27"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26, 27, 28"
     )]
     pub(crate) body: Option<RequestBody>,
 }
@@ -184,6 +185,44 @@ pub(crate) enum RequestBody {
     Migrate(MigrationCommand),
     #[prost(message, tag = "26")]
     Function(Box<FunctionCommand>),
+    /// Any command without a form of its own in this list.
+    #[prost(message, tag = "28")]
+    Command(EncodedCommand),
+}
+
+impl From<PartitionCommand> for RequestBody {
+    /// Released commands keep their forms, because the receiver may run an older build.
+    fn from(command: PartitionCommand) -> RequestBody {
+        match command {
+            PartitionCommand::SetApiKey(it) => RequestBody::SetApiKey(it),
+            PartitionCommand::Timers(it) => RequestBody::Timers(it),
+            PartitionCommand::Move(it) => RequestBody::Move(it),
+            PartitionCommand::Migrate(it) => RequestBody::Migrate(it),
+            PartitionCommand::Function(it) => RequestBody::Function(it),
+            PartitionCommand::ChangeQuota(it) => RequestBody::ChangeQuota(it),
+            PartitionCommand::Usage(it) => RequestBody::Usage(it),
+            PartitionCommand::Erasure(it) => RequestBody::Erasure(it),
+            other => RequestBody::Command(other.encode().expect("the command can be sent")),
+        }
+    }
+}
+
+impl RequestBody {
+    /// Returns the command of a capability, if the request is one that this build has.
+    pub(crate) fn command(self) -> Option<PartitionCommand> {
+        match self {
+            RequestBody::SetApiKey(it) => Some(PartitionCommand::SetApiKey(it)),
+            RequestBody::Timers(it) => Some(PartitionCommand::Timers(it)),
+            RequestBody::Move(it) => Some(PartitionCommand::Move(it)),
+            RequestBody::Migrate(it) => Some(PartitionCommand::Migrate(it)),
+            RequestBody::Function(it) => Some(PartitionCommand::Function(it)),
+            RequestBody::ChangeQuota(it) => Some(PartitionCommand::ChangeQuota(it)),
+            RequestBody::Usage(it) => Some(PartitionCommand::Usage(it)),
+            RequestBody::Erasure(it) => Some(PartitionCommand::Erasure(it)),
+            RequestBody::Command(encoded) => PartitionCommand::decode(&encoded),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -329,7 +368,6 @@ pub(crate) enum AdminCommandKind {
     Resume = 7,
     Fence = 8,
     ActivateFormat = 9,
-    Pause = 10,
 }
 
 impl AdminCommand {
@@ -346,7 +384,6 @@ impl AdminCommand {
             | AdminCommandKind::Resume
             | AdminCommandKind::Fence
             | AdminCommandKind::ActivateFormat
-            | AdminCommandKind::Pause
             | AdminCommandKind::Unspecified => None,
         }
     }

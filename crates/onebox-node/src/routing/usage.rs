@@ -23,9 +23,7 @@ pub(super) async fn report(
     for handle in partitions.all() {
         let has_default_tenant = partitions.home_of("default").partition == handle.partition;
         let query = UsageQuery { after: after.clone(), has_default_tenant };
-        let input = |token| Input::command(token, PartitionCommand::Usage(query.clone()));
-        let mut report: UsageReport =
-            send(handle, input, RequestBody::Usage(query.clone()), until).await?;
+        let mut report: UsageReport = send(handle, PartitionCommand::Usage(query), until).await?;
         report.tenants.iter_mut().for_each(|tenant| tenant.partition = handle.partition);
         tenants.append(&mut report.tenants);
     }
@@ -43,16 +41,15 @@ pub(super) async fn change_quota(
     change: QuotaChange,
     until: Instant,
 ) -> Result<Quota, Refusal> {
-    let input = |token| Input::command(token, PartitionCommand::ChangeQuota(change.clone()));
-    let body = || RequestBody::ChangeQuota(change.clone());
+    let command = || PartitionCommand::ChangeQuota(change.clone());
     let Some(tenant) = &change.tenant else {
         let mut quota = Quota::default();
         for handle in partitions.all() {
-            quota = send(handle, input, body(), until).await?;
+            quota = send(handle, command(), until).await?;
         }
         return Ok(quota);
     };
     let send =
-        |handle: Arc<PartitionHandle>, _| async move { send(&handle, input, body(), until).await };
+        |handle: Arc<PartitionHandle>, _| async move { send(&handle, command(), until).await };
     redirects::follow(&partitions, tenant, until - Instant::now(), send).await
 }

@@ -295,6 +295,7 @@ impl Acceptor for WaitingNodeHandler {
                 | RequestBody::ChangeQuota(_)
                 | RequestBody::Erasure(_)
                 | RequestBody::Migrate(_)
+                | RequestBody::Command(_)
                 | RequestBody::Function(_)
                 | RequestBody::Report(())
                 | RequestBody::LeaderStatus(_)

@@ -186,7 +186,7 @@ mod tests {
     use onebox_service::MethodId;
 
     use super::*;
-    use crate::replica::input::Consistency;
+    use crate::Consistency;
 
     /// Confirms a read index request at a log index that is applied.
     fn confirm(reads: &mut LinearizableReads, request: u64) {

@@ -1,5 +1,6 @@
 //! Sends commands and queries of a request status to the last known leader, once.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::{Input, PeerId, Token};
 use onebox_service::attempt::{Reply, RequestId, RequestStatus};
 use onebox_store::LogIndex;
@@ -36,14 +37,15 @@ impl PartitionHandle {
         receiver
     }
 
-    /// Sends a command to the last known leader: `input` to the local replica, or `body` to a peer.
-    pub(crate) fn command_leader(
-        &self,
-        input: impl FnOnce(Token) -> Input,
-        body: RequestBody,
-    ) -> oneshot::Receiver<Reply> {
+    /// Sends a command to the last known leader.
+    pub(crate) fn command_leader(&self, command: PartitionCommand) -> oneshot::Receiver<Reply> {
         let (sender, receiver) = oneshot::channel();
-        self.send_to_leader(ReplyTo::Task(sender), |token| Ok(input(token)), body);
+        let body = command.clone().into();
+        self.send_to_leader(
+            ReplyTo::Task(sender),
+            |token| Ok(Input::command(token, command)),
+            body,
+        );
         receiver
     }
 

@@ -73,9 +73,6 @@ impl PartitionHandle {
                 let done = Reply::Done { response: Vec::new(), repeated: false };
                 self.respond(ReplyTo::Peer(responder), done, LogIndex(0));
             }
-            Some(RequestBody::SetApiKey(key)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::SetApiKey(key)))
-            }),
             Some(RequestBody::ApiKeys(())) => {
                 let keys = self.api_keys().to_vec();
                 responder.respond(PeerResponse {
@@ -86,26 +83,18 @@ impl PartitionHandle {
                     phases: None,
                 });
             }
-            Some(RequestBody::Timers(command)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::Timers(command)))
-            }),
-            Some(RequestBody::Erasure(command)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::Erasure(command)))
-            }),
-            Some(RequestBody::Migrate(command)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::Migrate(command)))
-            }),
-            Some(RequestBody::Function(command)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::Function(command)))
-            }),
-            Some(RequestBody::Move(command)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::Move(command)))
-            }),
-            Some(RequestBody::Usage(query)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::Usage(query)))
-            }),
-            Some(RequestBody::ChangeQuota(change)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::command(token, PartitionCommand::ChangeQuota(change)))
+            Some(
+                body @ (RequestBody::Command(_)
+                | RequestBody::SetApiKey(_)
+                | RequestBody::Timers(_)
+                | RequestBody::Move(_)
+                | RequestBody::Migrate(_)
+                | RequestBody::Function(_)
+                | RequestBody::ChangeQuota(_)
+                | RequestBody::Usage(_)
+                | RequestBody::Erasure(_)),
+            ) => self.submit_for_peer(responder, |token| {
+                Ok(Input::command(token, body.command().ok_or_else(wire::unsupported)?))
             }),
             Some(RequestBody::CreateCluster(_)) => {
                 let cluster = self.peers.get().map_or("", |peers| peers.cluster());
@@ -276,9 +265,6 @@ pub(super) fn admin_input(token: Token, command: AdminCommand) -> Result<Input, 
         }
         AdminCommandKind::Resume => {
             Some(Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing)))
-        }
-        AdminCommandKind::Pause => {
-            Some(Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing)))
         }
         AdminCommandKind::ActivateFormat => Some(Input::command(
             token,

@@ -55,13 +55,25 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     if let Some(id) = id {
         let number = u128::from_str_radix(id, 16).map_err(|_| format!("{id:?} is not an id"))?;
         command.id = number.to_be_bytes().to_vec();
-        admin::command_timers(schema, settings, &at, &command)?;
+        admin::command_tenant(
+            schema,
+            settings,
+            &at,
+            &command.tenant,
+            admin::PartitionCommand::Timers(command.clone()),
+        )?;
         return print("done\n").map(|()| ExitCode::SUCCESS);
     }
     command.only_failed = arguments.refused;
     let catalogue = Catalogue::new(schema);
     loop {
-        let response = admin::command_timers(schema, settings, &at, &command)?;
+        let response = admin::command_tenant(
+            schema,
+            settings,
+            &at,
+            &command.tenant,
+            admin::PartitionCommand::Timers(command.clone()),
+        )?;
         let list = TimerList::decode(&response[..]).map_err(|error| error.to_string())?;
         let mut lines = String::new();
         for timer in &list.timers {

@@ -1,7 +1,7 @@
-//! Lists, retries and cancels the timers of a tenant.
+//! Sends the command of a capability to the partition that serves a tenant.
 
 use onebox_client::home_partition;
-use onebox_replica::capabilities::timers::TimerCommand;
+use onebox_replica::PartitionCommand;
 use onebox_service::{Schema, WRONG_PARTITION};
 
 use crate::admin::Address;
@@ -9,23 +9,25 @@ use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, blo
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
 
-/// Sends a command about timers to the leader of the tenant's partition. Returns the response.
+/// Sends a command to the leader of the tenant's partition. Returns the response.
 ///
 /// # Errors
-/// The tenant or the timer does not exist, or no leader answered.
-pub fn command_timers(
+/// The leader refused the command, or no leader answered.
+pub fn command_tenant(
     schema: &Schema,
     settings: &Settings,
     address: &Address,
-    command: &TimerCommand,
+    tenant: &str,
+    command: PartitionCommand,
 ) -> Result<Vec<u8>, String> {
+    let body = RequestBody::from(command);
     block_on(async {
         let client = AdminClient { settings, schema, partition: 0 };
         let partitions = client.status(address).await?.partitions;
-        let mut partition = home_partition(&command.tenant, partitions);
+        let mut partition = home_partition(tenant, partitions);
         for _ in 0..CHANGE_QUERIES_MAX {
             let client = AdminClient { partition, ..client };
-            match client.ask_leader(address, &RequestBody::Timers(command.clone())).await? {
+            match client.ask_leader(address, &body).await? {
                 ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
                 ReplyMessage::Refused(refusal) => {
                     // The tenant has moved.
