@@ -1,7 +1,7 @@
 //! The admin client: queries the status of a cluster and sends admin commands, through any node.
 //!
-//! An [`Address`] selects the transport: the protocol between nodes, or the admin API at a URL, which
-//! relays the same packets. The code above `client` and `observer` does not depend on it.
+//! An [`Address`] selects the transport: the protocol between nodes, or the admin API at a URL,
+//! which relays the same packets. The code above `client` and `observer` does not depend on it.
 
 mod address;
 mod api_keys;

@@ -19,7 +19,7 @@
 //! | `peers` | the connections and the messages between nodes |
 //! | [`admin`] | the admin client: reaches a cluster, finds its leaders, sends commands |
 //! | `partition` | one partition: its threads, and the handle that sends it requests |
-//! | `partitions` | all partitions of a node: the partition of each tenant, the balance of leaders |
+//! | `partitions` | all partitions of a node: where each tenant is, and the balance of leaders |
 //! | `tasks` | background work: deliveries, moves, compilation |
 //! | `admin_api` | the operations below `/onebox/v1/admin/` |
 //! | `routing` | the gateway's backend: from a client's request to a partition |
