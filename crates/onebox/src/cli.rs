@@ -21,4 +21,4 @@ pub(crate) mod services;
 mod target;
 mod terminal;
 mod values;
-mod verbs;
+pub(crate) mod verbs;

@@ -11,6 +11,8 @@ pub use api::testing::{check_specs, uncovered_by_specs};
 pub use cli::binary::{Binary, main};
 pub use cli::services::Services;
 #[doc(hidden)]
+pub use cli::verbs::{GROUPS as VERB_GROUPS, command as command_line};
+#[doc(hidden)]
 pub use legacy::*;
 #[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};

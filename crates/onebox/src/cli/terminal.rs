@@ -2,6 +2,9 @@
 
 use std::io::Write;
 
+/// The width of help texts that clap does not wrap.
+const COLUMNS: usize = 80;
+
 /// Writes a text to standard output.
 ///
 /// # Errors
@@ -27,4 +30,18 @@ pub(crate) fn grouped(number: u64) -> String {
         out.push(digit);
     }
     out
+}
+
+/// Breaks a text that begins in the column `indent`, and indents its further lines to that column.
+pub(crate) fn wrapped(text: &str, indent: usize) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            Some(line) if indent + line.len() + word.len() < COLUMNS => {
+                *line += &format!(" {word}")
+            }
+            Some(_) | None => lines.push(word.to_owned()),
+        }
+    }
+    lines.join(&format!("\n{:indent$}", ""))
 }

@@ -8,6 +8,7 @@ use onebox_service::Format;
 use onebox_service::format::RELEASE;
 
 use super::context::Context;
+use super::terminal::wrapped;
 use super::{completions, data, develop, operate, serve};
 
 #[derive(Subcommand)]
@@ -23,9 +24,28 @@ enum Verb {
     Completions(completions::Args),
 }
 
+/// A heading of `--help`, and the test whether a verb belongs below it.
+type Group = (&'static str, fn(&str) -> bool);
+
+/// The groups of verbs, in the order of `--help`.
+pub const GROUPS: [Group; 5] = [
+    ("Run a node", serve::Verb::has_subcommand),
+    ("Develop a service", develop::Verb::has_subcommand),
+    ("Operate a cluster", operate::Verb::has_subcommand),
+    ("Copy and read data", data::Verb::has_subcommand),
+    ("Other", |verb| verb == "completions"),
+];
+/// The column in which `--help` begins to describe a verb.
+const ABOUT_COLUMN: usize = 16;
+
 /// Returns the command line of a service.
-pub(super) fn command(name: &'static str) -> Command {
-    Verb::augment_subcommands(Command::new(name))
+pub fn command(name: &'static str) -> Command {
+    let command = Verb::augment_subcommands(Command::new(name));
+    let verbs = grouped_verbs(&command);
+    command
+        .help_template(format!(
+            "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{verbs}Options:\n{{options}}{{after-help}}"
+        ))
         .about(format!("Runs, tests and operates the service {name}"))
         .version(version())
         .subcommand_required(true)
@@ -33,6 +53,21 @@ pub(super) fn command(name: &'static str) -> Command {
         .after_help(format!(
             "`{name} COMMAND --help` describes a command. `{name} serve --help` lists all settings."
         ))
+}
+
+/// Lists the verbs below their headings. clap itself has only one heading for subcommands.
+fn grouped_verbs(command: &Command) -> String {
+    let mut text = String::new();
+    for (heading, has) in GROUPS {
+        text += &format!("{heading}:\n");
+        for verb in command.get_subcommands().filter(|it| has(it.get_name()) && !it.is_hide_set()) {
+            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
+            let name = format!("  {}", verb.get_name());
+            text += &format!("{name:ABOUT_COLUMN$}{}\n", wrapped(&about, ABOUT_COLUMN));
+        }
+        text.push('\n');
+    }
+    text
 }
 
 /// Runs the verb that [`command`] has parsed.
@@ -53,4 +88,21 @@ pub(super) fn version() -> &'static str {
         format!("{RELEASE} (onebox commit {commit}, formats {oldest} to {newest})")
     });
     &TEXT
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        command("shop").debug_assert();
+    }
+
+    #[test]
+    fn each_verb_is_in_one_group() {
+        for name in command("shop").get_subcommands().map(Command::get_name) {
+            assert_eq!(GROUPS.iter().filter(|(_, has)| has(name)).count(), 1, "{name}");
+        }
+    }
 }

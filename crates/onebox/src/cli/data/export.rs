@@ -20,7 +20,7 @@ use crate::cli::target;
 use crate::cli::terminal::{grouped, print};
 use crate::sql::sqlite;
 
-/// Writes the current or former rows of a tenant to SQLite or Parquet
+/// Writes current or former rows to SQLite or Parquet
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.conflicts_with_all(["until", "from", "timeline"])))]
 pub(crate) struct Args {
@@ -38,7 +38,7 @@ pub(crate) struct Args {
     all_tenants: bool,
     #[command(flatten)]
     target: target::Target,
-    /// Reads this moment from the archive, see `restore --at`
+    /// Reads this moment from the archive, see `restore --until`
     #[arg(long, value_name = "TIME|ID", value_parser = Target::parse)]
     until: Option<Target>,
     #[command(flatten)]

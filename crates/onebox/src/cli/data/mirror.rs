@@ -15,7 +15,7 @@ use crate::cli::process::{logging, runtime};
 use crate::cli::target::Target;
 use crate::sql::mirror::statements::SqlDatabase;
 
-/// Keeps the tables of a running node or cluster in PostgreSQL or SQLite
+/// Keeps the tables of a cluster in PostgreSQL or SQLite
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.value_delimiter(',').help(
     "URLs or peer addresses, separated by commas, or data directory of a node on this machine \

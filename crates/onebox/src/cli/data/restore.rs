@@ -13,15 +13,16 @@ use crate::cli::context::Context;
 use crate::cli::terminal::{grouped, print};
 use crate::cli::values;
 
-/// Creates a new cluster with one node from a backup; outgoing work is paused in it
+/// Creates a new cluster with one node from a backup
 #[derive(clap::Args)]
+#[command(after_help = "Outgoing work is paused in the new cluster until `resume`.")]
 pub(crate) struct Args {
     /// A backup file, or an archive
     #[arg(long, value_name = "FILE|URL")]
     pub(crate) from: String,
     /// The last write to include: a time like 2026-11-27T18:30:00Z, a position token or the id of
     /// an event [default: the end of the archive]
-    #[arg(long = "at", value_name = "TIME|ID", value_parser = Target::parse)]
+    #[arg(long, alias = "at", value_name = "TIME|ID", value_parser = Target::parse)]
     until: Option<Target>,
     /// Selects a timeline, if the archive has several
     #[arg(long, value_name = "ID", value_parser = values::timeline, action = ArgAction::Set)]
@@ -99,7 +100,7 @@ pub(crate) fn restore_files(
     let from = &arguments.from;
     if arguments.until.is_some() || !arguments.timeline.is_empty() || arguments.events_only {
         return Err(format!(
-            "--at, --timeline and --events-only need the URL of an archive, not {from}"
+            "--until, --timeline and --events-only need the URL of an archive, not {from}"
         ));
     }
     let (data, mut report) = (arguments.data.as_ref(), Report::begin());

@@ -18,7 +18,7 @@ use crate::cli::http_client::Codec;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 
-/// Sends a request to a running service, or all requests of a file
+/// Sends requests to a running service
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Name of the method, as `schema` prints it

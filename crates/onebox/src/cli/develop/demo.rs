@@ -43,7 +43,7 @@ const COUNT_WAIT_MAX: Duration = Duration::from_millis(50);
 const DURATION_SECONDS_MAX: u64 = 300;
 const RATE_MAX: i64 = 1_000;
 
-/// Runs three nodes under load, kills the leader every 5 s, and checks that nothing is lost
+/// Kills nodes under load, and checks that nothing is lost
 #[derive(clap::Args)]
 #[command(long_about = "\
     Runs three nodes of the service on this machine under load. Every 5 seconds, the demo kills \

@@ -19,8 +19,7 @@ use crate::sql::sqlite;
 /// The maximum number of rows to print for each table. The database contains all rows.
 const ROWS_SHOWN_MAX: usize = 50;
 
-/// Runs one spec and writes its final state to a SQLite database, with one table per table of the
-/// schema
+/// Runs one spec, and writes its final state to SQLite
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Name of the spec, or a part of it that no other name contains

@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The wait for the compilation on all ready nodes.
 const COMPILATION_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Creates, pushes and rolls back WebAssembly functions, and runs batch functions
+/// Creates, pushes, rolls back and runs WebAssembly functions
 #[derive(clap::Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Args {

@@ -22,7 +22,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Lines of a request, and differing fields, that an example shows.
 const EXAMPLE_LINES_MAX: usize = 8;
 
-/// Runs the archived requests through this build, and fails if a result differs
+/// Runs archived requests, and fails if a result differs
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

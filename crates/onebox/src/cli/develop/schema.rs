@@ -11,7 +11,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use crate::cli::context::Context;
 use crate::cli::terminal::print;
 
-/// Prints the methods, events, refusals and tables of the service
+/// Prints the methods, events, refusals and tables
 #[derive(clap::Args)]
 pub(crate) struct Args;
 

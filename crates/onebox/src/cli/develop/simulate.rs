@@ -38,7 +38,7 @@ const FIRST_LOOK_MICROS: u64 = 10_000_000;
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
 
-/// Runs the service on a simulated cluster with faults and checks all invariants
+/// Checks all invariants on a simulated cluster with faults
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// First seed [default: from the clock]

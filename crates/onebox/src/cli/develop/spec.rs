@@ -24,9 +24,10 @@ use crate::cli::context::Context;
 use crate::cli::develop::function::read_module;
 use crate::cli::terminal::print;
 
-/// Runs the specs: each as written, then again with retries, restarts and other changes that must
-/// not affect the result
+/// Runs the specs of the service
 #[derive(clap::Args)]
+#[command(after_help = "Each spec runs as written, then again with retries, restarts and other \
+                        changes that must not affect the result.")]
 pub(crate) struct Args {
     /// Methods, or parts of the names of specs or methods [default: all specs]
     filter: Vec<String>,

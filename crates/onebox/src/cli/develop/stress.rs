@@ -41,8 +41,9 @@ const CLIENTS_MAX: u64 = 10_000;
 /// The largest value of `--tenants`.
 const TENANTS_MAX: u64 = 1_000;
 
-/// Sends the workload of `simulate` to new tenants of a running service
+/// Sends the workload of `simulate` to a running service
 #[derive(clap::Args)]
+#[command(after_help = "The requests go to new tenants.")]
 #[command(mut_arg("at", target::for_clients_of_several))]
 pub(crate) struct Args {
     #[command(flatten)]

@@ -27,7 +27,7 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 /// The peer address of the first node of `cluster local`.
 pub(crate) const LOCAL_PEER: &str = "127.0.0.1:7400";
 
-/// Starts a cluster on this machine, or shows and changes a running one
+/// Shows or changes a cluster, or starts one on this machine
 #[derive(clap::Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Args {

@@ -13,7 +13,7 @@ use crate::cli::terminal::print;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// Creates, lists and revokes API keys, with which clients authenticate
+/// Creates, lists and revokes the API keys of clients
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

@@ -14,7 +14,7 @@ use crate::cli::terminal::print;
 const PATH: &str = "/onebox/v1/messages";
 const DESTINATION: &str = "SERVICE or SERVICE/TENANT, as listed";
 
-/// Lists the messages that wait, and the services that this one follows
+/// Lists and repairs waiting messages and followed services
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

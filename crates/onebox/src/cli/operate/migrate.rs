@@ -25,7 +25,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The attempts of `finish`. An attempt fails if a tenant was created just before.
 const FINISH_ATTEMPTS_MAX: u32 = 10;
 
-/// Replaces tables for a new version of apply, while the service runs
+/// Replaces tables for a new version of apply, without downtime
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

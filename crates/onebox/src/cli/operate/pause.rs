@@ -11,8 +11,9 @@ use crate::cli::terminal::print;
 pub(crate) const PAUSED: &str = "done: outgoing work is paused until `resume`\n";
 pub(crate) const RESUMED: &str = "done: outgoing work is not paused\n";
 
-/// Pauses timers, messages and webhooks until `resume`; requests are still served
+/// Pauses timers, messages and webhooks until `resume`
 #[derive(clap::Args)]
+#[command(after_help = "Requests are still served.")]
 pub(crate) struct Pause {
     #[command(flatten)]
     pub(crate) target: Target,

@@ -16,11 +16,9 @@ use crate::cli::context::{Context, read_settings};
 use crate::cli::process::logging;
 use crate::cli::process::signals::stop_requested;
 use crate::cli::target::url_access;
+use crate::cli::terminal::wrapped;
 use crate::cli::{legacy, values};
 use crate::web;
-
-/// The width of the list of settings, for a terminal of 80 columns.
-const SETTINGS_COLUMNS: usize = 76;
 
 /// Runs a node of the service, with HTTP and gRPC on one port
 #[derive(clap::Args)]
@@ -135,14 +133,8 @@ fn settings_help() -> String {
     for setting in SETTINGS {
         let default = setting.default_value();
         let default = if default.is_empty() { "empty" } else { &default };
-        let _ = write!(help, "\n  {} [default: {default}]", setting.name);
-        let mut column = usize::MAX;
-        for word in setting.about.split(' ') {
-            let is_new_line = column.saturating_add(word.len()) > SETTINGS_COLUMNS;
-            let space = if is_new_line { "\n     " } else { "" };
-            column = if is_new_line { 6 } else { column + 1 } + word.len();
-            let _ = write!(help, "{space} {word}");
-        }
+        let (name, about) = (setting.name, wrapped(setting.about, 6));
+        let _ = write!(help, "\n  {name} [default: {default}]\n      {about}");
     }
     help
 }

@@ -12,8 +12,9 @@ use crate::cli::data::restore::Consistency;
 use crate::cli::target::url_access;
 use crate::cli::terminal::print;
 
-/// Fences the primary, and turns a stopped second site into a cluster with one node
+/// Turns a stopped second site into a cluster with one node
 #[derive(clap::Args)]
+#[command(after_help = "The command first fences the primary.")]
 pub(crate) struct Args {
     /// Data directory [default: ./data]
     #[arg(long, value_name = "DIR")]

@@ -137,7 +137,7 @@ fn restore(
     }
     let (directory, options) = restore::archive_options(arguments)?;
     if let Target::Entry(..) = options.target {
-        return Err("a position belongs to one service; name a time with --at".to_owned());
+        return Err("a position belongs to one service; name a time with --until".to_owned());
     }
     let mut timelines = Vec::from_iter(&arguments.timeline);
     let mut archives = Vec::new();
