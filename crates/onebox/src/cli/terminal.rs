@@ -1,6 +1,12 @@
-//! Prints text to standard output.
+//! The output of verbs: text, tables and JSON on standard output, and progress on standard error.
+
+mod listing;
+mod progress;
 
 use std::io::Write;
+
+pub(crate) use self::listing::{Form, table};
+pub(crate) use self::progress::{ProgressBar, Step};
 
 /// The width of help texts that clap does not wrap.
 const COLUMNS: usize = 80;

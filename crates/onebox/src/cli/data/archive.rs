@@ -11,11 +11,11 @@ use onebox_node::archive::{
 };
 use onebox_node::backup::RestoredService;
 use onebox_service::{Fault, Timestamp};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::backup::Report;
 use crate::cli::context::Context;
-use crate::cli::terminal::{grouped, print};
+use crate::cli::terminal::{Form, ProgressBar, Step, grouped, print};
 use crate::cli::values;
 
 /// Inspects and compacts the archive of the log
@@ -31,6 +31,8 @@ enum Action {
     List {
         #[command(flatten)]
         from: Location,
+        #[command(flatten)]
+        form: Form,
     },
     Verify(Verify),
     #[command(flatten)]
@@ -114,19 +116,45 @@ impl Scratch {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     match &arguments.action {
-        Action::List { from } => list(context, from)?,
+        Action::List { from, form } => list(context, from, *form)?,
         Action::Verify(arguments) => verify(context, arguments)?,
         Action::Compaction(action) => return compaction::run(context, action),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn list(context: &Context<'_>, from: &Location) -> Result<(), String> {
-    for timeline in ClusterArchive::open_all(context.schema(), from.url(context.settings()?)?)? {
-        let text = timeline.and_then(|found| describe(found).map_err(|f| f.to_string()));
-        print(&text.unwrap_or_else(|error| format!("{error}\n")))?;
+fn list(context: &Context<'_>, from: &Location, form: Form) -> Result<(), String> {
+    let all = ClusterArchive::open_all(context.schema(), from.url(context.settings()?)?)?;
+    let mut timelines = Vec::new();
+    for timeline in all {
+        if form.json {
+            let json = timeline.and_then(|found| to_json(found).map_err(|f| f.to_string()));
+            timelines.push(json.unwrap_or_else(|error| json!({ "error": error })));
+        } else {
+            let text = timeline.and_then(|found| describe(found).map_err(|f| f.to_string()));
+            print(&text.unwrap_or_else(|error| format!("{error}\n")))?;
+        }
     }
-    Ok(())
+    form.print(&json!({ "timelines": timelines }), String::new)
+}
+
+fn to_json(cluster: ClusterArchive) -> Result<Value, Fault> {
+    let mut partitions = Vec::new();
+    for mut archive in cluster.partitions {
+        let (end, given_up) = (archive.end()?, archive.given_up().0);
+        let checkpoints = Value::from_iter(archive.checkpoints()?.iter().map(|it| it.index.0));
+        partitions.push(json!({
+            "firstEntry": archive.descriptor().first.max(given_up + 1),
+            "lastEntry": end.index.0,
+            "bytes": end.bytes,
+            "until": Timestamp::from(end.time).to_string(),
+            "parent": archive.parent().map(|parent| parent.to_string()),
+            "givenUpEntry": given_up,
+            "compactedEntry": archive.newest_stream()?.map(|stream| stream.checkpoint().index.0),
+            "checkpoints": checkpoints,
+        }));
+    }
+    Ok(json!({ "timeline": cluster.timeline.to_string(), "partitions": partitions }))
 }
 
 fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
@@ -165,10 +193,12 @@ fn describe(cluster: ClusterArchive) -> Result<String, Fault> {
 fn verify(context: &Context<'_>, arguments: &Verify) -> Result<(), String> {
     let (service, settings) = (&context.service, context.settings()?);
     let from = arguments.source.open(context, None)?;
-    let (timeline, scratch, mut report) =
-        (from.timeline, arguments.scratch.create()?, progress(&from));
+    let (timeline, scratch) = (from.timeline, arguments.scratch.create()?);
+    let (step, mut bar) = (steps(&from), ProgressBar::begin());
+    let report = &mut |partition, progress| bar.show(|| step(partition, progress));
     let since = arguments.since.and_then(Timestamp::to_log_time);
-    let partitions = archive::verify(service, settings, from, scratch.path(), since, &mut report)?;
+    let partitions = archive::verify(service, settings, from, scratch.path(), since, report)?;
+    drop(bar);
     print(&format!("timeline {timeline} is correct\n"))?;
     for (partition, verified) in partitions.iter().enumerate() {
         let archive::Verified { first, last, checkpoints, digest } = verified;
@@ -188,9 +218,13 @@ pub(crate) fn restore_all(
     services: &[ArchiveRestore<'_>],
     options: RestoreOptions,
 ) -> Result<(), String> {
-    let mut reports = Vec::from_iter(services.iter().map(|it| progress(&it.from)));
-    let report = &mut |service: usize, partition, step| reports[service](partition, step);
+    let (of_services, mut bar) =
+        (Vec::from_iter(services.iter().map(|it| steps(&it.from))), ProgressBar::begin());
+    let report = &mut |service: usize, partition, progress| {
+        bar.show(|| of_services[service](partition, progress))
+    };
     let (restored, cut) = archive::restore(services, options, report)?;
+    drop(bar);
     let mut restored = restored.into_iter();
     for RestoredService { service, from, .. } in services {
         let of = if services.len() > 1 { &format!(" of {}", service.schema().name) } else { "" };
@@ -207,24 +241,24 @@ pub(crate) fn restore_all(
     print(&cut)
 }
 
-/// Returns a function that prints the progress of a partition from time to time.
-pub(crate) fn progress(from: &ClusterArchive) -> impl FnMut(u32, Progress) + use<> {
-    let (text, mut report) = (progress_text(from), Report::begin());
-    move |partition, progress| report.print(|| text(partition, progress))
-}
-
-/// Returns a function that describes the progress of a partition in one line.
-pub(crate) fn progress_text(from: &ClusterArchive) -> impl Fn(u32, Progress) -> String + use<> {
+/// Returns a function that describes the progress of a partition.
+pub(crate) fn steps(from: &ClusterArchive) -> impl Fn(u32, Progress) -> Step + use<> {
     let ends: Vec<_> = from.partitions.iter().map(|archive| archive.clone().end()).collect();
     move |partition, progress| match progress {
         Progress::Rows(rows, total) => {
-            format!("partition {partition}: {} of {} rows\n", grouped(rows), grouped(total))
+            let text =
+                format!("partition {partition}: {} of {} rows", grouped(rows), grouped(total));
+            Step::of(rows, total, text)
         }
-        Progress::Entries(at) => format!(
-            "partition {partition}: entry {} of {}, at {}\n",
-            at.index,
-            ends[partition as usize].as_ref().map_or(at.index, |end| end.index.max(at.index)),
-            Timestamp::from(at.time)
-        ),
+        Progress::Entries(at) => {
+            let (entry, time) = (at.index.0, Timestamp::from(at.time));
+            let last =
+                ends[partition as usize].as_ref().map_or(entry, |end| end.index.0.max(entry));
+            Step::of(
+                entry,
+                last,
+                format!("partition {partition}: entry {entry} of {last}, at {time}"),
+            )
+        }
     }
 }

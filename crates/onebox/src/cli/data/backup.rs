@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use onebox_node::Settings;
 use onebox_node::admin::Address;
@@ -13,10 +13,7 @@ use onebox_service::Service;
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
-use crate::cli::terminal::{grouped, print};
-
-/// The interval between two reports of the progress.
-const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+use crate::cli::terminal::{ProgressBar, Step, grouped, print};
 
 /// Writes a backup of a running node or cluster, while it serves
 #[derive(clap::Args)]
@@ -50,24 +47,27 @@ pub(crate) fn begin<'a>(
         true => MissingEvents::Allowed,
         false => MissingEvents::Refused,
     };
-    let mut report = Report::begin();
+    let mut bar = ProgressBar::begin();
     Backup::begin(service.schema(), settings, at_and_to, missing, &mut |progress| {
-        report.print(|| match progress {
-            BackupProgress::Waiting { missing } => {
-                format!("waiting: the node fetches {} older events\n", grouped(missing))
-            }
+        bar.show(|| match progress {
+            BackupProgress::Waiting { missing } => Step::without_total(format!(
+                "waiting: the node fetches {} older events",
+                grouped(missing)
+            )),
             BackupProgress::Partition(progress) => describe_progress(progress),
         });
     })
 }
 
-pub(crate) fn describe_progress(progress: PartitionProgress) -> String {
+pub(crate) fn describe_progress(progress: PartitionProgress) -> Step {
     let PartitionProgress { partition, rows, rows_total, entry, entry_last, bytes } = progress;
+    let share = Some((rows + entry, rows_total + entry_last));
     let (rows, rows_total, bytes) = (grouped(rows), grouped(rows_total), grouped(bytes));
-    format!(
+    let text = format!(
         "partition {partition}: {rows} of {rows_total} rows, log entry {entry} of {entry_last}, \
-         {bytes} bytes written\n"
-    )
+         {bytes} bytes written"
+    );
+    Step { share, text }
 }
 
 /// Describes the content of a backup.
@@ -94,23 +94,4 @@ pub(crate) fn describe(summary: &BackupSummary) -> String {
         ));
     }
     text
-}
-
-/// Prints the progress from time to time.
-pub(crate) struct Report {
-    last: Instant,
-}
-
-impl Report {
-    pub(crate) fn begin() -> Report {
-        Report { last: Instant::now() }
-    }
-
-    pub(crate) fn print(&mut self, text: impl FnOnce() -> String) {
-        if self.last.elapsed() >= REPORT_INTERVAL {
-            self.last = Instant::now();
-            // A closed pipe must not end the backup.
-            let _ = print(&text());
-        }
-    }
 }

@@ -14,10 +14,10 @@ use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
 
 use super::archive;
-use super::backup::{Report, describe_progress};
+use super::backup::describe_progress;
 use crate::cli::context::Context;
 use crate::cli::target;
-use crate::cli::terminal::{grouped, print};
+use crate::cli::terminal::{ProgressBar, grouped, print};
 use crate::sql::sqlite;
 
 /// Writes current or former rows to SQLite or Parquet
@@ -78,9 +78,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         archive::restore_all(&[RestoredService { service, settings, from, data }], options)
             .map(|()| Vec::new())
     } else {
-        let (at, mut report) = (arguments.target.admin_address(context)?, Report::begin());
+        let (at, mut bar) = (arguments.target.admin_address(context)?, ProgressBar::begin());
         backup::copy_rows(service, settings, &at, data, &mut |progress| {
-            report.print(|| describe_progress(progress));
+            bar.show(|| describe_progress(progress));
         })
     };
     let written = copied.and_then(|ends| {
@@ -125,11 +125,13 @@ fn write_parquet(
 ) -> Result<String, String> {
     let mut files =
         crate::sql::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
-    let (mut tenants, mut report) = (0, Report::begin());
+    let (mut tenants, mut bar) = (0, ProgressBar::begin());
     let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
         tenants += 1;
         files.add(space, (name, id), &mut |rows| {
-            report.print(|| format!("{} rows written\n", grouped(rows)));
+            bar.show(|| {
+                crate::cli::terminal::Step::without_total(format!("{} rows written", grouped(rows)))
+            });
         })
     };
     let read = match tenant {

@@ -8,9 +8,9 @@ use onebox_node::archive::{ClusterArchive, RestoreOptions, Target, TimelineId, i
 use onebox_node::backup::{self, FileRestore, Inconsistency, RestoreProgress, RestoredService};
 
 use super::archive;
-use super::backup::{Report, describe};
+use super::backup::describe;
 use crate::cli::context::Context;
-use crate::cli::terminal::{grouped, print};
+use crate::cli::terminal::{ProgressBar, Step, grouped, print};
 use crate::cli::values;
 
 /// Creates a new cluster with one node from a backup
@@ -103,21 +103,11 @@ pub(crate) fn restore_files(
             "--until, --timeline and --events-only need the URL of an archive, not {from}"
         ));
     }
-    let (data, mut report) = (arguments.data.as_ref(), Report::begin());
-    let progress = &mut |progress| {
-        report.print(|| match progress {
-            RestoreProgress::Bytes(at, total) => {
-                format!("{} of {} bytes\n", grouped(at), grouped(total))
-            }
-            RestoreProgress::Cut(partition, entry) => {
-                format!(
-                    "partition {partition}: the entries up to {entry} fit the other partitions\n"
-                )
-            }
-        });
-    };
+    let (data, mut bar) = (arguments.data.as_ref(), ProgressBar::begin());
     let run = if data.is_some() { backup::restore } else { backup::verify };
+    let progress = &mut |progress| bar.show(|| step(progress));
     let (summaries, cut) = run(services, arguments.consistency.choice(), progress)?;
+    drop(bar);
     let content =
         String::from_iter(services.iter().zip(&summaries).map(|(it, summary)| match services {
             [_] => describe(summary),
@@ -127,6 +117,17 @@ pub(crate) fn restore_files(
         Some(data) => print_next_steps(program, data, &format!("the backup of {content}{cut}")),
         None => print(&format!("{from} is complete and correct\n{content}{cut}"))
             .map(|()| ExitCode::SUCCESS),
+    }
+}
+
+fn step(progress: RestoreProgress) -> Step {
+    match progress {
+        RestoreProgress::Bytes(at, total) => {
+            Step::of(at, total, format!("{} of {} bytes", grouped(at), grouped(total)))
+        }
+        RestoreProgress::Cut(partition, entry) => Step::without_total(format!(
+            "partition {partition}: the entries up to {entry} fit the other partitions"
+        )),
     }
 }
 

@@ -16,9 +16,8 @@ use serde_json::{Value, json};
 
 use crate::cli::admin_api::{AdminApi, items, text};
 use crate::cli::context::Context;
-use crate::cli::data::backup::Report;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, ProgressBar, Step, print};
 
 const PATH: &str = "/onebox/v1/admin/functions";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -45,6 +44,8 @@ enum Action {
     },
     /// Lists the stored modules, and the methods that they serve
     List {
+        #[command(flatten)]
+        form: Form,
         #[command(flatten)]
         target: TenantTarget,
     },
@@ -73,7 +74,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     match &arguments.action {
         Action::Init(arguments) => init::run(context.schema(), arguments),
         Action::Push { file, target } => cluster(target)?.push(file),
-        Action::List { target } => print(&describe(&AdminApi::new(context, target)?.get(PATH)?)),
+        Action::List { form, target } => {
+            let list = AdminApi::new(context, target)?.get(PATH)?;
+            form.print(&list, || describe(&list))
+        }
         Action::Rollback { module, target } => cluster(target)?.roll_back(module.as_deref()),
         Action::Activate { module, target } => cluster(target)?.activate_again(module),
         Action::Run(arguments) => batch::run(context, arguments),
@@ -135,12 +139,13 @@ impl Cluster {
 
     /// Returns the last list of modules. A node that is not ready compiles the module later.
     fn await_compilation(&self, id: &str) -> Result<Value, String> {
-        let (began, mut report) = (Instant::now(), Report::begin());
+        let (began, mut bar) = (Instant::now(), ProgressBar::begin());
         loop {
             let list = self.list()?;
             let module = find(&list, id).ok_or("another push has replaced the stored module")?;
             let nodes = || items(&module["nodes"]).filter(|node| !node["state"].is_null());
             let Some(node) = nodes().find(|node| node["state"] != "compiled") else {
+                drop(bar);
                 let (count, all) = (nodes().count(), items(&module["nodes"]).count());
                 return print(&format!("compiled on {count} of {all} nodes\n"))
                     .map(|()| list.clone());
@@ -151,7 +156,7 @@ impl Cluster {
             } else if began.elapsed() > COMPILATION_TIME_MAX {
                 return Err(format!("the node {address} has not compiled the module in time"));
             }
-            report.print(|| format!("waiting for the node {address}\n"));
+            bar.show(|| Step::without_total(format!("waiting for the node {address}")));
             std::thread::sleep(POLL_INTERVAL);
         }
     }

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use onebox_node::archive::replay::{
     Change, Detail, Export, ReplayOptions, Report, Skip, format_id, replay,
@@ -15,10 +15,9 @@ use onebox_spec::{Catalogue, export, text};
 
 use crate::cli::context::Context;
 use crate::cli::data::archive;
-use crate::cli::terminal::{grouped, print};
+use crate::cli::terminal::{ProgressBar, Step, grouped, print};
 use crate::cli::values;
 
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Lines of a request, and differing fields, that an example shows.
 const EXAMPLE_LINES_MAX: usize = 8;
 
@@ -51,6 +50,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let (scratch, started) = (arguments.scratch.create()?, Instant::now());
     let mut progress = progress(&from, started);
     let report = replay(service, settings, from, scratch.path(), options, &mut progress)?;
+    drop(progress);
     let (summary, catalogue) = (summary(&report, started), Catalogue::new(service.schema()));
     if report.records + report.samples == 0 && report.groups.is_empty() {
         return Err(format!(
@@ -67,12 +67,12 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 fn progress(from: &ClusterArchive, started: Instant) -> impl FnMut(u32, Progress, &Report) + use<> {
-    let (describe, mut printed) = (archive::progress_text(from), started);
+    let (steps, mut bar) = (archive::steps(from), ProgressBar::begin());
     move |partition, progress, report| {
-        if printed.elapsed() >= PROGRESS_INTERVAL {
-            printed = Instant::now();
-            eprintln!("{}  {}", describe(partition, progress), summary(report, started));
-        }
+        bar.show(|| {
+            let step = steps(partition, progress);
+            Step { text: format!("{}; {}", step.text, summary(report, started)), ..step }
+        });
     }
 }
 

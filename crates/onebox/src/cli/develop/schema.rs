@@ -7,16 +7,20 @@ use onebox_service::Schema;
 use onebox_service::service::{FieldInfo, Verb};
 use onebox_spec::Catalogue;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde_json::{Value, json};
 
 use crate::cli::context::Context;
-use crate::cli::terminal::print;
+use crate::cli::terminal::Form;
 
 /// Prints the methods, events, refusals and tables
 #[derive(clap::Args)]
-pub(crate) struct Args;
+pub(crate) struct Args {
+    #[command(flatten)]
+    form: Form,
+}
 
-pub(crate) fn run(context: &Context<'_>, _: &Args) -> Result<ExitCode, String> {
-    print(&text(context.schema()))?;
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    arguments.form.print(&to_json(context.schema()), || text(context.schema()))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -29,14 +33,7 @@ fn text(schema: &'static Schema) -> String {
             (catalogue.message(method.request), catalogue.message(method.response));
         let _ = writeln!(out, "  {}{kind}", method.name);
         for route in method.routes {
-            let verb = match route.verb {
-                Verb::Get => "GET",
-                Verb::Post => "POST",
-                Verb::Put => "PUT",
-                Verb::Patch => "PATCH",
-                Verb::Delete => "DELETE",
-            };
-            let _ = writeln!(out, "    {verb} {}", route.path);
+            let _ = writeln!(out, "    {} {}", verb_name(route.verb), route.path);
         }
         let _ = writeln!(out, "    request   {}", shape(&catalogue, &request));
         let _ = writeln!(out, "    response  {}", shape(&catalogue, &response));
@@ -74,6 +71,63 @@ fn text(schema: &'static Schema) -> String {
         }
     }
     out
+}
+
+fn to_json(schema: &'static Schema) -> Value {
+    let catalogue = Catalogue::new(schema);
+    let message = |message: MessageDescriptor| {
+        let fields = message.fields().map(|field| {
+            json!({ "name": field.name(), "number": field.number(), "type": type_of(&catalogue, &field) })
+        });
+        json!({ "name": message.full_name(), "fields": Value::from_iter(fields) })
+    };
+    let named = |name| message(catalogue.message(name));
+    let names = |fields: &[FieldInfo]| Value::from_iter(fields.iter().map(|field| field.name));
+    let methods = schema.methods.iter().map(|method| {
+        let routes = method.routes.iter().map(|it| format!("{} {}", verb_name(it.verb), it.path));
+        json!({
+            "name": method.name,
+            "isReadOnly": method.read_only,
+            "routes": Value::from_iter(routes),
+            "request": named(method.request),
+            "response": named(method.response),
+        })
+    });
+    let events = schema.events.iter().map(
+        |event| json!({ "id": event.id.0, "message": catalogue.event(event.id).map(message) }),
+    );
+    let refusals = schema.refusals.iter().map(|refusal| {
+        json!({ "code": refusal.code.name(), "text": refusal.message, "message": named(refusal.name) })
+    });
+    let tables = schema.tables.iter().map(|table| {
+        let indexes = table.indexes.iter().map(|index| {
+            json!({ "name": index.name, "fields": names(index.fields), "isUnique": index.unique })
+        });
+        json!({
+            "id": table.id,
+            "name": table.name,
+            "row": named(table.row),
+            "key": names(table.key),
+            "indexes": Value::from_iter(indexes),
+        })
+    });
+    json!({
+        "service": schema.service,
+        "methods": Value::from_iter(methods),
+        "events": Value::from_iter(events),
+        "refusals": Value::from_iter(refusals),
+        "tables": Value::from_iter(tables),
+    })
+}
+
+fn verb_name(verb: Verb) -> &'static str {
+    match verb {
+        Verb::Get => "GET",
+        Verb::Post => "POST",
+        Verb::Put => "PUT",
+        Verb::Patch => "PATCH",
+        Verb::Delete => "DELETE",
+    }
 }
 
 fn names(fields: &[FieldInfo]) -> String {

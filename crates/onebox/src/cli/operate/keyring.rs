@@ -4,9 +4,10 @@ use std::process::ExitCode;
 
 use onebox_node::Keyring;
 use onebox_node::erasure;
+use serde_json::{Value, json};
 
 use crate::cli::context::Context;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, print};
 
 /// Manages the keys that encrypt the data of tenants
 #[derive(clap::Args)]
@@ -21,7 +22,7 @@ enum Action {
     /// Creates the keyring of a new cluster
     Create,
     /// Prints the id, the public key and the destroyed keys
-    Show,
+    Show(Form),
     /// Encrypts the keyring under the first master key
     Rotate,
     /// Verifies the signature of a receipt; needs no keyring
@@ -44,7 +45,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         ),
         Action::Rotate => Keyring::rotate(schema, settings)
             .map(|()| "this keyring now needs only the first master key\n".to_owned())?,
-        Action::Show => {
+        Action::Show(form) => {
             let tree = Keyring::open(schema, settings)?.tree();
             let tree = tree.ok_or("there is no keyring; set keyring and master_key")?;
             let (id, key, count) =
@@ -53,7 +54,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             text.extend(
                 tree.destroyed().map(|(at, tenant)| format!("  partition {at}, {tenant}\n")),
             );
-            text
+            let destroyed =
+                tree.destroyed().map(|(at, tenant)| json!({ "partition": at, "tenant": tenant.0 }));
+            let (id, destroyed) = (format!("{id:016x}"), Value::from_iter(destroyed));
+            let json = json!({ "id": id, "publicKey": key, "destroyedKeys": destroyed });
+            return form.print(&json, || text).map(|()| ExitCode::SUCCESS);
         }
         Action::Verify { receipt, public_key } => verify(receipt, public_key)?,
     };

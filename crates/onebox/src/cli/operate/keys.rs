@@ -1,15 +1,15 @@
 //! `keys`: creates, lists and revokes API keys.
 
-use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use onebox_node::admin::{self, ApiKey, NewApiKey};
 use onebox_service::Timestamp;
+use serde_json::{Value, json};
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, print, table};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -39,7 +39,7 @@ enum Action {
         days: Option<u32>,
     },
     /// Lists the API keys
-    List,
+    List(Form),
     /// Revokes an API key
     Revoke {
         /// Id, as `list` prints it
@@ -60,7 +60,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             };
             print(&format!("{}\n", admin::create_api_key(schema, settings, &at, new)?))?;
         }
-        Action::List => print(&table(&admin::api_keys(schema, settings, &at)?))?,
+        Action::List(form) => {
+            let keys = admin::api_keys(schema, settings, &at)?;
+            form.print(&to_json(&keys), || to_text(&keys))?;
+        }
         Action::Revoke { id } => {
             admin::revoke_api_key(schema, settings, &at, id)?;
             print("revoked\n")?;
@@ -69,26 +72,40 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     Ok(ExitCode::SUCCESS)
 }
 
-fn table(keys: &[ApiKey]) -> String {
-    let day = |seconds: u64| match seconds {
-        0 => "never".to_owned(),
-        seconds => {
-            let time = Timestamp { seconds: seconds.cast_signed(), nanos: 0 }.to_string();
-            time.split('T').next().unwrap_or_default().to_owned()
-        }
+/// Formats a time of a key. 0 means never.
+fn time(seconds: u64) -> Option<String> {
+    (seconds > 0).then(|| Timestamp { seconds: seconds.cast_signed(), nanos: 0 }.to_string())
+}
+
+fn to_json(keys: &[ApiKey]) -> Value {
+    let keys = keys.iter().map(|key| {
+        json!({
+            "id": key.id,
+            "name": key.name,
+            "tenants": key.tenants,
+            "roles": key.roles,
+            "createdAt": time(key.created_at),
+            "expiresAt": time(key.expires_at),
+        })
+    });
+    json!({ "keys": Value::from_iter(keys) })
+}
+
+fn to_text(keys: &[ApiKey]) -> String {
+    let day = |seconds| {
+        time(seconds)
+            .as_deref()
+            .and_then(|time| time.split('T').next())
+            .unwrap_or("never")
+            .to_owned()
     };
     let all = |names: &[String], none: &str| match names {
         [] => none.to_owned(),
         names => names.join(","),
     };
-    let mut text = format!(
-        "{:<14}{:<20}{:<20}{:<20}{:<12}{}\n",
-        "id", "name", "tenants", "roles", "created", "expires"
-    );
-    for ApiKey { id, name, tenants, roles, created_at, expires_at, .. } in keys {
-        let (tenants, roles) = (all(tenants, "all"), all(roles, "none"));
-        let (created, expires) = (day(*created_at), day(*expires_at));
-        let _ = writeln!(text, "{id:<14}{name:<20}{tenants:<20}{roles:<20}{created:<12}{expires}");
-    }
-    text
+    let rows = keys.iter().map(|key| {
+        let (tenants, roles) = (all(&key.tenants, "all"), all(&key.roles, "none"));
+        [key.id.clone(), key.name.clone(), tenants, roles, day(key.created_at), day(key.expires_at)]
+    });
+    table(["id", "name", "tenants", "roles", "created", "expires"], rows)
 }

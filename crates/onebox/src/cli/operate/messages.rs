@@ -9,7 +9,7 @@ use crate::cli::admin_api::{AdminApi, items, text};
 use crate::cli::context::Context;
 use crate::cli::http_client::percent_encoded;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, print};
 
 const PATH: &str = "/onebox/v1/messages";
 const DESTINATION: &str = "SERVICE or SERVICE/TENANT, as listed";
@@ -19,6 +19,8 @@ const DESTINATION: &str = "SERVICE or SERVICE/TENANT, as listed";
 pub(crate) struct Args {
     #[command(flatten)]
     target: TenantTarget,
+    #[command(flatten)]
+    form: Form,
     #[command(subcommand)]
     action: Option<Action>,
 }
@@ -82,7 +84,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             post(api, "sources", service, "seek", Some(json!({ "to": position })))
         }
     }?;
-    show(&status)
+    arguments.form.print(&status, || describe(&status)).map(|()| ExitCode::SUCCESS)
 }
 
 fn post(
@@ -121,7 +123,7 @@ fn return_missing(api: &AdminApi) -> Result<ExitCode, String> {
     print(&format!("returned messages: {total}\n")).map(|()| ExitCode::SUCCESS)
 }
 
-fn show(status: &Value) -> Result<ExitCode, String> {
+fn describe(status: &Value) -> String {
     let outboxes = items(&status["outboxes"]).map(|row| {
         let (to, delivered, waiting) = (text(&row["to"]), &row["delivered"], &row["waiting"]);
         format!("to {to}: {delivered} delivered, {waiting} waiting\n{}", error(row))
@@ -131,7 +133,7 @@ fn show(status: &Value) -> Result<ExitCode, String> {
         format!("from {}: at {position}\n{}", text(&row["service"]), error(row))
     });
     let output: String = outboxes.chain(sources).collect();
-    print(if output.is_empty() { "none\n" } else { &output }).map(|()| ExitCode::SUCCESS)
+    if output.is_empty() { "none\n".to_owned() } else { output }
 }
 
 fn error(row: &Value) -> String {

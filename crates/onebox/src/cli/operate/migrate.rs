@@ -15,12 +15,12 @@ use onebox_service::migration::{Kind, Migration};
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, ProgressBar};
 use crate::cli::values::duration;
 
 /// The interval between two queries of the progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The interval between two lines of progress.
+/// The longest replay between two reports of the progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The attempts of `finish`. An attempt fails if a tenant was created just before.
 const FINISH_ATTEMPTS_MAX: u32 = 10;
@@ -37,7 +37,7 @@ pub(crate) struct Args {
 #[derive(clap::Subcommand)]
 enum Action {
     /// Prints the progress, and the problems of tenants
-    Status,
+    Status(Form),
     /// Begins the migration; a rebuild fills the new tables beside the old ones
     Start {
         /// Rows or events per second in each partition [default: 20000]
@@ -99,7 +99,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     let mut operator = Operator { schema, client, listings, migration, names };
     match action {
-        Action::Status => {}
+        Action::Status(_) => {}
         Action::Finish { wipe_after } => operator.finish(*wipe_after)?,
         _ if migration.is_none() && Migration::after(schema, 0).is_some() => {
             return Err(format!(
@@ -118,7 +118,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Back(_) => operator.back()?,
         Action::Cancel => operator.cancel()?,
     }
-    print(&report::status(schema, &operator.client.list()?)).map(|()| ExitCode::SUCCESS)
+    let form = if let Action::Status(form) = action { *form } else { Form { json: false } };
+    let listings = operator.client.list()?;
+    form.print(&report::to_json(schema, &listings), || report::status(schema, &listings))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 struct Operator {
@@ -302,14 +305,11 @@ impl Operator {
         &mut self,
         mut is_complete: impl FnMut(&mut Operator) -> Result<bool, String>,
     ) -> Result<(), String> {
-        let mut reported_at = Instant::now();
+        let mut bar = ProgressBar::begin();
         loop {
             let polled_at = Instant::now();
             self.listings = self.client.list()?;
-            if reported_at.elapsed() >= REPORT_INTERVAL {
-                reported_at = Instant::now();
-                eprintln!("{}", report::progress(&self.listings));
-            }
+            bar.show(|| report::progress(&self.listings));
             if is_complete(self)? {
                 return Ok(());
             }

@@ -9,7 +9,7 @@ use crate::cli::admin_api::{AdminApi, items, text};
 use crate::cli::context::Context;
 use crate::cli::http_client::percent_encoded;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, print, table};
 
 const PATH: &str = "/onebox/v1/subscriptions";
 const POSITIONS: &str = "now, beginning, a time like 2026-11-27T00:00:00Z, or the id of an event";
@@ -44,7 +44,7 @@ enum Action {
         park_after: Option<u32>,
     },
     /// Lists the subscriptions with their last errors
-    List,
+    List(Form),
     /// Stops the delivery of events
     Pause(Name),
     /// Continues the delivery of events, without a delay
@@ -60,6 +60,8 @@ enum Action {
     Parked {
         #[command(flatten)]
         name: Name,
+        #[command(flatten)]
+        form: Form,
     },
     /// Sends each parked event again
     Resend(Name),
@@ -85,11 +87,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         api.send(Method::POST, &format!("{}:{action}", name.path()), body).map(|it| describe(&it))
     };
     let output: String = match &arguments.action {
-        Action::List => items(&api.get(PATH)?["subscriptions"]).map(describe).collect(),
-        Action::Parked { name } => {
-            let line =
-                |event: &Value| format!("{}  {}\n", text(&event["id"]), text(&event["error"]));
-            items(&api.get(&name.path())?["parkedEvents"]).map(line).collect()
+        Action::List(form) => return list(&api, *form).map(|()| ExitCode::SUCCESS),
+        Action::Parked { name, form } => {
+            return parked(&api, name, *form).map(|()| ExitCode::SUCCESS);
         }
         Action::Create { name, url, types, start, park_after } => {
             let park_after = park_after.unwrap_or(0);
@@ -105,17 +105,49 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Resend(name) => change(name, "resend", None)?,
         Action::Seek { name, position } => change(name, "seek", Some(json!({ "to": position })))?,
     };
-    print(if output.is_empty() { "none\n" } else { &output }).map(|()| ExitCode::SUCCESS)
+    print(&output).map(|()| ExitCode::SUCCESS)
+}
+
+fn list(api: &AdminApi, form: Form) -> Result<(), String> {
+    let all = api.get(PATH)?;
+    let rows = items(&all["subscriptions"]).map(|it| {
+        let [name, position, error] =
+            ["name", "position", "error"].map(|field| text(&it[field]).to_owned());
+        let state = if it["isPaused"] == true { "paused" } else { "active" }.to_owned();
+        [name, types(it), receiver(it).to_owned(), state, it["parked"].to_string(), position, error]
+    });
+    form.print(&all, || {
+        table(["name", "events", "to", "state", "parked", "position", "error"], rows)
+    })
+}
+
+fn parked(api: &AdminApi, name: &Name, form: Form) -> Result<(), String> {
+    let subscription = api.get(&name.path())?;
+    let events = Vec::from_iter(items(&subscription["parkedEvents"]));
+    let rows =
+        events.iter().map(|event| ["id", "error"].map(|field| text(&event[field]).to_owned()));
+    form.print(&json!({ "parkedEvents": events }), || table(["event", "error"], rows))
+}
+
+fn types(subscription: &Value) -> String {
+    let types = Vec::from_iter(items(&subscription["types"]).map(text));
+    if types.is_empty() { "all events".to_owned() } else { types.join(", ") }
+}
+
+fn receiver(subscription: &Value) -> &str {
+    match text(&subscription["url"]) {
+        "" => "workers that pull",
+        url => url,
+    }
 }
 
 fn describe(subscription: &Value) -> String {
     let field = |name: &str| text(&subscription[name]);
-    let types = items(&subscription["types"]).map(text).collect::<Vec<_>>().join(", ");
     let mut lines = format!(
         "{}: {} to {}{}\n",
         field("name"),
-        if types.is_empty() { "all events" } else { &types },
-        if field("url").is_empty() { "workers that pull" } else { field("url") },
+        types(subscription),
+        receiver(subscription),
         if subscription["isPaused"] == true { " (paused)" } else { "" },
     );
     for name in ["position", "error", "secret"].into_iter().filter(|name| !field(name).is_empty()) {

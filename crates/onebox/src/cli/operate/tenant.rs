@@ -11,8 +11,19 @@ use serde_json::{Value, json};
 use crate::cli::admin_api::{AdminApi, items, text};
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, table};
 
+const HEADER: [&str; 9] = [
+    "tenant",
+    "partition",
+    "busy",
+    "queued",
+    "rejected",
+    "requests/s",
+    "bytes",
+    "keys",
+    "subscriptions",
+];
 /// The flag and the JSON field of each limit.
 const LIMITS: [(&str, &str); 5] = [
     ("requests-per-second", "requestsPerSecond"),
@@ -46,6 +57,8 @@ struct List {
     /// Lists only the busiest tenants, by their share of the work
     #[arg(long)]
     busiest: bool,
+    #[command(flatten)]
+    form: Form,
 }
 
 /// Changes the given limits, and prints the quota in effect
@@ -75,6 +88,8 @@ struct Quota {
     /// Messages that wait for their destinations; 0 for no limit
     #[arg(long, value_name = "N")]
     messages: Option<u64>,
+    #[command(flatten)]
+    form: Form,
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
@@ -91,34 +106,30 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 fn list(api: &AdminApi, arguments: &List) -> Result<(), String> {
     let is_paged = !arguments.busiest;
     let mut query = if is_paged { "?after=" } else { "" }.to_owned();
-    let mut lines = "TENANT               PARTITION  BUSY  QUEUED  REJECTED".to_owned()
-        + &columns(["REQUESTS/S", "BYTES", "KEYS", "SUBSCRIPTIONS"].map(str::to_owned));
+    let mut tenants = Vec::new();
     loop {
         let report = api.get(&format!("/onebox/v1/usage{query}"))?;
-        lines.extend(items(&report["tenants"]).map(describe));
-        print(&std::mem::take(&mut lines))?;
+        tenants.extend(items(&report["tenants"]).cloned());
         match items(&report["tenants"]).nth(REPORTED_TENANTS_MAX - 1) {
             Some(last) if is_paged => query = format!("?after={}", text(&last["name"])),
-            Some(_) | None => return Ok(()),
+            Some(_) | None => break,
         }
     }
+    arguments.form.print(&json!({ "tenants": tenants }), || table(HEADER, tenants.iter().map(row)))
 }
 
-fn describe(tenant: &Value) -> String {
+fn row(tenant: &Value) -> [String; 9] {
     let [partition, queued, rejected] =
         ["partition", "queued", "rejected"].map(|field| tenant[field].to_string());
-    let (name, busy) = (text(&tenant["name"]), 100.0 * tenant["busyShare"].as_f64().unwrap_or(0.0));
+    let busy = format!("{:.0}%", 100.0 * tenant["busyShare"].as_f64().unwrap_or(0.0));
     // The command `messages` lists the waiting messages.
-    let [listed @ .., _messages] = LIMITS;
-    let used = columns(listed.map(|(_, field)| match &tenant["quota"][field] {
-        max if *max == 0 => tenant[field].to_string(),
-        max => format!("{}/{max}", tenant[field]),
-    }));
-    format!("{name:<20} {partition:>9} {busy:>4.0}% {queued:>7} {rejected:>9}{used}")
-}
-
-fn columns([rate, bytes, keys, subscriptions]: [String; 4]) -> String {
-    format!(" {rate:>12} {bytes:>21} {keys:>15} {subscriptions:>14}\n")
+    let [rate, bytes, keys, subscriptions, _messages] =
+        LIMITS.map(|(_, field)| match &tenant["quota"][field] {
+            max if *max == 0 => tenant[field].to_string(),
+            max => format!("{}/{max}", tenant[field]),
+        });
+    let name = text(&tenant["name"]).to_owned();
+    [name, partition, busy, queued, rejected, rate, bytes, keys, subscriptions]
 }
 
 fn change_quota(api: &AdminApi, arguments: &Quota) -> Result<(), String> {
@@ -131,5 +142,5 @@ fn change_quota(api: &AdminApi, arguments: &Quota) -> Result<(), String> {
         max if *max == 0 || max.is_null() => format!("{option}: no limit\n"),
         max => format!("{option}: {max}\n"),
     });
-    print(&lines.concat())
+    arguments.form.print(&quota, || lines.concat())
 }

@@ -8,10 +8,12 @@ use onebox_service::timer::{AnyRequest, Timer, TimerId};
 use onebox_service::{Code, Time};
 use onebox_spec::{Catalogue, text};
 use prost::Message;
+use serde_json::{Value, json};
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
 use crate::cli::terminal::print;
+use crate::web::describe::json_of;
 
 /// Lists the requests that the service will execute later
 #[derive(clap::Args)]
@@ -20,6 +22,9 @@ pub(crate) struct Args {
     /// Lists only timers whose last attempt was refused or has failed
     #[arg(long)]
     refused: bool,
+    /// Prints each timer as a JSON object on one line
+    #[arg(long)]
+    json: bool,
     /// Tenant of the timers
     #[arg(long, default_value = "default", global = true)]
     tenant: String,
@@ -65,7 +70,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         let list = TimerList::decode(&response[..]).map_err(|error| error.to_string())?;
         let mut lines = String::new();
         for timer in &list.timers {
-            describe(&catalogue, timer, &mut lines);
+            match arguments.json {
+                true => lines += &format!("{}\n", to_json(&catalogue, timer)),
+                false => describe(&catalogue, timer, &mut lines),
+            }
         }
         print(&lines)?;
         if list.continues_after.is_empty() {
@@ -87,11 +95,29 @@ fn describe(catalogue: &Catalogue, timer: &Timer, out: &mut String) {
         let _ = write!(out, ", every {} s", timer.every_micros / 1_000_000);
     }
     if timer.failures > 0 {
-        let code = Code::ALL.into_iter().find(|code| *code as i32 == timer.code);
-        let code = code.map_or("UNKNOWN", Code::name);
+        let code = code_name(timer);
         let _ = write!(out, "\n    failed {} times: {code}: {}", timer.failures, timer.message);
     }
     out.push('\n');
+}
+
+fn to_json(catalogue: &Catalogue, timer: &Timer) -> Value {
+    let request = timer.request.clone().unwrap_or_default();
+    let has_failed = timer.failures > 0;
+    json!({
+        "id": format!("{:032x}", TimerId::of(&request).0),
+        "due": (timer.due > 0).then(|| text::timestamp(Time(timer.due))),
+        "type": request.name(),
+        "request": catalogue.find(request.name()).map(|message| json_of(message, &request.value)),
+        "everyMicros": timer.every_micros,
+        "failures": timer.failures,
+        "code": has_failed.then(|| code_name(timer)),
+        "error": has_failed.then_some(&timer.message),
+    })
+}
+
+fn code_name(timer: &Timer) -> &'static str {
+    Code::ALL.into_iter().find(|code| *code as i32 == timer.code).map_or("UNKNOWN", Code::name)
 }
 
 fn readable(catalogue: &Catalogue, request: &AnyRequest) -> String {

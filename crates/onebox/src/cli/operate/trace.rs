@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::cli::admin_api::{AdminApi, items, text};
 use crate::cli::context::Context;
 use crate::cli::target::{self, Target, client_at};
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, print, table};
 
 /// Shows where slow and failed requests spent their time
 #[derive(clap::Args)]
@@ -22,8 +22,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
     slow: Option<u64>,
     /// Writes a file for Perfetto and chrome://tracing instead of a list
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with = "json")]
     out: Option<String>,
+    #[command(flatten)]
+    form: Form,
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
@@ -41,19 +43,24 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         return Ok(ExitCode::FAILURE);
     }
     let count: usize = reports.iter().map(|(_, traces)| traces.len()).sum();
-    let output = match &arguments.out {
+    match &arguments.out {
         Some(path) => {
             let events = (1..).zip(&reports).flat_map(|(pid, (node, all))| events(pid, node, all));
             std::fs::write(path, json!({"traceEvents": events.collect::<Value>()}).to_string())
                 .map_err(|error| format!("cannot write {path}: {error}"))?;
-            format!("wrote {count} traces to {path}; open it in Perfetto or chrome://tracing\n")
+            print(&format!(
+                "wrote {count} traces to {path}; open it in Perfetto or chrome://tracing\n"
+            ))?;
         }
-        None if count == 0 => "none\n".to_owned(),
         None => {
-            reports.iter().flat_map(|(node, all)| all.iter().map(|it| line(node, it))).collect()
+            let json = reports.iter().map(|(node, all)| json!({ "address": node, "traces": all }));
+            let rows = reports.iter().flat_map(|(node, all)| all.iter().map(|it| row(node, it)));
+            let header = ["node", "time", "tenant", "method", "code", "took", "longest phase"];
+            arguments
+                .form
+                .print(&json!({ "nodes": Value::from_iter(json) }), || table(header, rows))?;
         }
-    };
-    print(&output)?;
+    }
     Ok(if reports.len() == nodes.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -74,12 +81,13 @@ fn fetch(settings: &Settings, arguments: &Args, node: &str) -> Result<Vec<Value>
 }
 
 /// Describes a trace and its longest phase.
-fn line(node: &str, trace: &Value) -> String {
+fn row(node: &str, trace: &Value) -> [String; 7] {
     let took = |value: &Value| Duration::from_micros(number(&value["micros"]));
     let longest = items(&trace["spans"]).max_by_key(|span| took(span)).unwrap_or(&Value::Null);
-    let fields = ["time", "tenant", "method", "code"].map(|name| text(&trace[name])).join("  ");
-    let phase = text(&longest["name"]);
-    format!("{node}  {fields}  {:.1?} ({phase} {:.1?})\n", took(trace), took(longest))
+    let [time, tenant, method, code] =
+        ["time", "tenant", "method", "code"].map(|name| text(&trace[name]).to_owned());
+    let phase = format!("{} {:.1?}", text(&longest["name"]), took(longest));
+    [node.to_owned(), time, tenant, method, code, format!("{:.1?}", took(trace)), phase]
 }
 
 /// Returns the events of a node, which appears as a process. The events of a thread must nest, so

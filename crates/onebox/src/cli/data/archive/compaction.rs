@@ -16,8 +16,7 @@ use onebox_spec::Catalogue;
 
 use super::{Location, Scratch, Source};
 use crate::cli::context::Context;
-use crate::cli::data::backup::Report;
-use crate::cli::terminal::{grouped, print};
+use crate::cli::terminal::{ProgressBar, Step, grouped, print};
 use crate::cli::values;
 
 /// The events in each entry of `archive generate`.
@@ -120,7 +119,7 @@ impl Run<'_> {
         partition: usize,
         work: impl FnOnce(&mut Compaction<'_>) -> Result<T, CompactionError>,
     ) -> Result<(T, Duration), String> {
-        let (mut report, began, took) = (Report::begin(), Cell::new(None), Cell::default());
+        let (mut bar, began, took) = (ProgressBar::begin(), Cell::new(None), Cell::default());
         let progress = &mut |step| {
             match step {
                 CompactionProgress::Replayed(0) => began.set(Some(Instant::now())),
@@ -132,7 +131,9 @@ impl Run<'_> {
                 | CompactionProgress::Uploaded(..)
                 | CompactionProgress::Replayed(..) => {}
             }
-            report.print(|| format!("partition {partition}: {}\n", progress_text(step)));
+            bar.show(|| {
+                Step::without_total(format!("partition {partition}: {}", progress_text(step)))
+            });
         };
         match self.workspace.with(&self.cluster.partitions[partition], progress, work) {
             Ok(result) => Ok((result, took.get())),
@@ -202,11 +203,13 @@ impl Run<'_> {
         }
         for (partition, (archive, cut)) in self.cluster.partitions.iter_mut().zip(cuts).enumerate()
         {
-            let (Some(cut), mut report) = (cut, Report::begin()) else { continue };
-            let text =
-                |count| format!("partition {partition}: deleted {} objects\n", grouped(count));
-            let deleted = archive.give_up(&cut, &mut |count| report.print(|| text(count)));
-            print(&text(deleted.map_err(|fault| format!("{fault}; repeat the command"))?))?;
+            let (Some(cut), mut bar) = (cut, ProgressBar::begin()) else { continue };
+            let text = |count| format!("partition {partition}: deleted {} objects", grouped(count));
+            let deleted =
+                archive.give_up(&cut, &mut |count| bar.show(|| Step::without_total(text(count))));
+            drop(bar);
+            let deleted = deleted.map_err(|fault| format!("{fault}; repeat the command"))?;
+            print(&format!("{}\n", text(deleted)))?;
         }
         Ok(ExitCode::SUCCESS)
     }

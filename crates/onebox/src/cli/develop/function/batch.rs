@@ -96,7 +96,7 @@ fn run_here(context: &Context<'_>, arguments: &Args, printer: &mut Printer) -> R
     let folder = tempfile::tempdir().map_err(|why| format!("cannot create a folder: {why}"))?;
     let (at, data) = (arguments.target.node.admin_address(context)?, &folder.path().join("data"));
     backup::copy_rows(service, settings, &at, data, &mut |progress| {
-        printer.show(|| describe_progress(progress));
+        printer.show(|| describe_progress(progress).text);
     })?;
     let fuel = arguments.fuel.unwrap_or(i64::MAX as u64);
     let mut run = |view: &onebox_node::View, input: &str, tenant: TenantId| {
@@ -120,7 +120,7 @@ fn input(arguments: &Args) -> &str {
 }
 
 fn rows_read(rows: u64) -> String {
-    format!("{} rows read so far\n", grouped(rows))
+    format!("{} rows read so far", grouped(rows))
 }
 
 struct Printer {
@@ -133,7 +133,7 @@ impl Printer {
     fn show(&mut self, progress: impl FnOnce() -> String) {
         if self.shown_at.elapsed() >= PROGRESS_INTERVAL {
             self.shown_at = Instant::now();
-            eprint!("{}", progress());
+            eprintln!("{}", progress());
         }
     }
 }

@@ -6,10 +6,11 @@ use std::process::ExitCode;
 
 use onebox_node::cluster_format::{self, FormatReport, Member, OutdatedClients};
 use onebox_service::Format;
+use serde_json::{Value, json};
 
 use super::Cluster;
 use crate::cli::context::Context;
-use crate::cli::terminal::print;
+use crate::cli::terminal::{Form, print, table};
 
 /// Shows the format of the data, or activates the newest one after an upgrade of onebox
 #[derive(clap::Args)]
@@ -23,6 +24,8 @@ pub(super) struct Args {
 enum Action {
     /// Shows the active format, and the version of onebox on each node
     Status {
+        #[command(flatten)]
+        form: Form,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -50,7 +53,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         ));
     }
     match arguments.action {
-        Action::Status { .. } => print(&status_text(&report))?,
+        Action::Status { form, .. } => form.print(&to_json(&report), || status_text(&report))?,
         Action::Activate { .. } if report.is_current() => {
             print(&format!("format {} is active already\n", report.partitions[0]))?;
         }
@@ -67,6 +70,23 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     Ok(ExitCode::SUCCESS)
 }
 
+fn to_json(report: &FormatReport) -> Value {
+    let nodes = report.members.iter().map(|Member { node, address, build }| {
+        json!({
+            "node": format!("{node:x}"),
+            "address": address,
+            "release": build.as_ref().map(|(release, _)| release),
+            "formatMax": build.as_ref().map(|(_, max)| max.0),
+        })
+    });
+    json!({
+        "formats": Value::from_iter(report.partitions.iter().map(|format| format.0)),
+        "formatMax": Format::NEWEST.0,
+        "nodes": Value::from_iter(nodes),
+        "outdatedClients": report.outdated,
+    })
+}
+
 fn status_text(report: &FormatReport) -> String {
     let (newest, first) = (Format::NEWEST, report.partitions[0]);
     let mut text = if report.partitions.iter().all(|format| *format == first) {
@@ -75,15 +95,14 @@ fn status_text(report: &FormatReport) -> String {
         let formats: Vec<String> = report.partitions.iter().map(Format::to_string).collect();
         format!("an activation is incomplete: the partitions have formats {}\n", formats.join(", "))
     };
-    text.push_str("node              address                onebox       newest format\n");
-    for Member { node, address, build } in &report.members {
-        let _ = match build {
-            Some((release, max)) => {
-                writeln!(text, "{node:<16x}  {address:<22} {release:<12} {max}")
-            }
-            None => writeln!(text, "{node:<16x}  {address:<22} unreachable"),
+    let rows = report.members.iter().map(|Member { node, address, build }| {
+        let (release, max) = match build {
+            Some((release, max)) => (release.clone(), max.to_string()),
+            None => ("unreachable".to_owned(), String::new()),
         };
-    }
+        [format!("{node:x}"), address.clone(), release, max]
+    });
+    text += &table(["node", "address", "onebox", "newest format"], rows);
     for client in &report.outdated {
         let _ = writeln!(text, "{client} lacks format {newest}");
     }

@@ -5,67 +5,55 @@ use std::process::ExitCode;
 use onebox_node::Settings;
 use onebox_node::admin::{self, Address, ClusterStatus};
 use onebox_service::{Format, Schema};
+use serde_json::{Value, json};
 
-use super::{Cluster, print};
+use super::Cluster;
 use crate::cli::context::Context;
+use crate::cli::terminal::{Form, table};
 
 /// Shows the nodes, their roles and their progress
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
     cluster: Cluster,
+    #[command(flatten)]
+    form: Form,
+}
+
+/// A node of a partition.
+struct Member {
+    node: u64,
+    role: &'static str,
+    address: Option<String>,
+    /// `None` if the node is unreachable.
+    status: Option<ClusterStatus>,
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    print(&status_text(
-        context.schema(),
-        context.settings()?,
-        &arguments.cluster.address(context)?,
-    )?);
+    let (schema, settings) = (context.schema(), context.settings()?);
+    let at = &arguments.cluster.address(context)?;
+    let statuses = admin::statuses(schema, settings, at)?;
+    let (mut partitions, mut text) = (Vec::new(), String::new());
+    for (partition, first) in (0..).zip(&statuses) {
+        if statuses.len() > 1 {
+            text += &format!("\npartition {partition} of {}\n", statuses.len());
+        }
+        let members = members(schema, settings, at, partition, first);
+        text += &to_text(first, &members);
+        partitions.push(to_json(first, &members));
+    }
+    arguments.form.print(&json!({ "partitions": partitions }), || text)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Formats the status of every partition.
-fn status_text(schema: &Schema, settings: &Settings, at: &Address) -> Result<String, String> {
-    let statuses = admin::statuses(schema, settings, at)?;
-    let partitions = statuses.len();
-    let shown = (0..).zip(statuses).map(|(partition, status)| {
-        let title = if partitions == 1 {
-            String::new()
-        } else {
-            format!("\npartition {partition} of {partitions}\n")
-        };
-        format!("{title}{}", partition_text(schema, settings, at, partition, &status))
-    });
-    Ok(shown.collect())
-}
-
-/// Formats the status of a partition, with one line for each node.
-fn partition_text(
+/// Queries each node that the status of the first node names.
+fn members(
     schema: &Schema,
     settings: &Settings,
     at: &Address,
     partition: u32,
     first: &ClusterStatus,
-) -> String {
-    let mut text =
-        format!("cluster {}, seen from node {:x}: {}\n", first.cluster, first.node, first.health);
-    if first.is_changing {
-        text.push_str("a membership change is in progress\n");
-    }
-    if first.format < Format::NEWEST {
-        let format = first.format;
-        text.push_str(&format!("format {format} is not the newest; see `cluster format status`\n"));
-    }
-    if first.is_paused {
-        text.push_str(
-            "outgoing work is paused; to resume it, run `resume --at` with the address of a node\n",
-        );
-    }
-    text.push_str(
-        "node              role        address                state digest      entries \
-         applied/committed/in log, events\n",
-    );
+) -> Vec<Member> {
     let mut nodes: Vec<u64> = first.voters.iter().chain(&first.learners).copied().collect();
     nodes.extend(first.known.iter().map(|known| known.node));
     nodes.sort_unstable();
@@ -85,18 +73,7 @@ fn partition_text(
     let statuses = members.iter().filter_map(|(_, _, status)| status.as_ref());
     let latest = statuses.filter(|status| status.leader.is_some()).max_by_key(|status| status.term);
     let leader = latest.and_then(|status| status.leader);
-    let statuses = members.iter().filter_map(|(_, _, status)| status.as_ref());
-    let archive = archive_text(&statuses.collect::<Vec<_>>());
-    for (node, address, status) in members {
-        let progress = match status {
-            Some(status) => {
-                let ClusterStatus { digest, applied, committed, last, .. } = status;
-                format!("{digest:016x}  {applied}/{committed}/{last}  {}", events_text(&status))
-            }
-            // Another node reported the address, but there is no such member.
-            None if !first.is_member(node) => continue,
-            None => "unreachable".to_owned(),
-        };
+    let member = |(node, address, status): (u64, _, Option<ClusterStatus>)| {
         let role = if leader == Some(node) {
             "leader"
         } else if first.voters.contains(&node) {
@@ -106,12 +83,75 @@ fn partition_text(
         } else {
             "not a member"
         };
-        text.push_str(&format!(
-            "{node:<16x}  {role:<11} {:<22} {progress}\n",
-            address.unwrap_or_else(|| "unknown".to_owned())
-        ));
+        // Another node may have reported the address of a node that is no member.
+        (status.is_some() || first.is_member(node)).then_some(Member {
+            node,
+            role,
+            address,
+            status,
+        })
+    };
+    members.into_iter().filter_map(member).collect()
+}
+
+fn to_json(first: &ClusterStatus, members: &[Member]) -> Value {
+    let nodes = members.iter().map(|Member { node, role, address, status }| {
+        let progress = status.as_ref().map(|status| {
+            json!({
+                "digest": format!("{:016x}", status.digest),
+                "applied": status.applied,
+                "committed": status.committed,
+                "last": status.last,
+                "eventsFrom": status.events_from,
+                "eventsMissing": status.events_missing,
+                "archived": status.archived,
+                "archiveFailures": status.archive_failures,
+            })
+        });
+        json!({ "node": format!("{node:x}"), "role": role, "address": address, "progress": progress })
+    });
+    json!({
+        "cluster": first.cluster,
+        "seenFrom": format!("{:x}", first.node),
+        "health": first.health,
+        "format": first.format.0,
+        "isChanging": first.is_changing,
+        "isPaused": first.is_paused,
+        "nodes": Value::from_iter(nodes),
+    })
+}
+
+/// Formats the status of a partition, with one line for each node.
+fn to_text(first: &ClusterStatus, members: &[Member]) -> String {
+    let mut text =
+        format!("cluster {}, seen from node {:x}: {}\n", first.cluster, first.node, first.health);
+    if first.is_changing {
+        text.push_str("a membership change is in progress\n");
     }
-    text + &archive
+    if first.format < Format::NEWEST {
+        let format = first.format;
+        text.push_str(&format!("format {format} is not the newest; see `cluster format status`\n"));
+    }
+    if first.is_paused {
+        text.push_str(
+            "outgoing work is paused; to resume it, run `resume --at` with the address of a node\n",
+        );
+    }
+    let rows = members.iter().map(|Member { node, role, address, status }| {
+        let [digest, entries, events] = match status {
+            Some(status @ ClusterStatus { digest, applied, committed, last, .. }) => [
+                format!("{digest:016x}"),
+                format!("{applied}/{committed}/{last}"),
+                events_text(status),
+            ],
+            None => ["unreachable", "", ""].map(str::to_owned),
+        };
+        let address = address.as_deref().unwrap_or("unknown").to_owned();
+        [format!("{node:<16x}"), (*role).to_owned(), address, digest, entries, events]
+    });
+    let header = ["node", "role", "address", "state digest", "applied/committed/in log", "events"];
+    let statuses = Vec::from_iter(members.iter().filter_map(|member| member.status.as_ref()));
+    text + &table(header, rows) + &archive_text(&statuses)
 }
 
 /// Describes the archive, if a node has one.

@@ -7,8 +7,9 @@ use onebox_node::migration::{ListedTenant, Listing};
 use onebox_service::migration::progress::{Phase, Stage, TenantProgress};
 use onebox_service::migration::{Kind, Migration};
 use onebox_service::{Schema, TableInfo, Time, Timestamp};
+use serde_json::{Value, json};
 
-use crate::cli::terminal::grouped;
+use crate::cli::terminal::{Step, grouped};
 
 /// The tenants that the status names for each phase, and with problems.
 const NAMED_MAX: usize = 10;
@@ -48,7 +49,7 @@ fn by_phase(listings: &[Listing]) -> BTreeMap<Phase, Vec<&str>> {
 }
 
 /// Describes the work that is done, if there is any.
-fn work(listings: &[Listing]) -> Option<String> {
+fn work(listings: &[Listing]) -> Option<Step> {
     let (mut converted, mut replayed, mut events) = (0, 0, 0);
     for (_, tenant, progress) in migrating_tenants(listings) {
         converted += progress.converted;
@@ -57,18 +58,67 @@ fn work(listings: &[Listing]) -> Option<String> {
         events += if is_replaying { tenant.last_event } else { progress.events.last_event };
     }
     if converted > 0 {
-        return Some(format!("{} rows converted", grouped(converted)));
+        // The number of old rows is unknown, so the share counts tenants.
+        let phases = Vec::from_iter(migrating_tenants(listings).map(|(_, _, it)| it.phase()));
+        let is_working = |it: &&Phase| matches!(it, Phase::Converting | Phase::Restoring);
+        let (all, working) = (phases.len() as u64, phases.iter().filter(is_working).count() as u64);
+        return Some(Step::of(
+            all - working,
+            all,
+            format!("{} rows converted", grouped(converted)),
+        ));
     }
-    (replayed > 0).then(|| format!("{} of {} events replayed", grouped(replayed), grouped(events)))
+    let text = format!("{} of {} events replayed", grouped(replayed), grouped(events));
+    (replayed > 0).then(|| Step::of(replayed, events, text))
 }
 
-/// Returns one line.
-pub(super) fn progress(listings: &[Listing]) -> String {
+pub(super) fn progress(listings: &[Listing]) -> Step {
     let phases = by_phase(listings).into_iter();
     let phases = phases.map(|(phase, names)| format!("{}: {}", describe(phase), names.len()));
     let is_disk_low = listings.iter().any(|listing| listing.is_disk_low);
     let waits = is_disk_low.then(|| "waiting for disk space".to_owned());
-    work(listings).into_iter().chain(phases).chain(waits).collect::<Vec<_>>().join("; ")
+    let (share, work) = work(listings).map_or((None, None), |it| (it.share, Some(it.text)));
+    Step { share, text: Vec::from_iter(work.into_iter().chain(phases).chain(waits)).join("; ") }
+}
+
+/// Returns the output of `migrate status --json`.
+pub(super) fn to_json(schema: &'static Schema, listings: &[Listing]) -> Value {
+    let partitions = listings.iter().map(|listing| {
+        json!({
+            "activeVersion": listing.active_version,
+            "pendingVersion": Migration::after(schema, listing.active_version).map(|it| it.version),
+            "stage": match listing.partition.stage() {
+                Stage::Idle => "idle",
+                Stage::Running => "running",
+                Stage::Cancelling => "cancelling",
+                Stage::Finished => "finished",
+            },
+            "isDiskLow": listing.is_disk_low,
+            "comparedRequests": listing.compared.requests,
+            "differentRequests": listing.compared.different,
+        })
+    });
+    let tenants = migrating_tenants(listings).filter(|it| it.1.last_event > 0);
+    let tenants = tenants.map(|(partition, tenant, progress)| {
+        json!({
+            "name": tenant.name,
+            "partition": partition,
+            "phase": match progress.phase() {
+                Phase::Old => "old",
+                Phase::Comparing => "comparing",
+                Phase::Ready => "ready",
+                Phase::Converting => "converting",
+                Phase::Switched => "switched",
+                Phase::Restoring => "restoring",
+                Phase::Discarding => "discarding",
+            },
+            "convertedRows": progress.converted,
+            "replayedEvents": progress.events.last_event + progress.events.compacted,
+            "problem": progress.problem.as_ref().map(|it| it.describe(schema)),
+            "noWayBack": progress.no_way_back.as_ref().map(|it| it.describe(schema)),
+        })
+    });
+    json!({ "partitions": Value::from_iter(partitions), "tenants": Value::from_iter(tenants) })
 }
 
 /// Returns the output of `migrate status`.
@@ -104,7 +154,7 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
         let named = names[..names.len().min(NAMED_MAX)].join(", ");
         let _ = writeln!(out, "{}: {named}{}", describe(phase), more.unwrap_or_default());
     }
-    out.extend(work(listings).map(|work| work + "\n"));
+    out.extend(work(listings).map(|work| work.text + "\n"));
     if migration.is_some_and(|it| it.kind == Kind::Rebuild) && !by_phase(listings).is_empty() {
         out += &comparison(listings);
     }
