@@ -95,14 +95,21 @@ impl LocalNode {
     /// Returns a description if the program cannot be started.
     pub fn spawn(&self, adapt: impl FnOnce(&mut Command)) -> Result<Process, String> {
         let name = self.name();
+        self.spawn_with_log(adapt, move |line| drop(writeln!(std::io::stderr(), "{name} | {line}")))
+    }
+
+    /// Like [`spawn`](Self::spawn), but passes each log line to a function, on another thread.
+    pub fn spawn_with_log(
+        &self,
+        adapt: impl FnOnce(&mut Command),
+        forward: impl FnMut(String) + Send + 'static,
+    ) -> Result<Process, String> {
         let mut command = this_program::command();
         adapt(self.serve(&mut command).stderr(Stdio::piped()));
         let mut child = Process::start(&mut command, Signal::TERM)?;
         if let Some(log) = child.stderr.take() {
             thread::spawn(move || {
-                for line in BufReader::new(log).lines().map_while(Result::ok) {
-                    let _ = writeln!(std::io::stderr(), "{name} | {line}");
-                }
+                BufReader::new(log).lines().map_while(Result::ok).for_each(forward)
             });
         }
         Ok(child)

@@ -1,24 +1,35 @@
 //! `cluster local`: runs a cluster on this machine.
 
+mod problems;
+
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use clap::value_parser;
-use onebox_harness::{LocalNode, Process};
-use onebox_node::Settings;
+use onebox_harness::{LocalNode, Process, http};
+use onebox_node::{Settings, admin};
 use onebox_service::Schema;
 
+use self::problems::Problems;
 use super::{POLL_EVERY, print};
+use crate::cli::terminal::table;
 
 /// The maximum number of nodes of a local cluster.
 const NODES_MAX: u16 = 9;
+/// The duration of a start after which the warnings of the nodes appear.
+const START_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Starts a cluster on this machine, and stops all its nodes at Ctrl-C
 #[derive(clap::Args)]
+#[command(
+    after_help = "The command prints the warnings and errors of the nodes. With the setting \
+                        log_level or log_format, it prints their whole logs."
+)]
 pub(super) struct Args {
     /// Number of nodes, at most 9
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -36,41 +47,80 @@ pub(super) struct Args {
 }
 
 struct RunningNode {
-    name: String,
+    node: LocalNode,
     process: Process,
-    /// The command line that restarts the node, for the user.
-    restart: String,
 }
 
-/// Starts the nodes, forwards their log lines, and stops all of them at Ctrl-C.
+/// Starts the nodes, reports their problems, and stops all of them at Ctrl-C.
 pub(super) fn run(
     schema: &Schema,
     settings: &Settings,
     arguments: &Args,
 ) -> Result<ExitCode, String> {
-    let Args { nodes, ref data, port, peer_port } = *arguments;
-    let port_max = u16::MAX - NODES_MAX;
-    if port > port_max || peer_port > port_max {
-        return Err(format!(
-            "--port and --peer-port must be at most {port_max}: the other nodes use the next ports"
-        ));
-    }
+    let nodes = nodes(arguments)?;
     let program =
         std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
     let is_stopped = Arc::new(AtomicBool::new(false));
     set_at_signal(&is_stopped)?;
-    let address = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-    let peers: Vec<SocketAddr> = (0..nodes).map(|node| address(peer_port + node)).collect();
-    let local_nodes: Vec<LocalNode> = (1..=nodes)
-        .map(|number| LocalNode {
-            number,
-            data: data.join(format!("node-{number}")),
-            listen: address(port + number - 1),
-            peer_listen: address(peer_port + number - 1),
-            peers: peers.clone(),
-        })
-        .collect();
-    for address in local_nodes.iter().flat_map(|node| [node.listen, node.peer_listen]) {
+    let (problems, mut running) = (Arc::new(Problems::at_start()), Vec::new());
+    for node in nodes {
+        let process = spawn(&node, settings, &problems).inspect_err(|_| stop(&mut running))?;
+        running.push(RunningNode { node, process });
+    }
+    print(&describe(&running, settings));
+    let (started, mut is_overdue) = (Instant::now(), false);
+    let (mut is_ready, mut failed) = (false, false);
+    while !is_stopped.load(Ordering::Acquire) && !running.is_empty() {
+        if !is_ready {
+            match check_ready(schema, settings, &running, is_overdue) {
+                Ok(()) => {
+                    is_ready = true;
+                    problems.note_ready();
+                    print(
+                        "ready\nCtrl-C stops all nodes. Try: kill -9 one of them, and send requests to the others.\n",
+                    );
+                }
+                Err(why) if !is_overdue && started.elapsed() > START_TIME_MAX => {
+                    is_overdue = true;
+                    problems.note_overdue();
+                    print(&format!("still waiting: {why}\n"));
+                }
+                Err(_) => {}
+            }
+        }
+        running.retain_mut(|RunningNode { node, process }| {
+            let Ok(Some(status)) = process.try_wait() else { return true };
+            failed |= !status.success();
+            print(&format!(
+                "{} ended: {status}. Start it again, with the same ONEBOX_ variables:\n  {} {}\n",
+                node.name(),
+                program.display(),
+                node.arguments().join(" ")
+            ));
+            false
+        });
+        thread::sleep(POLL_EVERY);
+    }
+    let all_ended = running.is_empty();
+    problems.note_stopping();
+    stop(&mut running);
+    print("stopped\n");
+    Ok(if all_ended && failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+/// Returns the nodes, after checking that their ports are free.
+fn nodes(arguments: &Args) -> Result<Vec<LocalNode>, String> {
+    let port_max = u16::MAX - NODES_MAX;
+    if arguments.port > port_max || arguments.peer_port > port_max {
+        return Err(format!(
+            "--port and --peer-port must be at most {port_max}: the other nodes use the next ports"
+        ));
+    }
+    let [listen, peers] = [arguments.port, arguments.peer_port].map(|first| {
+        let ports = first..first + arguments.nodes;
+        Vec::from_iter(ports.map(|port| SocketAddr::from(([127, 0, 0, 1], port))))
+    });
+    for address in listen.iter().chain(&peers) {
         TcpListener::bind(address).map_err(|error| {
             format!(
                 "cannot listen on {address}: {error}; stop the other program (`onebox dev`?), or use \
@@ -78,59 +128,75 @@ pub(super) fn run(
             )
         })?;
     }
-    let (mut running, mut failed, mut has_cluster) = (Vec::new(), false, false);
-    for node in &local_nodes {
-        let process = node.spawn(|_| {}).inspect_err(|_| stop(&mut running))?;
-        let restart = format!("{} {}", program.display(), node.arguments().join(" "));
-        print(&format!(
-            "{}  http://{}  (process {}; restart: {restart})\n",
-            node.name(),
-            node.listen,
-            process.id()
-        ));
-        running.push(RunningNode { name: node.name(), process, restart });
+    Ok(LocalNode::cluster(&arguments.data, &listen, &peers))
+}
+
+fn spawn(
+    node: &LocalNode,
+    settings: &Settings,
+    problems: &Arc<Problems>,
+) -> Result<Process, String> {
+    let default = Settings::default();
+    if settings.log_level != default.log_level || settings.log_format != default.log_format {
+        return node.spawn(|_| {});
     }
-    print(
-        "Ctrl-C stops all nodes. Try: kill -9 one of the processes, and send requests to the \
-         others.\nA restart needs the same ONEBOX_ variables as this command.\n",
-    );
-    while !is_stopped.load(Ordering::Acquire) && !running.is_empty() {
-        // Fails while the nodes start. Their log lines have the reason.
-        has_cluster = has_cluster || local_nodes[0].create_cluster(schema, settings).is_ok();
-        running.retain_mut(|node| match node.process.try_wait() {
-            Ok(Some(status)) => {
-                failed |= !status.success();
-                print(&format!(
-                    "{} ended: {status}. Start it again: {}\n",
-                    node.name, node.restart
-                ));
-                false
-            }
-            Ok(None) | Err(_) => true,
-        });
-        thread::sleep(POLL_EVERY);
+    // Without a terminal, the default format is JSON.
+    let (name, problems) = (node.name(), Arc::clone(problems));
+    node.spawn_with_log(|_| {}, move |line| problems.forward(&name, &line))
+}
+
+fn describe(running: &[RunningNode], settings: &Settings) -> String {
+    let scheme = if has_tls(settings) { "https" } else { "http" };
+    let rows = running.iter().map(|RunningNode { node, process }| {
+        let (url, data) = (format!("{scheme}://{}", node.listen), node.data.display().to_string());
+        [node.name(), url, node.peer_listen.to_string(), process.id().to_string(), data]
+    });
+    table(["node", "clients", "peers", "process", "data"], rows)
+}
+
+fn has_tls(settings: &Settings) -> bool {
+    !settings.gateway.tls_certificate.is_empty()
+}
+
+/// Creates the cluster if necessary. Succeeds if all nodes serve and vote.
+/// An overdue start does not wait for voters, because settings or an operator may have limited them.
+fn check_ready(
+    schema: &Schema,
+    settings: &Settings,
+    running: &[RunningNode],
+    is_overdue: bool,
+) -> Result<(), String> {
+    let first = &running[0].node;
+    first.create_cluster(schema, settings)?;
+    let at = admin::Address::peer(first.peer_listen.to_string());
+    for status in admin::statuses(schema, settings, &at)? {
+        if status.leader.is_none() {
+            return Err("the cluster has no leader".to_owned());
+        }
+        if status.voters.len() < running.len() && !is_overdue {
+            return Err(format!("only {} of the nodes vote", status.voters.len()));
+        }
     }
-    let all_ended = running.is_empty();
-    stop(&mut running);
-    Ok(if all_ended && failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    match running.iter().find(|it| !has_tls(settings) && !http::is_ready(it.node.listen)) {
+        Some(it) => Err(format!("{} is not ready", it.node.name())),
+        None => Ok(()),
+    }
 }
 
 /// Closes the standard input of each node, so that all stop at the same time, and waits for them.
 fn stop(running: &mut Vec<RunningNode>) {
-    running.iter_mut().for_each(|node| drop(node.process.stdin.take()));
-    for node in running.iter_mut() {
-        if let Ok(status) = node.process.wait() {
-            print(&format!("{} ended: {status}\n", node.name));
+    running.iter_mut().for_each(|it| drop(it.process.stdin.take()));
+    for RunningNode { node, mut process } in running.drain(..) {
+        if let Some(status) = process.wait().ok().filter(|status| !status.success()) {
+            print(&format!("{} ended: {status}\n", node.name()));
         }
     }
-    running.clear();
 }
 
 /// Sets a flag at SIGTERM or Ctrl-C.
 fn set_at_signal(is_stopped: &Arc<AtomicBool>) -> Result<(), String> {
     let is_stopped = Arc::clone(is_stopped);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start a thread: {error}"))?;
+    let runtime = crate::cli::process::runtime()?;
     thread::spawn(move || {
         runtime.block_on(crate::cli::process::signals::stop_signal());
         is_stopped.store(true, Ordering::Release);
