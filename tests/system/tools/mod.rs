@@ -4,5 +4,6 @@ mod command_line;
 pub(crate) mod console;
 pub(crate) mod demo;
 pub(crate) mod readme;
+mod reference;
 pub(crate) mod stress;
 pub(crate) mod traces;

@@ -77,8 +77,9 @@ pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The maximum number of specs that run or wait for the thread that runs them. A client usually
 /// sends one spec at a time.
 pub(crate) const SPECS_RUNNING_MAX: usize = 8;
-/// The number of events on a page, by default and at most.
+/// The number of events on a page by default.
 pub(crate) const EVENTS_DEFAULT: usize = 100;
+/// The maximum number of events on a page.
 pub(crate) const EVENTS_MAX: usize = 1_000;
 /// Seconds for which a request may wait for events.
 pub(crate) const EVENTS_WAIT_SECONDS_MAX: u64 = 60;
