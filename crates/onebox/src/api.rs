@@ -1,6 +1,8 @@
-//! The parts of the public API that join the other crates: JSON, rules, loads and checks for tests.
+//! The parts of the public API that join the other crates: JSON, rules, loads with their HTTP
+//! client, and checks for tests.
 
 pub(crate) mod functions;
+pub(crate) mod http_client;
 pub(crate) mod json;
 pub(crate) mod load;
 pub(crate) mod rules;

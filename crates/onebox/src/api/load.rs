@@ -6,7 +6,7 @@
 
 use onebox_simulator::{Call, Random};
 
-pub use crate::cli::develop::demo::ServiceClient;
+pub use crate::api::http_client::ServiceClient;
 
 /// A load for `demo`. See [`Binary::demo_load`](crate::Binary::demo_load).
 pub trait Load: Send + 'static {

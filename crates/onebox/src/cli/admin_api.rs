@@ -6,9 +6,9 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use super::context::Context;
-use super::http_client::{HttpClient, HttpRequest};
 use super::process::runtime;
 use super::target::TenantTarget;
+use crate::api::http_client::{HttpClient, HttpRequest};
 
 /// A blocking client of the HTTP API, for one tenant and one token.
 pub(super) struct AdminApi {

@@ -1,8 +1,8 @@
 //! The verbs for writing and testing a service.
 
-pub(super) mod call;
+mod call;
 mod client;
-pub(crate) mod demo;
+pub(super) mod demo;
 #[cfg(feature = "sqlite")]
 mod explore;
 mod function;

@@ -27,7 +27,7 @@ pub(crate) enum ClusterAction {
         to: PathBuf,
     },
     #[cfg(feature = "sqlite")]
-    #[command(hide = true, mut_arg("at", |at| at.default_value(super::operate::cluster::LOCAL_PEER)))]
+    #[command(hide = true, mut_arg("at", |at| at.default_value(super::target::LOCAL_PEER)))]
     Export {
         #[command(flatten)]
         arguments: Box<super::data::export::Args>,

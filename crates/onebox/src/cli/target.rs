@@ -11,8 +11,10 @@ use onebox_node::Settings;
 use onebox_node::admin::{Address, UrlAccess};
 
 use super::context::Context;
-use super::http_client::HttpClient;
+use crate::api::http_client::HttpClient;
 
+/// The peer address of the first node of `cluster local`.
+pub(crate) const LOCAL_PEER: &str = "127.0.0.1:7400";
 /// The time for the first connection, before a warning.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 

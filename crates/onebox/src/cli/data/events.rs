@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use crate::api::http_client::{HttpRequest, percent_encoded};
 use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
-use crate::cli::http_client::{HttpRequest, percent_encoded};
 use crate::cli::target::TenantTarget;
 
 /// The seconds for which a node waits for new events. The client expects a response within five.

@@ -1,6 +1,6 @@
 //! `call`: sends requests to a running service.
 
-pub(crate) mod stream;
+mod stream;
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,9 +12,9 @@ use onebox_service::{MethodId, Schema};
 use onebox_spec::{Catalogue, catalogue};
 use prost_reflect::DynamicMessage;
 
+use crate::api::http_client::Codec;
 use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
-use crate::cli::http_client::Codec;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 

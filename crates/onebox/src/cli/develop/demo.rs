@@ -18,7 +18,7 @@ use self::clients::{Clients, Context};
 use self::nodes::{Cleanup, Nodes};
 use self::timeline::{Outcome, Timeline};
 use crate::Load;
-use crate::cli::http_client::{Codec, HttpClient};
+use crate::api::http_client::{Codec, HttpClient, ServiceClient};
 use crate::cli::terminal::{grouped, print};
 use crate::cli::values::duration;
 
@@ -27,8 +27,6 @@ mod nodes;
 mod page;
 pub(crate) mod services;
 mod timeline;
-
-pub use crate::cli::http_client::ServiceClient;
 
 /// The number of concurrent clients.
 const CLIENTS: usize = 16;

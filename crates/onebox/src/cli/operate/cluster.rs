@@ -20,12 +20,10 @@ use onebox_service::Schema;
 use crate::cli::context::Context;
 use crate::cli::data::restore::Consistency;
 use crate::cli::legacy;
-use crate::cli::target::Target;
+use crate::cli::target::{LOCAL_PEER, Target};
 
 /// The interval between two checks of a process or a status.
 const POLL_EVERY: Duration = Duration::from_millis(100);
-/// The peer address of the first node of `cluster local`.
-pub(crate) const LOCAL_PEER: &str = "127.0.0.1:7400";
 
 /// Shows or changes a cluster, or starts one on this machine
 #[derive(clap::Args)]

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use http::Method;
 use serde_json::{Value, json};
 
+use crate::api::http_client::percent_encoded;
 use crate::cli::admin_api::{AdminApi, items, text};
 use crate::cli::context::Context;
-use crate::cli::http_client::percent_encoded;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::{Form, print, table};
 

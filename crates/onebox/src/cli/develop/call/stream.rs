@@ -6,10 +6,9 @@ use std::time::SystemTime;
 
 use serde_json::value::RawValue;
 
-use crate::cli::http_client::HttpRequest;
+use crate::api::http_client::{HttpRequest, STREAM_PATH};
 use crate::cli::terminal::print;
 
-pub(crate) const PATH: &str = "/onebox/v1/calls";
 /// The maximum number of calls in one HTTP request.
 const BATCH_CALLS_MAX: usize = 4_096;
 /// The size at which an HTTP request takes no further call.
@@ -35,7 +34,8 @@ pub(crate) fn run(
         let is_full = calls == BATCH_CALLS_MAX || body.len() >= BATCH_BYTES;
         if calls > 0 && (is_full || call.is_err() || !input.buffer().contains(&b'\n')) {
             let (method, body) = (http::Method::POST, std::mem::take(&mut body).into());
-            let responses = send(HttpRequest { method, body, ..HttpRequest::get(PATH.into()) })?;
+            let responses =
+                send(HttpRequest { method, body, ..HttpRequest::get(STREAM_PATH.into()) })?;
             if !print_responses(&String::from_utf8_lossy(&responses))? {
                 exit = ExitCode::FAILURE;
             }

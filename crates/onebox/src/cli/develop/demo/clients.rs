@@ -13,7 +13,7 @@ use tokio::time::{MissedTickBehavior, interval_at};
 
 use super::timeline::Timeline;
 use crate::Load;
-use crate::cli::http_client::{Codec, HttpClient, HttpRequest};
+use crate::api::http_client::{Codec, HttpClient, HttpRequest};
 
 /// The context that all clients share.
 #[derive(Clone)]

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::nodes::{Cleanup, Nodes};
 use super::{page, run_until_second_signal};
-use crate::cli::http_client::{Codec, HttpClient};
+use crate::api::http_client::{Codec, HttpClient};
 use crate::cli::terminal::print;
 use crate::cli::values::duration;
 use crate::{Check, Scenario, ServiceClient, ServiceClients};

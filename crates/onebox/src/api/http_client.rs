@@ -17,6 +17,8 @@ use prost::Message;
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 use tokio::runtime::Handle;
 
+/// The route that takes a stream of calls.
+pub(crate) const STREAM_PATH: &str = "/onebox/v1/calls";
 /// The time limit of an attempt. A node without a leader responds within this time.
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(5);
 /// The time limit of a request, including all retries.
@@ -38,7 +40,7 @@ pub(crate) struct HttpRequest {
 
 impl HttpRequest {
     fn media_type(&self) -> &'static str {
-        let is_stream = self.path == super::develop::call::stream::PATH;
+        let is_stream = self.path == STREAM_PATH;
         if is_stream { "application/x-ndjson" } else { "application/json" }
     }
 
