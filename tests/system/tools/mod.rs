@@ -1,7 +1,9 @@
 //! The tools for developers and operators, and the commands that the manual shows.
 
+mod command_line;
 pub(crate) mod console;
 pub(crate) mod demo;
 pub(crate) mod readme;
+mod reference;
 pub(crate) mod stress;
 pub(crate) mod traces;

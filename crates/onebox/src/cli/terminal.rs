@@ -1,6 +1,15 @@
-//! Prints text to standard output.
+//! The output of verbs: text, tables and JSON on standard output, and progress on standard error.
+
+mod listing;
+mod progress;
 
 use std::io::Write;
+
+pub(crate) use self::listing::{Form, table};
+pub(crate) use self::progress::{ProgressBar, Step};
+
+/// The width of help texts that clap does not wrap.
+const COLUMNS: usize = 80;
 
 /// Writes a text to standard output.
 ///
@@ -27,4 +36,18 @@ pub(crate) fn grouped(number: u64) -> String {
         out.push(digit);
     }
     out
+}
+
+/// Breaks a text that begins in the column `indent`, and indents its further lines to that column.
+pub(crate) fn wrapped(text: &str, indent: usize) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            Some(line) if indent + line.len() + word.len() < COLUMNS => {
+                *line += &format!(" {word}")
+            }
+            Some(_) | None => lines.push(word.to_owned()),
+        }
+    }
+    lines.join(&format!("\n{:indent$}", ""))
 }

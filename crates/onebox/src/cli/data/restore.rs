@@ -8,20 +8,21 @@ use onebox_node::archive::{ClusterArchive, RestoreOptions, Target, TimelineId, i
 use onebox_node::backup::{self, FileRestore, Inconsistency, RestoreProgress, RestoredService};
 
 use super::archive;
-use super::backup::{Report, describe};
+use super::backup::describe;
 use crate::cli::context::Context;
-use crate::cli::terminal::{grouped, print};
+use crate::cli::terminal::{ProgressBar, Step, grouped, print};
 use crate::cli::values;
 
-/// Creates a new cluster with one node from a backup; outgoing work is paused in it
+/// Creates a new cluster with one node from a backup
 #[derive(clap::Args)]
+#[command(after_help = "Outgoing work is paused in the new cluster until `resume`.")]
 pub(crate) struct Args {
     /// A backup file, or an archive
     #[arg(long, value_name = "FILE|URL")]
     pub(crate) from: String,
     /// The last write to include: a time like 2026-11-27T18:30:00Z, a position token or the id of
     /// an event [default: the end of the archive]
-    #[arg(long = "at", value_name = "TIME|ID", value_parser = Target::parse)]
+    #[arg(long, alias = "at", value_name = "TIME|ID", value_parser = Target::parse)]
     until: Option<Target>,
     /// Selects a timeline, if the archive has several
     #[arg(long, value_name = "ID", value_parser = values::timeline, action = ArgAction::Set)]
@@ -99,24 +100,14 @@ pub(crate) fn restore_files(
     let from = &arguments.from;
     if arguments.until.is_some() || !arguments.timeline.is_empty() || arguments.events_only {
         return Err(format!(
-            "--at, --timeline and --events-only need the URL of an archive, not {from}"
+            "--until, --timeline and --events-only need the URL of an archive, not {from}"
         ));
     }
-    let (data, mut report) = (arguments.data.as_ref(), Report::begin());
-    let progress = &mut |progress| {
-        report.print(|| match progress {
-            RestoreProgress::Bytes(at, total) => {
-                format!("{} of {} bytes\n", grouped(at), grouped(total))
-            }
-            RestoreProgress::Cut(partition, entry) => {
-                format!(
-                    "partition {partition}: the entries up to {entry} fit the other partitions\n"
-                )
-            }
-        });
-    };
+    let (data, mut bar) = (arguments.data.as_ref(), ProgressBar::begin());
     let run = if data.is_some() { backup::restore } else { backup::verify };
+    let progress = &mut |progress| bar.show(|| step(progress));
     let (summaries, cut) = run(services, arguments.consistency.choice(), progress)?;
+    drop(bar);
     let content =
         String::from_iter(services.iter().zip(&summaries).map(|(it, summary)| match services {
             [_] => describe(summary),
@@ -126,6 +117,17 @@ pub(crate) fn restore_files(
         Some(data) => print_next_steps(program, data, &format!("the backup of {content}{cut}")),
         None => print(&format!("{from} is complete and correct\n{content}{cut}"))
             .map(|()| ExitCode::SUCCESS),
+    }
+}
+
+fn step(progress: RestoreProgress) -> Step {
+    match progress {
+        RestoreProgress::Bytes(at, total) => {
+            Step::of(at, total, format!("{} of {} bytes", grouped(at), grouped(total)))
+        }
+        RestoreProgress::Cut(partition, entry) => Step::without_total(format!(
+            "partition {partition}: the entries up to {entry} fit the other partitions"
+        )),
     }
 }
 

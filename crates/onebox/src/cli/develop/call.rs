@@ -1,6 +1,6 @@
 //! `call`: sends requests to a running service.
 
-pub(crate) mod stream;
+mod stream;
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,13 +12,13 @@ use onebox_service::{MethodId, Schema};
 use onebox_spec::{Catalogue, catalogue};
 use prost_reflect::DynamicMessage;
 
+use crate::api::http_client::Codec;
 use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
-use crate::cli::http_client::Codec;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 
-/// Sends a request to a running service, or all requests of a file
+/// Sends requests to a running service
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Name of the method, as `schema` prints it

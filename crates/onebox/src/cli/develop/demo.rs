@@ -18,7 +18,7 @@ use self::clients::{Clients, Context};
 use self::nodes::{Cleanup, Nodes};
 use self::timeline::{Outcome, Timeline};
 use crate::Load;
-use crate::cli::http_client::{Codec, HttpClient};
+use crate::api::http_client::{Codec, HttpClient, ServiceClient};
 use crate::cli::terminal::{grouped, print};
 use crate::cli::values::duration;
 
@@ -27,8 +27,6 @@ mod nodes;
 mod page;
 pub(crate) mod services;
 mod timeline;
-
-pub use crate::cli::http_client::ServiceClient;
 
 /// The number of concurrent clients.
 const CLIENTS: usize = 16;
@@ -43,7 +41,7 @@ const COUNT_WAIT_MAX: Duration = Duration::from_millis(50);
 const DURATION_SECONDS_MAX: u64 = 300;
 const RATE_MAX: i64 = 1_000;
 
-/// Runs three nodes under load, kills the leader every 5 s, and checks that nothing is lost
+/// Kills nodes under load, and checks that nothing is lost
 #[derive(clap::Args)]
 #[command(long_about = "\
     Runs three nodes of the service on this machine under load. Every 5 seconds, the demo kills \
