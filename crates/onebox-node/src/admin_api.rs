@@ -88,7 +88,7 @@ impl AdminApi {
         Arc::new(AdminApi {
             partitions: Arc::clone(partitions),
             peers: Arc::clone(peers),
-            relay: Relay::new(partitions, peers),
+            relay: Relay::new(partitions, peers, settings),
             settings: settings.clone(),
             formats,
             recorders: partitions.all().map(|_| Arc::default()).collect(),

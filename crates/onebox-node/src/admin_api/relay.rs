@@ -25,17 +25,21 @@ use crate::partitions::Partitions;
 use crate::peers::gateway_wire::AdminOperation;
 use crate::peers::wire::{Body, Packet, RequestBody};
 use crate::peers::{GATEWAY_NODE, Peers};
+use crate::settings::Settings;
 
 pub(crate) struct Relay {
     partitions: Arc<Partitions>,
     peers: Arc<Peers>,
     packets: Semaphore,
+    /// The node ignores tokens, so it cannot tell an administrator from any other caller.
+    ignores_tokens: bool,
 }
 
 impl Relay {
-    pub(crate) fn new(partitions: &Arc<Partitions>, peers: &Arc<Peers>) -> Arc<Relay> {
+    pub(crate) fn new(partitions: &Arc<Partitions>, peers: &Arc<Peers>, settings: &Settings) -> Arc<Relay> {
         let (partitions, peers) = (Arc::clone(partitions), Arc::clone(peers));
-        Arc::new(Relay { partitions, peers, packets: Semaphore::new(RELAYED_PACKETS_MAX) })
+        let ignores_tokens = settings.gateway.authentication == "none";
+        Arc::new(Relay { partitions, peers, packets: Semaphore::new(RELAYED_PACKETS_MAX), ignores_tokens })
     }
 
     /// The admin API of a gateway node.
@@ -53,6 +57,12 @@ impl Relay {
 
     /// Executes the operation `relay`.
     pub(super) async fn relay(&self, request: &AdminRequest) -> Outcome<Vec<u8>> {
+        if self.ignores_tokens {
+            let message = "this command needs the token of an administrator, and the node ignores \
+                           tokens (gateway.authentication = \"none\"); use --at with a peer address \
+                           or the data directory";
+            return Err(Refusal::platform(Code::PermissionDenied, message));
+        }
         let _permit = self.packets.try_acquire().map_err(|_| {
             let message = format!("this node relays {RELAYED_PACKETS_MAX} packets; retry later");
             Refusal::platform(Code::ResourceExhausted, message)

@@ -89,7 +89,7 @@ async fn run(
         specs: None,
         pages,
         prepare_threads: PrepareThreads::new(settings.prepare_threads),
-        replicas: Replicas::Remote { reads, admin: Relay::new(&partitions, &peers) },
+        replicas: Replicas::Remote { reads, admin: Relay::new(&partitions, &peers, settings) },
         authentication,
     });
     let (close, serving) = clients.serve_backend(backend, gateway, tls)?;
