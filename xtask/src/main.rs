@@ -35,7 +35,7 @@ Benchmarks
               other systems and writes bench/RESULTS.md (bench/README.md). `http --nodes 3` measures
               a cluster; bench/postgres and bench/etcd run its load on those systems.
 
-Simulation (docs/simulation.md)
+Simulation (docs/build/simulation.md)
   simulate [ARGUMENTS]
               Run `inventory simulate` in a release build.
   mutants [--runs N] [--seeds N]

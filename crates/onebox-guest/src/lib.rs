@@ -2,8 +2,8 @@
 //! library, bindings for the schema, a starter source and a build script.
 //!
 //! `model` reads the schema, and one module for each language turns the model into text. The guest
-//! libraries are in the directory `languages`. They implement docs/function-abi.md. This crate
-//! touches no files and does not depend on the runtime.
+//! libraries are in the directory `languages`. They implement docs/reference/function-abi.md. This
+//! crate touches no files and does not depend on the runtime.
 
 /// Appends a formatted line to a `String`.
 macro_rules! put {

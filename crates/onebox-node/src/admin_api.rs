@@ -1,5 +1,5 @@
 //! The admin API over HTTP, which the console and the command line use.
-//! docs/console.md describes it.
+//! docs/operate/console.md describes it.
 //!
 //! Reads use a view on a thread of their own, and never the writer. Commands use the admin client,
 //! like the command line.
@@ -137,7 +137,7 @@ impl AdminApi {
             }
             (true, "faults") => return Err(rejected("only the nodes of `demo` accept faults")),
             _ => {
-                let message = "there is no such operation; see docs/console.md#admin-api";
+                let message = "there is no such operation; see docs/reference/admin.md";
                 return Err(Refusal::platform(Code::NotFound, message));
             }
         };

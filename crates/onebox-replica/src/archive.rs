@@ -238,7 +238,7 @@ impl Archive {
         if index <= last {
             let detail = format!(
                 "entry {index} is needed, and the entries up to {last} are given up; begin with a \
-                 later checkpoint (see docs/compaction.md#give-up-the-originals)"
+                 later checkpoint (see docs/operate/compaction.md#give-up-the-originals)"
             );
             return self.fault("read", detail);
         }

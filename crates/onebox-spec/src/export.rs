@@ -36,7 +36,8 @@ pub fn spec(service: &Arc<dyn Service>, case: &Case, name: &str) -> Result<Spec,
         spec.seed = Some(case.seed);
         reproduce(&mut runner, &spec).map_err(|why| {
             format!(
-                "the spec has another result than the replay: {why} (see docs/replay.md#limits)"
+                "the spec has another result than the replay: {why} \
+                 (see docs/build/replay.md#limits)"
             )
         })?;
     }

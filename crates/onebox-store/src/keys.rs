@@ -89,7 +89,12 @@ impl Keys {
             (_, 0) => format!("it needs the keyring {stored:016x}; set keyring and master_key"),
             (_, own) => format!("it needs the keyring {stored:016x}, not {own:016x}"),
         };
-        Err(Fault::new(FaultKind::Keyring, "use", object, detail + " (see docs/encryption.md)"))
+        Err(Fault::new(
+            FaultKind::Keyring,
+            "use",
+            object,
+            detail + " (see docs/operate/encryption.md)",
+        ))
     }
 
     /// Returns true if the key of a tenant is destroyed.

@@ -1,5 +1,5 @@
-//! Defines the imports of docs/function-abi.md: checks their pointers, charges their fuel, and
-//! passes them to the host of the current call.
+//! Defines the imports of docs/reference/function-abi.md: checks their pointers, charges their
+//! fuel, and passes them to the host of the current call.
 
 use onebox_service::function::{Host, Import, Stop};
 use scoped_tls_hkt::scoped_thread_local;

@@ -34,8 +34,8 @@ impl WasmProgram {
             return Err("it does not export its memory as `memory`".to_owned());
         }
         let linked = linker.instantiate_pre(&module);
-        let linked =
-            linked.map_err(|error| format!("{error:#}; see docs/function-abi.md#imports"))?;
+        let linked = linked
+            .map_err(|error| format!("{error:#}; see docs/reference/function-abi.md#imports"))?;
         let mut first = Instance::start(&linked).map_err(|stop| match stop {
             Stop::OutOfFuel => format!("its start function exceeds {START_FUEL} units of fuel"),
             Stop::OutOfMemory => {

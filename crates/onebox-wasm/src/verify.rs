@@ -94,7 +94,7 @@ fn check_imports(section: ImportSectionReader<'_>) -> Result<u32, String> {
         if import.module != "onebox" || !matches!(import.ty, TypeRef::Func(_)) {
             return Err(format!(
                 "it imports {:?} from {:?}; a module can import only the functions in \
-                 docs/function-abi.md#imports",
+                 docs/reference/function-abi.md#imports",
                 import.name, import.module
             ));
         }
@@ -168,5 +168,5 @@ fn check(what: &str, count: u64, max: u64) -> Result<(), String> {
 }
 
 fn invalid(error: BinaryReaderError) -> String {
-    format!("{error}; see docs/function-abi.md#modules")
+    format!("{error}; see docs/reference/function-abi.md#modules")
 }

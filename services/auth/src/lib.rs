@@ -1,4 +1,4 @@
-//! The service `auth`: users, passwords and sessions. `docs/logins.md` describes its use.
+//! The service `auth`: users, passwords and sessions. `docs/build/logins.md` describes its use.
 //!
 //! `auth.proto` defines the API, events and tables. `features/` implements one method per file.
 //! Passwords and tokens are never stored, only their hashes.

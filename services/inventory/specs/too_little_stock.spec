@@ -1,4 +1,4 @@
-# From `inventory replay --export`, see docs/replay.md.
+# From `inventory replay --export`, see docs/build/replay.md.
 SPEC a recorded request for more than the stock is refused
 AT 2026-12-25T09:44:19.040170Z
 ROWS

@@ -11,7 +11,7 @@ fn the_tutorial_shows_this_code() {
     let read = |path: &Path| {
         fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     };
-    let tutorial = read(&folder.join("../../docs/tutorial.md"));
+    let tutorial = read(&folder.join("../../docs/start/tutorial.md"));
     let mut count = 0;
     // Every second piece is a code block.
     for block in tutorial.split("```").skip(1).step_by(2) {

@@ -122,7 +122,7 @@ fn many_events_are_compacted_and_a_wrong_rule_is_refused() {
           key:       location: 0 product: 6
           original:  Balance { product: 6 on_hand_within: 382 reserved_within: 3 }
           compacted: Balance { product: 6 on_hand_within: 383 reserved_within: 3 }
-        Correct the rules (see docs/compaction.md#a-refused-compaction)
+        Correct the rules (see docs/operate/compaction.md#a-refused-compaction)
     "#]].assert_eq(&error);
     assert_eq!(refused.status.code(), Some(1));
     assert_eq!(["streams", "compacted"].map(|it| bytes_in(&folder.join("small"), it)), [0, 0]);

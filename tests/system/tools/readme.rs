@@ -38,7 +38,7 @@ fn the_readme_shows_the_actual_output() {
 
 #[test]
 fn the_tutorial_shows_the_actual_output() {
-    check_page("docs/tutorial.md", "lockers");
+    check_page("docs/start/tutorial.md", "lockers");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Streams of calls, in gRPC and in newline-delimited JSON. See docs/streams.md.
+//! Streams of calls, in gRPC and in newline-delimited JSON. See docs/build/streams.md.
 //!
 //! The calls that have arrived travel to the node as one batch. A task per batch encodes the
 //! answers, so a client that does not read never occupies the node's [`Window`].

@@ -1,4 +1,4 @@
-//! `GET /onebox/v1/traces`: the traces that the node keeps. See docs/traces.md.
+//! `GET /onebox/v1/traces`: the traces that the node keeps. See docs/operate/traces.md.
 
 use std::time::Duration;
 

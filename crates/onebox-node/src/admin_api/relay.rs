@@ -36,10 +36,19 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    pub(crate) fn new(partitions: &Arc<Partitions>, peers: &Arc<Peers>, settings: &Settings) -> Arc<Relay> {
+    pub(crate) fn new(
+        partitions: &Arc<Partitions>,
+        peers: &Arc<Peers>,
+        settings: &Settings,
+    ) -> Arc<Relay> {
         let (partitions, peers) = (Arc::clone(partitions), Arc::clone(peers));
         let ignores_tokens = settings.gateway.authentication == "none";
-        Arc::new(Relay { partitions, peers, packets: Semaphore::new(RELAYED_PACKETS_MAX), ignores_tokens })
+        Arc::new(Relay {
+            partitions,
+            peers,
+            packets: Semaphore::new(RELAYED_PACKETS_MAX),
+            ignores_tokens,
+        })
     }
 
     /// The admin API of a gateway node.

@@ -105,7 +105,7 @@ impl KeyringFile {
     fn locate(schema: &Schema, settings: &Settings) -> Result<KeyringFile, String> {
         if settings.keyring.is_empty() || settings.master_key.is_empty() {
             return Err("encryption needs both settings keyring and master_key (see \
-                        docs/encryption.md)"
+                        docs/operate/encryption.md)"
                 .to_owned());
         }
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());

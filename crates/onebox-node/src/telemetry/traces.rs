@@ -1,5 +1,5 @@
 //! Keeps the traces of slow, failed and sampled calls on the node that received them. See
-//! docs/traces.md.
+//! docs/operate/traces.md.
 //!
 //! Invariants: a trace contains no body, key, token or error message. Each [`Reason`] has its own
 //! ring buffer, so that a flood of refusals displaces no slow request.

@@ -44,7 +44,7 @@ impl Command for ActivateVersion {
         if newest == active {
             let message = format!(
                 "version {} replaces tables, so `migrate finish` activates it (see \
-                 docs/migrations.md)",
+                 docs/build/changes.md#migrations)",
                 active + 1
             );
             return refuse(Code::FailedPrecondition, message);

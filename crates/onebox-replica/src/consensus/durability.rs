@@ -17,7 +17,7 @@ pub enum Durability {
     #[default]
     Disk,
     /// The entry is in memory. Acknowledged writes can be lost if a majority of the voters fails at
-    /// the same time. docs/durability.md states the guarantee.
+    /// the same time. docs/operate/durability.md states the guarantee.
     Memory,
 }
 

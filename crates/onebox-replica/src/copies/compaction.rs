@@ -535,7 +535,7 @@ impl Originals {
         if after < missing {
             let detail = format!(
                 "the archive lacks the original entries up to {missing}, and only a compacted \
-                 stream can replace them (see docs/compaction.md)"
+                 stream can replace them (see docs/operate/compaction.md)"
             );
             return Err(archive.fault("compact", detail));
         }

@@ -23,7 +23,7 @@ pub enum AckPolicy {
     /// more round trip. It protects clients from a leader with faulty memory or a faulty processor.
     Applied,
     /// A majority has also run the features again and computed the same events and responses.
-    /// docs/operations.md states the limits of this guarantee.
+    /// docs/operate/durability.md#confirm-results states the limits of this guarantee.
     Executed {
         /// The id of this build. A follower only applies the entries of other builds.
         build: u64,

@@ -60,7 +60,7 @@ enum Vote {
 pub(crate) fn unconfirmed_reply() -> Reply {
     let message = "the request is in the log and took effect, but its result may be wrong: no \
                    majority of the nodes confirmed the result; do not repeat the request; check \
-                   its events (see docs/operations.md#confirm-results)";
+                   its events (see docs/operate/durability.md#confirm-results)";
     Reply::refused(Code::DataLoss, message)
 }
 

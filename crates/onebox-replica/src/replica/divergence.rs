@@ -164,8 +164,8 @@ impl Replica {
     /// Returns what an operator can do if no peer has the correct state.
     pub(super) fn divergence_advice(&self) -> String {
         let changed_apply = "if an apply function was changed, restore it and make the change in a \
-             new version of apply (see docs/upgrades.md), or start with an empty --data, which \
-             discards all data";
+             new version of apply (see docs/build/changes.md), or start with an empty --data, \
+             which discards all data";
         let (events_from, ..) = self.consensus.events();
         let otherwise = if self.executor.writer.state.checkpoint_applied().index == LogIndex(0) {
             // The state was built from the first entry on. Building it again gives the same result.

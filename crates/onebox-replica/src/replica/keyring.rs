@@ -48,7 +48,7 @@ impl Replica {
         }
         let detail = format!(
             "the key of {tenant} is destroyed, but this cluster has not erased that tenant; use a \
-             keyring of this cluster, and rebuild checkpoint.redb (see docs/encryption.md)"
+             keyring of this cluster, and rebuild checkpoint.redb (see docs/operate/encryption.md)"
         );
         Err(Fault::new(FaultKind::Keyring, "use", "the keyring", detail))
     }

@@ -37,7 +37,7 @@ impl Replica {
         }
         if self.lacks_writes(&message) && !mutant("old copy of the data accepted") {
             let detail = "the log lacks durable writes: the data directory is an old copy, or the \
-                          disk has lost them; replace this node (see docs/operations.md)";
+                          disk has lost them; replace this node (see docs/operate/cluster.md)";
             let fault = Fault::new(FaultKind::Corruption, "continue", "log/", detail);
             return self.stop(StopReason::Fault(fault));
         }

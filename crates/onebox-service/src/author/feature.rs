@@ -112,8 +112,8 @@ pub trait Event: Message + Default + 'static {
 ///
 /// onebox calls `apply` when a feature records the event. Followers and restarted nodes call
 /// `apply` again, when they replay the log. For the same event and the same rows, `apply` must
-/// always write the same rows. `docs/upgrades.md` describes how to change an `apply` in a running
-/// cluster.
+/// always write the same rows. `docs/build/changes.md` describes how to change an `apply` in a
+/// running cluster.
 ///
 /// ```ignore
 /// impl Apply for StockUpdated {

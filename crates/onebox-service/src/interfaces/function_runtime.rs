@@ -1,5 +1,5 @@
 //! The interface between the execution of requests and a WebAssembly runtime.
-//! docs/function-abi.md describes the same interface as a module sees it.
+//! docs/reference/function-abi.md describes the same interface as a module sees it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ pub trait Host {
 
 /// A call of an import, with its parts of the module's memory.
 #[derive(Debug)]
-#[expect(missing_docs, reason = "docs/function-abi.md describes each import")]
+#[expect(missing_docs, reason = "docs/reference/function-abi.md describes each import")]
 pub enum Import<'m> {
     /// Contains the memory from the pointer to its end. The result is the number of copied bytes.
     Take(&'m mut [u8]),

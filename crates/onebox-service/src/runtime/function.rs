@@ -91,7 +91,10 @@ pub fn is_compiling(refusal: &Refusal) -> bool {
 /// The schema declares no functions, or this build has no runtime.
 pub fn runtime(schema: &Schema) -> Result<&'static dyn Runtime, String> {
     let function = schema.methods.iter().find_map(|method| method.function).ok_or_else(|| {
-        format!("no method of {} has the option `function`; see docs/functions.md", schema.name)
+        format!(
+            "no method of {} has the option `function`; see docs/build/functions.md",
+            schema.name
+        )
     })?;
     function.runtime.map(|runtime| runtime()).ok_or_else(|| NO_RUNTIME.to_owned())
 }

@@ -1,5 +1,5 @@
 //! The format of a cluster: one number that selects the layout of everything that its nodes store
-//! and send. docs/releases.md lists the formats.
+//! and send. docs/operate/releases.md lists the formats.
 //!
 //! A row stores the active format of a partition. A build writes only what the active format
 //! allows, so that builds of the previous release can read it until an operator activates the next.
@@ -79,7 +79,7 @@ impl Format {
         }
         Err(format!(
             "{feature} needs format {needed}, and the cluster has format {self}; upgrade all \
-             nodes, then run `cluster format activate` (see docs/releases.md)"
+             nodes, then run `cluster format activate` (see docs/operate/releases.md)"
         ))
     }
 

@@ -107,7 +107,7 @@ fn refusals_field_by_field() {
     check(any, refused(Refusal::platform(Code::ResourceExhausted, "whatever")), expect![[r#""#]]);
 }
 
-/// The failure in docs/specs.md must equal the current output.
+/// The failure in docs/build/specs.md must equal the current output.
 #[test]
 fn docs_specs_shows_the_current_output() {
     let service: Arc<dyn Service> =
@@ -118,11 +118,11 @@ fn docs_specs_shows_the_current_output() {
     let mut runner = onebox_spec::Runner::new(service).unwrap();
     let problem =
         runner.run(spec, onebox_spec::Modes::All).expect_err("the error should be detected");
-    let page = include_str!("../../../../docs/specs.md");
+    let page = include_str!("../../../../docs/build/specs.md");
     for line in onebox_spec::text::steps(runner.catalogue(), spec)
         .lines()
         .chain(problem.to_string().lines())
     {
-        assert!(page.contains(line), "docs/specs.md does not show: {line}");
+        assert!(page.contains(line), "docs/build/specs.md does not show: {line}");
     }
 }

@@ -228,7 +228,8 @@ pub(super) fn with_wrong_entry(block: &[u8], mut entries: Vec<LogEntry>) -> Vec<
 
 /// Returns the fault for corrupt bytes of a history file.
 pub(super) fn corruption(path: &str, offset: u64, what: &str) -> Fault {
-    let detail = format!("{what} at offset {offset}; replace this node (see docs/operations.md)");
+    let detail =
+        format!("{what} at offset {offset}; replace this node (see docs/operate/cluster.md)");
     Fault::new(FaultKind::Corruption, "read", path, detail)
 }
 

@@ -76,7 +76,7 @@ impl HistoryCopy {
         if next > self.to && self.hash.is_some_and(|hash| hash != writer.hash()) {
             let detail = format!(
                 "the entries up to {} differ from those that were committed; replace this node \
-                 (see docs/operations.md)",
+                 (see docs/operate/cluster.md)",
                 self.to
             );
             return Err(Fault::new(FaultKind::Corruption, "copy", "log/", detail));

@@ -202,7 +202,7 @@ pub(super) fn incomplete_log(path: &str, what: &str) -> Fault {
     Fault::new(FaultKind::Corruption, "open", path, format!("{what}; {ADVICE}"))
 }
 
-const ADVICE: &str = "replace this node (see docs/operations.md)";
+const ADVICE: &str = "replace this node (see docs/operate/cluster.md)";
 
 /// Returns the fault for a record of an intact frame that cannot be decoded.
 pub(super) fn record_fault(

@@ -475,7 +475,7 @@ fn read_reset_record(disk: &dyn Disk) -> Result<Option<ResetRecord>, Fault> {
     }
     let (checksum, rest) = bytes.split_first_chunk::<4>().expect("the record has 28 bytes");
     if !is_complete || *checksum != crc_fast::crc32_iscsi(rest).to_le_bytes() {
-        let detail = "checksum mismatch; replace this node (see docs/operations.md)";
+        let detail = "checksum mismatch; replace this node (see docs/operate/cluster.md)";
         return Err(Fault::new(FaultKind::Corruption, "read", RESET_FILE, detail));
     }
     let number = |at: usize| u64::from_le_bytes(rest[at..at + 8].try_into().expect("8 bytes"));

@@ -120,7 +120,8 @@ fn check_apply(service: &Arc<dyn Service>) -> Result<(), String> {
     if !changed.is_empty() {
         return Err(format!(
             "the meaning of old events has changed. A node that replays its log would get other rows \
-             than before:\n{}\nKeep the old code for the old version of apply, see docs/upgrades.md.",
+             than before:\n{}\nKeep the old code for the old version of apply, \
+             see docs/build/changes.md.",
             changed.join("\n")
         ));
     }

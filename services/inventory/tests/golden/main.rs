@@ -28,8 +28,8 @@ const EXPECTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/histor
 const IN_MEMORY: &str = "a state in memory can be read";
 const ADVICE: &str = "Replicas with this build would differ from replicas with an older build. If the \
     change of apply or of the entry format was unintended, revert it. If it was intended, add a new \
-    version of apply and keep the old one: see docs/upgrades.md. For the entry format and the rows \
-    of onebox itself, see crates/onebox-replica/FORMAT.md";
+    version of apply and keep the old one: see docs/build/changes.md. For the entry format and the \
+    rows of onebox itself, see crates/onebox-replica/FORMAT.md";
 
 const TERM: Term = Term(1);
 /// The interval between two expected digests, in entries. The last entry also has one.

@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 use onebox::Service;
 use serde_json::Value;
 
-/// The spec that docs/specs.md shows.
+/// The spec that docs/build/specs.md shows.
 pub(crate) const EXAMPLE_SPEC: &str = "added stock increases what is on hand";
 
 pub(crate) fn inventory(arguments: &[&str]) -> Output {

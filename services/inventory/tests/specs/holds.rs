@@ -19,5 +19,5 @@ fn specs_cover_every_method_event_and_refusal() {
 fn the_example_page_is_current() {
     let pages = page::pages(&Catalogue::new(Inventory.schema()), &Inventory.specs());
     let page = pages.iter().find(|page| page.file == "cancel.md").expect("Cancel has specs");
-    expect_file!["../../../../docs/inventory/cancel.md"].assert_eq(&page.text);
+    expect_file!["../../../../docs/reference/cancel.md"].assert_eq(&page.text);
 }

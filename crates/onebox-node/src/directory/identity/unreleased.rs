@@ -70,7 +70,7 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
         };
         format!(
             "the data in {} was written with an unreleased schema, in which {change}, so this \
-             build cannot read it; {advice} (see docs/schema.md#data-of-an-unreleased-schema)",
+             build cannot read it; {advice} (see docs/build/changes.md#unreleased-data)",
             data.display()
         )
     })?;

@@ -79,7 +79,7 @@ pub(super) fn log(
                 "log time is ahead of this machine's clock, and stands still until the clock \
                  reaches it: sessions and idempotency keys do not expire, and `now()` is wrong; \
                  correct the clock; if the clock is right, run `cluster reset-time` (see \
-                 docs/operations.md#set-log-time-back)"
+                 docs/operate/recovery.md#set-log-time-back)"
             );
         }
         Notice::ClockSkewed { ahead } => {
@@ -123,7 +123,7 @@ pub(super) fn log(
         Notice::EntryUnconfirmed { at } => tracing::error!(
             entry = at.0,
             "no majority confirmed the results of a committed entry: its events may be wrong \
-             (see docs/operations.md#confirm-results)"
+             (see docs/operate/durability.md#confirm-results)"
         ),
         Notice::TimerFailed { tenant, method, refusal } => tracing::warn!(
             %tenant,
@@ -154,7 +154,7 @@ pub(super) fn log(
             %fault,
             failures,
             "the archive fails: retrying; entries stay on this disk, and writes continue while \
-             it has room (see docs/archive.md#when-the-store-fails)"
+             it has room (see docs/operate/recovery.md#when-the-store-fails)"
         ),
         Notice::ArchiveIncomplete { end, last } => tracing::warn!(
             archived = end.0,

@@ -153,7 +153,7 @@ impl ReplicaHost {
                 "removed from its cluster: stop this node, or add it with cluster add".to_owned()
             }
             Readiness::Rejoining => "rejoining after an unclean stop, which needs a majority \
-                                     without this node (see docs/durability.md)"
+                                     without this node (see docs/operate/durability.md)"
                 .to_owned(),
             Readiness::NoLeader | Readiness::Behind => match status.snapshot_progress {
                 Some((_, 0)) => "waiting for a snapshot".to_owned(),

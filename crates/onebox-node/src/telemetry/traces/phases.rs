@@ -16,7 +16,8 @@ use crate::machine::mutex::lock;
 /// The number of recent syncs, and of recent commits, whose times are kept.
 const ENTRY_TIMES_MAX: usize = 1_024;
 
-/// The durations of the consecutive phases of an attempt, in microseconds. See docs/traces.md.
+/// The durations of the consecutive phases of an attempt, in microseconds. See
+/// docs/operate/traces.md.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct Phases {
     #[prost(uint32, tag = "1")]

@@ -242,7 +242,7 @@ fn upload_entries(
             return Err(format!(
                 "the archive at this URL needs entry {}, which the cluster has given up; copy the \
                  objects of the cluster's archive to an empty place instead (see \
-                 docs/compaction.md#give-up-the-originals)",
+                 docs/operate/compaction.md#give-up-the-originals)",
                 chunk.from
             ));
         }

@@ -325,7 +325,7 @@ fn plan_partition(
         return Err(format!(
             "the named nodes are not a majority of the voters of partition {partition}, and may \
              lack acknowledged writes; name more nodes with --survivor or --data (nodes that must \
-             rejoin after an unclean stop do not count, see docs/durability.md)"
+             rejoin after an unclean stop do not count, see docs/operate/durability.md)"
         ));
     }
     if reason == RecoveryReason::MajorityLost && is_majority {

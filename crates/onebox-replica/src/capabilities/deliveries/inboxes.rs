@@ -13,7 +13,8 @@ use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 use crate::capabilities::seam::{CommandError, refuse};
 
 /// The end of the error that allows a reset of the outbox.
-pub(super) const RESTORED: &str = "one side was restored (see docs/messages.md#after-a-restore)";
+pub(super) const RESTORED: &str =
+    "one side was restored (see docs/build/messages.md#after-a-restore)";
 
 /// An inbox while it receives a batch.
 pub(crate) struct OpenInbox {

@@ -196,7 +196,8 @@ fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), Com
     }
     refused(format!(
         "the functions of {methods} fail after the switch if they read {tables}; roll them back, or \
-         push modules that work with both versions and add --force (see docs/rebuild.md#functions)"
+         push modules that work with both versions and add --force \
+         (see docs/build/changes.md#functions)"
     ))
 }
 

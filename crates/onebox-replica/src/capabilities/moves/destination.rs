@@ -66,7 +66,9 @@ fn allocate(
     sent: &mut Move,
 ) -> Result<Option<&'static str>, Fault> {
     if directory::tenant(space, &sent.name)?.is_some() {
-        return Ok(Some("the destination has a tenant of this name; see docs/tenants.md#backups"));
+        return Ok(Some(
+            "the destination has a tenant of this name; see docs/operate/tenants.md#backups",
+        ));
     }
     let Some(tenant) = table.create_tenant(space, &sent.name)? else {
         return Ok(Some("the destination has reached tenants_max; use another partition"));

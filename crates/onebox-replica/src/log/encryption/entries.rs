@@ -65,7 +65,7 @@ pub fn decrypt_entry<'e>(keys: &Keys, data: &'e [u8]) -> Result<Cow<'e, [u8]>, S
         (Some(_), false) => "the entry is encrypted; set keyring and master_key",
         (None, true) => "the cluster has no encryption; remove the setting keyring",
     };
-    Err(format!("{reason} (see docs/encryption.md)"))
+    Err(format!("{reason} (see docs/operate/encryption.md)"))
 }
 
 /// Returns the log time of an entry with requests. Needs no key.

@@ -107,7 +107,7 @@ impl<'s, 't> Session<'s, 't> {
         let exhausted = |max: u64, unit: &str| {
             let message = format!(
                 "module {} exceeds the limit of {max} {unit}{stack}; see \
-                 docs/functions.md#{section}",
+                 docs/build/functions.md#{section}",
                 program.id()
             );
             Err(Failure::Refused(Refusal::platform(Code::ResourceExhausted, message)))

@@ -1,6 +1,7 @@
 //! With the ack policy `Executed`, no caller receives a wrong result of a leader as a success.
 //!
-//! The check omits the cases that docs/operations.md excludes from the guarantee.
+//! The check omits the cases that docs/operate/durability.md#confirm-results excludes from the
+//! guarantee.
 
 use onebox_replica::WRONG_RESPONSE_SUFFIX;
 use onebox_service::attempt::Reply;

@@ -231,5 +231,9 @@ fn describe(list: &Value) -> String {
             let _ = writeln!(out, "  node {}: {state}", text(&node["address"]));
         }
     }
-    if out.is_empty() { "no module is stored; see docs/functions.md\n".to_owned() } else { out }
+    if out.is_empty() {
+        "no module is stored; see docs/build/functions.md\n".to_owned()
+    } else {
+        out
+    }
 }

@@ -170,8 +170,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         (Source::Workload, Some(workload)) => &move |_| workload(),
         (Source::Specs, _) | (Source::Workload, None) => {
             let specs = SpecWorkload::new(Arc::clone(service)).ok_or(
-                "no spec of this service sends a write: define a workload (docs/simulation.md) or \
-                 use --registers",
+                "no spec of this service sends a write: define a workload \
+                 (docs/build/simulation.md) or use --registers",
             )?;
             &move |_| Box::new(specs.clone())
         }
@@ -180,8 +180,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     while let Some(capability) = job.options.lacking(&*workload(&job.options)) {
         if !wants_all {
             return Err(format!(
-                "--with {capability}: the workload does not offer it; see docs/simulation.md, or \
-                 use --registers"
+                "--with {capability}: the workload does not offer it; see \
+                 docs/reference/simulator.md, or use --registers"
             ));
         }
         job.options.with.set(capability, false);

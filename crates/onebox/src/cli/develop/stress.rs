@@ -81,7 +81,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     // Specs are no substitute here, because their requests may name any tenant.
     let workload = context.workload.ok_or(
         "this service has no workload; set one with Binary::simulation_workload (see \
-         docs/simulation.md)",
+         docs/build/simulation.md)",
     )?;
     let check_at = check_address(context, arguments)?;
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;

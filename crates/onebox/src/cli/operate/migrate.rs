@@ -272,7 +272,7 @@ impl Operator {
                 return Err(match &progress.problem {
                     Some(problem) => format!(
                         "the migration of tenant {name:?} has failed, and the tenant still serves: \
-                         {}; see docs/migrations.md#failures",
+                         {}; see docs/build/changes.md#failures",
                         problem.describe(self.schema)
                     ),
                     None => format!(

@@ -53,9 +53,10 @@ impl Postgres {
             return Err("the URL in --to has several @; write %40 in a name or password".to_owned());
         }
         let (url, tls) = tls::split_options(url)?;
-        let mut config: Config = url.parse().map_err(
-            |_| "the URL in --to is invalid, or has an unknown option (see docs/mirror.md#connect)",
-        )?;
+        let mut config: Config = url.parse().map_err(|_| {
+            "the URL in --to is invalid, or has an unknown option \
+                 (see docs/operate/mirror.md#connect)"
+        })?;
         if let (None, Ok(password)) = (config.get_password(), std::env::var("PGPASSWORD")) {
             config.password(password);
         }

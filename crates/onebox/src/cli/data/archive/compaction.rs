@@ -140,7 +140,7 @@ impl Run<'_> {
             Err(CompactionError::Fault(fault)) => Err(fault.to_string()),
             Err(CompactionError::Refused(tenant, effect)) => Err(format!(
                 "the compaction of partition {partition} is refused, for tenant {tenant}: {}\n\
-                 Correct the rules (see docs/compaction.md#a-refused-compaction)",
+                 Correct the rules (see docs/operate/compaction.md#a-refused-compaction)",
                 onebox_spec::compaction::describe(&self.catalogue, &effect)
             )),
         }
