@@ -297,3 +297,13 @@ fn a_second_site_follows_and_fences_a_single_node_through_its_url() {
         primary.connect().request(&operator.post("/v1/products", &json!({ "skus": ["x"] })));
     assert!(write.to_string().contains("is fenced"), "{write}");
 }
+
+#[test]
+fn a_node_that_ignores_tokens_refuses_the_verbs() {
+    let folder = TestFolder::new("one-url-without-tokens");
+    let node = Server::start(&folder.join("node"), &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
+    let url = format!("http://{}", node.address());
+    let anybody = Operator { folder: &folder, url, token: String::new() };
+    anybody.check_refused("keys create mallory --role admin", "the node ignores tokens");
+    anybody.succeed("keys create alice --role admin --at node");
+}

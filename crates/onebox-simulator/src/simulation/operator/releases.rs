@@ -1,7 +1,7 @@
 //! The operator's part in an upgrade of onebox: moves machines to the new release and back,
 //! activates the format, and pauses outgoing work, which needs that format.
 //!
-//! The previous release is this code with an older `format_max`. The process tests run the real one.
+//! The previous release is this code with an older `format_max`. The system tests run the real one.
 
 use onebox_replica::Input;
 use onebox_replica::PartitionCommand;

@@ -1,4 +1,4 @@
-//! A PostgreSQL server for one test. The process tests of the inventory include this file, too.
+//! A PostgreSQL server for one test. The system tests include this file, too.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
