@@ -40,7 +40,6 @@ use onebox_service::{Format, Time};
 use onebox_store::log::{LogReader, WritePosition};
 use onebox_store::state::View;
 use onebox_store::{LogIndex, NodeId, Term};
-use prost::Message;
 
 use self::background_jobs::BackgroundJobs;
 use self::commands::Turn;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_gateway::AdminRequest;
-use onebox_replica::Input;
 use onebox_replica::PartitionCommand;
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
 use onebox_service::function::{self, ModuleId, Program};
@@ -19,7 +18,6 @@ use super::report::Cluster;
 use super::{AdminApi, internal, invalid, rejected};
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::leader_commands::send;
-use crate::peers::wire::RequestBody;
 use crate::tasks::compiler::COMPILING;
 
 impl AdminApi {

@@ -9,7 +9,6 @@ use prost::Message;
 use tokio::time::Instant;
 
 use crate::partition::handle::{PartitionHandle, refusal_of};
-use crate::peers::wire::RequestBody;
 
 /// The interval between two queries for a request status while the partition has no leader.
 pub(crate) const STATUS_RETRY_INTERVAL: Duration = Duration::from_millis(20);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use onebox_replica::Input;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::{Move, MoveCommand, Step, mover};
 use onebox_service::Outcome;
@@ -10,7 +9,6 @@ use tokio::time::Instant;
 
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::{Partitions, leader_commands, redirects};
-use crate::peers::wire::RequestBody;
 
 /// The deadline of a command.
 pub(crate) const COMMAND_TIME_MAX: Duration = Duration::from_micros(mover::COMMAND_TIME_MAX);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use onebox_replica::Input;
 use onebox_replica::PartitionCommand;
 use onebox_service::Refusal;
 use onebox_service::usage::{Quota, QuotaChange, REPORTED_TENANTS_MAX, UsageQuery, UsageReport};
@@ -11,7 +10,6 @@ use tokio::time::Instant;
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::leader_commands::send;
 use crate::partitions::{Partitions, redirects};
-use crate::peers::wire::RequestBody;
 
 /// See [`onebox_gateway::Backend::usage`].
 pub(super) async fn report(

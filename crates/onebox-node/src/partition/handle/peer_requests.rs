@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::residences_version;
 use onebox_replica::capabilities::timelines::Fence;
-use onebox_replica::capabilities::timelines::PauseOutgoing;
 use onebox_replica::capabilities::timelines::ResumeOutgoing;
 use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::capabilities::versions::ActivateVersion;
