@@ -6,6 +6,7 @@ pub mod backup;
 pub(crate) mod compaction;
 pub mod consistent_cut;
 pub(crate) mod feeder;
+mod follower;
 pub mod mirror;
 pub mod replay;
 pub mod restore;

@@ -29,7 +29,7 @@ use onebox_store::LogIndex;
 use prost::{Enumeration, Message};
 
 use crate::log::row_changes::RowChange;
-use crate::log::rows::{self};
+use crate::log::rows;
 use crate::tenants::directory::{self, retired_ids};
 use crate::tenants::tenant_removal;
 

@@ -14,6 +14,7 @@ use onebox_store::state::{
 };
 use onebox_store::{Disk, LogHash, LogIndex};
 
+use super::follower;
 use super::staging::Staging;
 use crate::archive::objects::{hash_after, time_of};
 use crate::archive::{Archive, ArchiveConfig, CheckpointName};
@@ -197,9 +198,8 @@ impl ArchivedState {
     where
         F: FnOnce(&mut Executor, LogIndex, &[u8]) -> Result<(Time, Option<String>), StopReason>,
     {
-        let LogEntry { index, term, kind, ref data } = *entry;
-        let before = self.position();
-        assert_eq!(index, before.index.next(), "entries are applied in order");
+        let LogEntry { index, kind, ref data, .. } = *entry;
+        assert_eq!(index, self.position().index.next(), "entries are applied in order");
         // The flush comes first, so that no attempt continues after an entry with a difference.
         if self.unflushed > self.options.limits.log_replay_bytes_max {
             self.executor.writer.state.request_flush();
@@ -214,20 +214,13 @@ impl ArchivedState {
             let members = state.membership().and_then(Membership::decode).unwrap_or_default();
             state.set_membership(membership_after(&members, data).map_err(invalid)?.encode());
         }
-        if kind != KIND_DATA || data.is_empty() {
-            state.advance(index, term, before.time);
-            return Ok(None);
-        }
-        let (time, difference) =
-            apply(&mut self.executor, index, data).map_err(|stop| match stop {
-                StopReason::Fault(fault) => fault,
-                StopReason::CannotApply { what, .. } | StopReason::Diverged { what, .. } => {
-                    invalid(format!("{what}; use a build that supports the entry"))
-                }
-                StopReason::SnapshotReceived | StopReason::Reopen => invalid(stop.to_string()),
-            })?;
-        self.executor.writer.state.commit_entry(index, term, time);
-        Ok(difference)
+        follower::commit(&mut self.executor, entry, apply).map_err(|stop| match stop {
+            StopReason::Fault(fault) => fault,
+            StopReason::CannotApply { what, .. } | StopReason::Diverged { what, .. } => {
+                invalid(format!("{what}; use a build that supports the entry"))
+            }
+            StopReason::SnapshotReceived | StopReason::Reopen => invalid(stop.to_string()),
+        })
     }
 
     /// Makes all applied entries durable.
@@ -240,8 +233,7 @@ impl ArchivedState {
     }
 
     fn run_flushes(&mut self) -> Result<(), Fault> {
-        while let Some(job) = self.executor.writer.state.begin_flush() {
-            drop(self.executor.writer.state.flushed(job.run()?));
+        if follower::run_flushes(self.executor.state_mut())? {
             self.unflushed = 0;
         }
         Ok(())

@@ -19,6 +19,7 @@ use onebox_store::{Disk, LogIndex};
 use prost::Message;
 
 use super::archived_state::{ArchivedState, Moment, Progress, RebuildOptions};
+use super::follower;
 use super::restore::ENTRY_OVERHEAD_BYTES;
 use super::staging::Staging;
 use super::survivor::Survivor;
@@ -257,13 +258,8 @@ impl Follower {
 
     /// Destroys the keys of the tenants that the primary has erased.
     fn destroy_keys(&mut self) -> Result<(), Fault> {
-        let executor = &mut self.state.executor;
-        let tenants = executor.memory.erasures.destroyable(&mut executor.writer.state)?;
-        if !tenants.is_empty() {
-            self.disk.destroy_keys(&tenants)?;
-            executor.memory.erasures.destroyed(&tenants);
-        }
-        if executor.writer.state.flush_due() { self.state.flush() } else { Ok(()) }
+        follower::destroy_keys(&mut self.state.executor, &*self.disk)?;
+        if self.state.executor.state().flush_due() { self.state.flush() } else { Ok(()) }
     }
 
     /// Flushes all rows, copies all entries to the history, and removes the sealed log segments.

@@ -9,7 +9,7 @@ use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;
 
-use crate::log::rows::{self};
+use crate::log::rows;
 use crate::tenants::tenant_rows::TenantRows;
 
 /// The inputs in the record that creates a tenant.

@@ -13,7 +13,7 @@ use onebox_service::usage::Quota;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
-use crate::log::rows::{self};
+use crate::log::rows;
 use crate::tenants::tenant_rows::TenantRows;
 
 const RATE_ADVICE: &str = "requests per second; retry later, or raise it with `tenant quota`";

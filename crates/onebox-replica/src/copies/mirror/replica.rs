@@ -15,16 +15,14 @@ use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE, SnapshotImport, State,
 use onebox_store::{Disk, LogIndex, NodeId};
 
 use super::{Cluster, Header, Lag, Owner, Position, Progress, Source};
-use crate::capabilities::Memory;
 use crate::capabilities::timelines::{self, EndedTimelines};
 use crate::copies::archived_state::RebuildOptions;
+use crate::copies::follower;
 use crate::limits::MIRROR_REPLAY_BYTES_MAX;
-use crate::log::entry::KIND_DATA;
-use crate::log::rows::{self};
+use crate::log::rows;
 use crate::protocol::peer::SnapshotRequest;
 use crate::tenants::directory;
 use crate::transfer::snapshot_transfer::ImportJob;
-use crate::writer::StateWriter;
 use crate::{Executor, Limits, StopReason, TimelineId};
 
 pub(super) struct LocalReplica {
@@ -241,20 +239,14 @@ impl LocalReplica {
     fn rebase(&mut self) -> Result<(), Fault> {
         let Phase::Following(following) = &mut self.phase else { return Ok(()) };
         (following.base, following.changes) = (following.position(), Changes::default());
-        let Executor { writer: StateWriter { state, .. }, memory: Memory { erasures, .. }, .. } =
-            &mut following.executor;
-        let tenants = erasures.destroyable(state)?;
-        if !tenants.is_empty() {
-            self.disk.destroy_keys(&tenants)?;
-            erasures.destroyed(&tenants);
-        }
+        follower::destroy_keys(&mut following.executor, &*self.disk)?;
+        let state = following.executor.state_mut();
         if following.unflushed > self.limits.log_replay_bytes_max.min(MIRROR_REPLAY_BYTES_MAX)
             || state.dirty_bytes() > self.limits.dirty_bytes_max
         {
             state.request_flush();
         }
-        while let Some(job) = state.begin_flush() {
-            drop(state.flushed(job.run()?));
+        if follower::run_flushes(state)? {
             following.unflushed = 0;
         }
         Ok(())
@@ -332,21 +324,18 @@ impl Following {
     }
 
     fn apply(&mut self, schema: &Schema, entry: &LogEntry) -> Result<(), StopReason> {
-        let LogEntry { index, term, kind, ref data } = *entry;
+        let LogEntry { index, term, ref data, .. } = *entry;
         let before = self.executor.writer.state.applied();
         if index != before.index.next() || term < before.term {
             let what = "it does not continue the mirror's log".to_owned();
             return Err(StopReason::Diverged { at: index, what });
         }
         self.unflushed += data.len() as u64;
-        if kind != KIND_DATA || data.is_empty() {
-            self.executor.writer.state.advance(index, term, before.time);
-            return Ok(());
-        }
-        let time = self.executor.apply_entry(index, data)?;
-        self.executor.writer.state.sealed_keys().for_each(|key| self.changes.add(schema, key));
-        self.executor.writer.state.commit_entry(index, term, time);
-        Ok(())
+        follower::commit(&mut self.executor, entry, |executor, index, data| {
+            let time = executor.apply_entry(index, data)?;
+            executor.state().sealed_keys().for_each(|key| self.changes.add(schema, key));
+            Ok((time, ()))
+        })
     }
 }
 

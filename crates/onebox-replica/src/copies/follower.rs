@@ -1,0 +1,49 @@
+//! Drives an executor over the committed entries of another node, without Raft and without a job
+//! thread. Mirrors, second sites, restores, replays and compactions all follow a log in this way.
+
+use onebox_service::{Fault, Time};
+use onebox_store::log::LogEntry;
+use onebox_store::state::State;
+use onebox_store::{Disk, LogIndex};
+
+use crate::executor::Executor;
+use crate::log::entry::KIND_DATA;
+use crate::protocol::stop_reason::StopReason;
+
+/// Applies and commits the next entry. `apply` writes the rows of an entry with requests, and
+/// returns its time and a result. Other entries have the default result.
+pub(super) fn commit<T: Default>(
+    executor: &mut Executor,
+    entry: &LogEntry,
+    apply: impl FnOnce(&mut Executor, LogIndex, &[u8]) -> Result<(Time, T), StopReason>,
+) -> Result<T, StopReason> {
+    let LogEntry { index, term, kind, ref data } = *entry;
+    if kind != KIND_DATA || data.is_empty() {
+        let time = executor.state().applied().time;
+        executor.state_mut().advance(index, term, time);
+        return Ok(T::default());
+    }
+    let (time, result) = apply(executor, index, data)?;
+    executor.state_mut().commit_entry(index, term, time);
+    Ok(result)
+}
+
+/// Runs the flushes that are due. Returns true if there was one.
+pub(super) fn run_flushes(state: &mut State) -> Result<bool, Fault> {
+    let mut has_flushed = false;
+    while let Some(job) = state.begin_flush() {
+        drop(state.flushed(job.run()?));
+        has_flushed = true;
+    }
+    Ok(has_flushed)
+}
+
+/// Destroys the keys of the erased tenants that the checkpoint no longer needs.
+pub(super) fn destroy_keys(executor: &mut Executor, disk: &dyn Disk) -> Result<(), Fault> {
+    let tenants = executor.memory.erasures.destroyable(&mut executor.writer.state)?;
+    if !tenants.is_empty() {
+        disk.destroy_keys(&tenants)?;
+        executor.memory.erasures.destroyed(&tenants);
+    }
+    Ok(())
+}
