@@ -166,15 +166,7 @@ impl StateComparison {
                 voters.is_empty() || equal > voters.len() / 2
             })
         };
-        // A single voter is a majority, but its own word does not outweigh the log.
-        let has_witness =
-            |voter: &u64| PeerId(*voter) != id && digest_of(voter) == Some(inquiry.own);
-        let is_believed = !inquiry.is_diverged
-            || members.voters.iter().chain(&members.voters_outgoing).any(has_witness);
         let verdict = if is_majority(inquiry.own) {
-            if !is_believed {
-                return None;
-            }
             Verdict::Correct(inquiry.at)
         } else if inquiry.answers.values().any(|digest| is_majority(*digest)) {
             Verdict::Wrong(inquiry.at)
@@ -245,15 +237,6 @@ mod tests {
         assert_eq!(comparison.verdict(PeerId(1), &members), None);
         comparison.receive(PeerId(4), at, RIGHT, 0);
         assert_eq!(comparison.verdict(PeerId(1), &members), Some(Verdict::Correct(at)));
-    }
-
-    #[test]
-    fn a_single_voter_does_not_confirm_its_own_divergence() {
-        // The voter is adding a learner.
-        let members = Membership { voters_outgoing: vec![1], ..Membership::of_voters([PeerId(1)]) };
-        let mut comparison = replica(WRONG);
-        comparison.diverged(LogIndex(1_000), WRONG, 0);
-        assert_eq!(comparison.verdict(PeerId(1), &members), None);
     }
 
     #[test]

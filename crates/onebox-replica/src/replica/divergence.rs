@@ -136,7 +136,8 @@ impl Replica {
         (term, time): (Term, Time),
         what: String,
     ) -> Result<(), StopReason> {
-        if self.consensus.is_sole_voter() {
+        // A single voter is a majority, and would confirm its own state.
+        if !self.consensus.has_other_voters() {
             let advice = self.divergence_advice();
             return Err(StopReason::Diverged { at, what: format!("{what}; {advice}") });
         }

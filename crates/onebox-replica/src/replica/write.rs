@@ -465,7 +465,7 @@ impl Replica {
         // Memory fails at most once per simulation run. If two replicas diverged, there might be no
         // majority with the correct state. In a partial state, only a later comparison of digests
         // would detect the failure, and the simulator expects it in the same entry.
-        if !self.consensus.is_sole_voter()
+        if self.consensus.has_other_voters()
             && !self.executor.is_partial()
             && !buggify::happened("memory fails")
             && !buggify::happened(LEADER_MEMORY_FAILS)

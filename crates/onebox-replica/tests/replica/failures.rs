@@ -1,6 +1,6 @@
 //! Panics in the service's code, entries that cannot be replayed, corruption, and disk faults.
 
-use onebox_replica::{Limits, Notice, StopReason};
+use onebox_replica::{Input, Limits, MembershipChange, Notice, PeerId, StopReason};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, FaultKind};
 use onebox_store::LogIndex;
@@ -136,6 +136,28 @@ fn a_replica_stops_at_a_committed_entry_that_panics() {
     let mut harness = harness.reopened(Limits::default(), Replay::Correct);
     harness.run_until_idle();
     assert_eq!(harness.replica.digests(), digests);
+}
+
+#[test]
+fn a_single_voter_that_adds_a_learner_does_not_confirm_its_own_divergence() {
+    let run = |harness: &mut Harness| {
+        for _ in 0..20 {
+            harness.tick();
+            harness.turn();
+            harness.sync_frame();
+        }
+    };
+    let mut harness = Harness::new(Limits::default());
+    let (session, token) = (harness.session(), harness.token());
+    // The write lies between the two entries of the membership change.
+    harness.inputs.push(Input::ChangeMembership(token, MembershipChange::AddLearner(PeerId(9))));
+    harness.send(set(session, 1, "cell", b"value"));
+    run(&mut harness);
+    let mut harness = harness.reopened(Limits::default(), Replay::OtherValues);
+    run(&mut harness);
+    assert!(harness.replica.membership().is_joint());
+    let stop = harness.host.stopped.take();
+    assert!(matches!(stop, Some(StopReason::Diverged { .. })), "{stop:?}");
 }
 
 #[test]
