@@ -152,7 +152,7 @@ impl Checker {
         let decoded = Entry::decode(&decrypted).map_err(undecodable)?;
         let time = decoded.header.time;
         self.formats.add(index, &decoded)?;
-        if time.0 > std::mem::replace(&mut self.time, time).0 + LEAP {
+        if is_leap(std::mem::replace(&mut self.time, time), time) {
             self.leaps.push(time);
         }
         let commit = Commit { partition: self.partition, index, time, at };
@@ -221,7 +221,7 @@ impl Checker {
                 let name: String = keyspace::unpack_first(&mut fields).expect("the key has a name");
                 let history = &mut touch(tenants, name.as_bytes(), commit).1.history;
                 history.serve(self.partition, value.as_deref().and_then(id_in))?;
-                self.leaps.extend((commit.time.0 > history.time.0 + LEAP).then_some(commit.time));
+                self.leaps.extend(is_leap(history.time, commit.time).then_some(commit.time));
             }
         }
         Ok(())
@@ -318,4 +318,9 @@ fn touch<'t>(tenants: &'t mut Tenants, name: &[u8], commit: Commit) -> (usize, &
 
 fn id_in(bytes: &[u8]) -> Option<TenantId> {
     bytes.try_into().ok().map(u64::from_be_bytes).map(TenantId)
+}
+
+/// Returns true if timers may be overdue after this step of log time. There are none at the time 0.
+fn is_leap(before: Time, after: Time) -> bool {
+    before > Time(0) && after.0 > before.0 + LEAP
 }

@@ -87,7 +87,8 @@ impl Simulation {
                 true
             }
             Fault::ConcurrentWrites => {
-                self.machines[machine].disk_shared_until = until;
+                let ends = &mut self.machines[machine].disk_shared_until;
+                *ends = until.max(*ends);
                 true
             }
             Fault::PowerLossAtWork if runs => {
@@ -95,7 +96,8 @@ impl Simulation {
                 true
             }
             Fault::Pause if runs => {
-                self.machines[machine].paused_until = until;
+                let ends = &mut self.machines[machine].paused_until;
+                *ends = until.max(*ends);
                 true
             }
             Fault::Isolate

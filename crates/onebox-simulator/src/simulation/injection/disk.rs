@@ -31,11 +31,13 @@ impl Simulation {
         let until = self.now + lasts;
         match fault {
             Fault::SlowDisk => {
-                self.machines[machine].disk_slow_until = until;
+                let ends = &mut self.machines[machine].disk_slow_until;
+                *ends = until.max(*ends);
                 true
             }
             Fault::DiskHang if runs && self.may_hang(machine) => {
-                self.machines[machine].disk_hangs_until = until;
+                let ends = &mut self.machines[machine].disk_hangs_until;
+                *ends = until.max(*ends);
                 true
             }
             Fault::DiskError if runs => {
