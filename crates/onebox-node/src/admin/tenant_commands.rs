@@ -13,6 +13,9 @@ use crate::settings::Settings;
 ///
 /// # Errors
 /// The leader refused the command, or no leader answered.
+///
+/// # Panics
+/// The command concerns the whole partition. [`command`](super::command) sends those.
 pub fn command_tenant(
     schema: &Schema,
     settings: &Settings,

@@ -56,6 +56,7 @@ impl Relay {
         if request.is_command && request.name == "relay" {
             self.relay(&request).await
         } else if AdminOperation::NAMES.contains(&&request.name[..]) {
+            self.require_tokens()?;
             self.forward(request).await
         } else {
             let message = "a gateway node has only the operations of the command line; use the \
@@ -66,12 +67,7 @@ impl Relay {
 
     /// Executes the operation `relay`.
     pub(super) async fn relay(&self, request: &AdminRequest) -> Outcome<Vec<u8>> {
-        if self.ignores_tokens {
-            let message = "this command needs the token of an administrator, and the node ignores \
-                           tokens (gateway.authentication = \"none\"); use --at with a peer address \
-                           or the data directory";
-            return Err(Refusal::platform(Code::PermissionDenied, message));
-        }
+        self.require_tokens()?;
         let _permit = self.packets.try_acquire().map_err(|_| {
             let message = format!("this node relays {RELAYED_PACKETS_MAX} packets; retry later");
             Refusal::platform(Code::ResourceExhausted, message)
@@ -87,6 +83,16 @@ impl Relay {
         let reply = reply.map(|it| it.encode_to_vec()).unwrap_or_default();
         let (hello, reply) = (STANDARD.encode(hello.encode_to_vec()), STANDARD.encode(reply));
         Ok(json!({ "hello": hello, "packet": reply }).to_string().into_bytes())
+    }
+
+    fn require_tokens(&self) -> Outcome<()> {
+        if self.ignores_tokens {
+            let message = "this command needs the token of an administrator, and the node ignores \
+                           tokens (gateway.authentication = \"none\"); use --at with a peer address \
+                           or the data directory";
+            return Err(Refusal::platform(Code::PermissionDenied, message));
+        }
+        Ok(())
     }
 
     /// Executes an operation on the node that it names, or else on any data node that is ready.
@@ -158,12 +164,16 @@ fn describe(packet: &Packet) -> Option<String> {
                 Some(format!("{:?} a timer of {:?}", it.action(), it.tenant))
             }
             RequestBody::Erasure(it) if it.begins => Some(format!("erase {:?}", it.tenant)),
-            RequestBody::Migrate(it) if it.verb() != Verb::List && it.replays.is_empty() => {
+            RequestBody::Migrate(it) if !matches!(it.verb(), Verb::List | Verb::Replay) => {
                 Some(format!("{:?} a migration", it.verb()))
             }
             _ => None,
         },
         Body::Replica(message) => match message.message.as_ref()?.body.as_ref()? {
+            PeerBody::EntriesRequest(it) => Some(format!(
+                "copy the log of partition {} from entry {}",
+                message.partition, it.from
+            )),
             PeerBody::SnapshotRequest(it) if it.after_key.is_empty() => {
                 Some(format!("copy the rows of partition {}", message.partition))
             }

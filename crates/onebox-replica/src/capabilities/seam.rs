@@ -266,7 +266,7 @@ impl EntryContext<'_> {
 
 /// The part of a replica that commands and steps may use during a turn.
 pub(crate) trait LeaderContext {
-    /// Returns the rows and the memory, for reading. No entry may have begun.
+    /// Returns the rows and the memory. Only write through it after `begin_entry`.
     fn entry(&mut self) -> EntryContext<'_>;
     /// Begins an entry, unless the open one has content.
     fn begin_entry(&mut self) -> Result<EntryContext<'_>, Fault>;
