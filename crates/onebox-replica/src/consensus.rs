@@ -229,8 +229,8 @@ impl Consensus {
         self.membership.voters == [self.id.0] && self.membership.voters_outgoing.is_empty()
     }
 
-    /// Returns true if another node votes. Unlike [`Self::is_sole_voter`], this ignores a membership
-    /// change that only adds or removes a learner.
+    /// Returns true if another node votes. Unlike [`Self::is_sole_voter`], this ignores a
+    /// membership change that only adds or removes a learner.
     pub(crate) fn has_other_voters(&self) -> bool {
         let Membership { voters, voters_outgoing, .. } = &self.membership;
         voters.is_empty() || voters.iter().chain(voters_outgoing).any(|voter| *voter != self.id.0)

@@ -40,7 +40,8 @@ pub struct Executor {
     fixed_seed: Option<u64>,
     /// The first difference between the entry that is being applied and its leader's result.
     difference: Option<String>,
-    /// The state was [partial](crate::capabilities::erasure) before the entry that is being applied.
+    /// The state was [partial](crate::capabilities::erasure) before the entry that is being
+    /// applied.
     is_entry_partial: bool,
 }
 
@@ -77,7 +78,8 @@ impl Executor {
         EntryContext { writer: &mut self.writer, memory: &mut self.memory }
     }
 
-    /// Returns true if the state [lacks the rows](crate::capabilities::erasure) of tenants that are erased later.
+    /// Returns true if the state [lacks the rows](crate::capabilities::erasure) of tenants that are
+    /// erased later.
     pub fn is_partial(&self) -> bool {
         self.memory.erasures.is_state_partial()
     }

@@ -1,7 +1,7 @@
 //! One replica of a partition: a state machine that turns inputs into effects.
 //!
-//! [`take_turn`](crate::replica::turn::take_turn) passes inputs to `step` and performs the effects that
-//! `finish_turn` returns. A response is sent only after all entries that it depends on are
+//! [`take_turn`](crate::replica::turn::take_turn) passes inputs to `step` and performs the effects
+//! that `finish_turn` returns. A response is sent only after all entries that it depends on are
 //! committed and published. After a fault the replica stops, and a restart continues from its disk.
 //!
 //! - `write.rs` and `read.rs` follow a request from its admission to its response. Begin there.
@@ -463,7 +463,8 @@ impl Replica {
             && WritePosition(message.known_write_position) > self.write_position
     }
 
-    /// Returns the request that this replica executes now, for a [watchdog](crate::writer::watchdog).
+    /// Returns the request that this replica executes now, for a
+    /// [watchdog](crate::writer::watchdog).
     pub fn running_request(&self) -> Arc<RunningRequest> {
         Arc::clone(&self.executor.writer.running)
     }

@@ -20,9 +20,9 @@ impl fmt::Debug for Page {
     }
 }
 
-/// The `Content-Security-Policy` of the console: only its own scripts run, no string becomes markup,
-/// and no other page can embed it. Connections also go to the identity provider and, in the demo, to
-/// the nodes.
+/// The `Content-Security-Policy` of the console: only its own scripts run, no string becomes
+/// markup, and no other page can embed it. Connections also go to the identity provider and, in the
+/// demo, to the nodes.
 pub const CONSOLE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src data:; connect-src 'self' https: http://127.0.0.1:* http://localhost:*; \
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \

@@ -39,7 +39,8 @@ enum Link {
 
 impl Peers {
     /// Sends a hello and a packet to `node`, which may be this node. Returns its hello and its
-    /// reply. The reply is `None` without a packet, and if an observer's chunk is not ready in time.
+    /// reply. The reply is `None` without a packet, and if an observer's chunk is not ready in
+    /// time.
     ///
     /// # Errors
     /// An admin client must not send the packet, or the node is unknown or does not respond.

@@ -1,4 +1,5 @@
-//! Runs a SQL mirror: finds the cluster, steps [`onebox_replica::copies::mirror`], and logs the lag.
+//! Runs a SQL mirror: finds the cluster, steps [`onebox_replica::copies::mirror`], and logs the
+//! lag.
 //!
 //! The caller provides the database. The process may end at any moment.
 

@@ -1,8 +1,8 @@
 //! Runs a second site, which follows a cluster and serves reads, and promotes it to a cluster.
 //!
-//! [`onebox_replica::copies::second_site`] and [`onebox_replica::copies::second_site::promotion`] make the
-//! decisions. Invariant: the file `following` keeps nodes out of the directory until a promotion is
-//! complete.
+//! [`onebox_replica::copies::second_site`] and [`onebox_replica::copies::second_site::promotion`]
+//! make the decisions. Invariant: the file `following` keeps nodes out of the directory until a
+//! promotion is complete.
 
 mod backend;
 

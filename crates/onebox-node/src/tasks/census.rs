@@ -1,4 +1,5 @@
-//! Repeats the [census](onebox_replica::capabilities::deliveries::census) of a partition, for its metrics and the console.
+//! Repeats the [census](onebox_replica::capabilities::deliveries::census) of a partition, for its
+//! metrics and the console.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! Plans a restore or a recovery as one [consistent cut](onebox_replica::copies::consistent_cut) of all
-//! partitions, and checks its result.
+//! Plans a restore or a recovery as one [consistent cut](onebox_replica::copies::consistent_cut) of
+//! all partitions, and checks its result.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The admin client of [migrations](onebox_replica::capabilities::migrations): sends commands to the leaders, and
-//! reads the logs for the [`Feeder`] of a rebuild.
+//! The admin client of [migrations](onebox_replica::capabilities::migrations): sends commands to
+//! the leaders, and reads the logs for the [`Feeder`] of a rebuild.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

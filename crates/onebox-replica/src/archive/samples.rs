@@ -1,4 +1,5 @@
-//! Stores [samples](crate::writer::samples) as objects, and reads them in the order of their positions.
+//! Stores [samples](crate::writer::samples) as objects, and reads them in the order of their
+//! positions.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

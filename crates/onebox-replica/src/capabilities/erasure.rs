@@ -1,4 +1,5 @@
-//! Erases a tenant: blocks its name, [removes](crate::tenants::tenant_removal) its rows, and destroys its key.
+//! Erases a tenant: blocks its name, [removes](crate::tenants::tenant_removal) its rows, and
+//! destroys its key.
 //!
 //! Invariant: a replica destroys a key only when its checkpoint contains the end of the removal. A
 //! normal start therefore never needs a destroyed key.

@@ -7,8 +7,8 @@
 //! To *confirm* is to ask each leader for its last entry, with [`confirmation`].
 //!
 //! Invariants: the rows contain everything that was acknowledged before the first confirmation. The
-//! second one follows all rows, so a [consistent cut](crate::copies::consistent_cut) need not go back before
-//! any of them.
+//! second one follows all rows, so a [consistent cut](crate::copies::consistent_cut) need not go
+//! back before any of them.
 
 use onebox_service::mutant::mutant;
 use onebox_service::usage::UsageQuery;

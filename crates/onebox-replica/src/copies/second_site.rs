@@ -373,8 +373,8 @@ impl Follower {
 }
 
 /// Turns the files of a closed follower into those of a partition's only voter, which must then
-/// begin a timeline. Requires a successful [`take_over`](super::second_site::promotion::take_over) and
-/// [`Follower::close`]. After a crash, the caller must repeat this call, and must not open the
+/// begin a timeline. Requires a successful [`take_over`](super::second_site::promotion::take_over)
+/// and [`Follower::close`]. After a crash, the caller must repeat this call, and must not open the
 /// follower.
 ///
 /// # Errors

@@ -197,7 +197,8 @@ impl Survivor {
         &self.members
     }
 
-    /// Ends the copy at the entry that a [consistent cut](crate::copies::consistent_cut) has selected.
+    /// Ends the copy at the entry that a [consistent cut](crate::copies::consistent_cut) has
+    /// selected.
     pub fn give_up_after(&mut self, last: LogIndex) {
         self.last = last;
     }

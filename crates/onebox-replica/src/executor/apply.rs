@@ -1,7 +1,8 @@
 //! Applies the entries that another replica has executed, and compares the rows with its hashes.
 //!
-//! Invariant: the header of an entry has the format that is active at the end of the entry. An older
-//! build therefore stops at the entry with the activation, before it applies any of its records.
+//! Invariant: the header of an entry has the format that is active at the end of the entry. An
+//! older build therefore stops at the entry with the activation, before it applies any of its
+//! records.
 
 use std::borrow::Cow;
 
@@ -122,7 +123,8 @@ impl Executor {
     ) -> Result<(), StopReason> {
         let header = entry.header;
         self.check_format(index, entry)?;
-        // A new partition begins with version 1, and activates its real version in its first record.
+        // A new partition begins with version 1, and activates its real version in its first
+        // record.
         let activates = |record: Record<'_>| record.kind == RecordKind::ActivateVersion;
         if header.chain_before != 0
             || !entry.records().next().is_some_and(|it| it.is_ok_and(activates))

@@ -1,5 +1,6 @@
 //! The ack policy `Executed`: followers report the results of their
-//! [re-execution](crate::writer::reexecution), and the leader counts the reports for each committed entry.
+//! [re-execution](crate::writer::reexecution), and the leader counts the reports for each committed
+//! entry.
 //!
 //! Invariant: the leader that executed an entry sends successful responses for the entry only
 //! after a majority has confirmed it. An unconfirmed entry stays in the log, and its callers

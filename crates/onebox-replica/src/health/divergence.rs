@@ -3,7 +3,8 @@
 //!
 //! A diverged replica applies nothing more, does not campaign and serves no snapshot. It continues
 //! to persist entries, so that the partition does not lose a voter. It asks all voters for the
-//! digest of their state after the same entry, see [`state_comparison`](crate::health::state_comparison).
+//! digest of their state after the same entry, see
+//! [`state_comparison`](crate::health::state_comparison).
 //!
 //! If a majority has the same state, this replica is right and the hashes in the log are wrong: the
 //! memory of the leader failed. The replica writes its state to the checkpoint and reopens it. In

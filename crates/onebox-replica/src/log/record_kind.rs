@@ -28,7 +28,8 @@ pub enum RecordKind {
     ResumeOutgoing = 8,
     /// Stores the refusal of a call with an idempotency key. `response` is the encoded refusal.
     Refuse = 9,
-    /// Creates or removes an API key. `request` is an encoded [`ApiKey`](crate::capabilities::api_keys::ApiKey).
+    /// Creates or removes an API key. `request` is an encoded
+    /// [`ApiKey`](crate::capabilities::api_keys::ApiKey).
     SetApiKey = 10,
     /// Executes the request of a timer. The first event states whether it succeeded.
     Timer = 11,

@@ -1,4 +1,5 @@
-//! The effects of a replica's turn. [`turn`](crate::replica::turn) performs them in the correct order.
+//! The effects of a replica's turn. [`turn`](crate::replica::turn) performs them in the correct
+//! order.
 
 use std::sync::Arc;
 
@@ -92,7 +93,8 @@ pub struct AppliedEntry {
     pub chain: u128,
     /// The digest of all rows after it.
     pub digest: u128,
-    /// The state is [partial](crate::capabilities::erasure), so its digest differs from that of other replicas.
+    /// The state is [partial](crate::capabilities::erasure), so its digest differs from that of
+    /// other replicas.
     pub is_partial: bool,
 }
 

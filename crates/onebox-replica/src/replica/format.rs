@@ -1,5 +1,5 @@
-//! Activates the first format and the first version of `apply` of a new partition, and follows later
-//! activations of formats.
+//! Activates the first format and the first version of `apply` of a new partition, and follows
+//! later activations of formats.
 //!
 //! Invariants: only an operator activates a format in a partition that an older build has created.
 //! After the activation, no build that lacks the format is part of a quorum.

@@ -65,8 +65,8 @@ impl RequestTable {
         (response, is_refused): (&[u8], bool),
         (now, retention): (Time, Retention),
     ) -> Result<(), Fault> {
-        // The expiry row of an earlier use stays. These writes thus do not depend on the progress of
-        // the expiry, which other tenants affect.
+        // The expiry row of an earlier use stays. These writes thus do not depend on the progress
+        // of the expiry, which other tenants affect.
         let expires = now.plus_micros(retention.idempotency_micros.max(1));
         let row = IdempotencyRow { fingerprint, expires, is_refused, response: response.to_vec() };
         put(space, tenant, row_numbers::KEY, &key, &row.encode())?;

@@ -1,7 +1,7 @@
 //! Adds records to the open entry, each with the hash of the rows that it wrote.
 //!
-//! Invariant: a record writes counted rows only of its own tenant. The growth of the state since the
-//! previous record is therefore the growth of that tenant.
+//! Invariant: a record writes counted rows only of its own tenant. The growth of the state since
+//! the previous record is therefore the growth of that tenant.
 
 use onebox_service::attempt::{Attempt, Command, RequestId, Sequence, SessionId};
 use onebox_service::execute::RecordedEvents;

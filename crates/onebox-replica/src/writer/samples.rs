@@ -1,5 +1,6 @@
 //! Collects samples of the requests that are not in the log: refusals, writes without events, and
-//! reads. The archiver uploads the samples, and [`replay`](crate::copies::replay) executes them again.
+//! reads. The archiver uploads the samples, and [`replay`](crate::copies::replay) executes them
+//! again.
 //!
 //! Invariant: a sample reaches the buffer only after the commit of all writes that its request saw.
 

@@ -156,7 +156,7 @@ fn a_single_voter_that_adds_a_learner_does_not_confirm_its_own_divergence() {
     let mut harness = harness.reopened(Limits::default(), Replay::OtherValues);
     run(&mut harness);
     assert!(harness.replica.membership().is_joint());
-    let stop = harness.host.stopped.take();
+    let stop = harness.host.stop.take();
     assert!(matches!(stop, Some(StopReason::Diverged { .. })), "{stop:?}");
 }
 

@@ -61,8 +61,8 @@ impl RecordedEvents {
         self.has_run_script = false;
     }
 
-    /// Returns true if the request ran a script of its tenant. Such a script can give another result
-    /// on each node, for example from the address of a table.
+    /// Returns true if the request ran a script of its tenant. Such a script can give another
+    /// result on each node, for example from the address of a table.
     pub fn has_run_script(&self) -> bool {
         self.has_run_script
     }

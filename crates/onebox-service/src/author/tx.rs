@@ -2,11 +2,11 @@
 //! `apply`.
 //!
 //! Read methods return plain values, not results. If a row cannot be read, or if the request
-//! exceeds its budget, the method unwinds to [`execute`](crate::runtime::execute), which ends the request.
-//! The code of a service therefore never continues with missing data.
+//! exceeds its budget, the method unwinds to [`execute`](crate::runtime::execute), which ends the
+//! request. The code of a service therefore never continues with missing data.
 //!
-//! The methods of [`Tx`] for [timers](crate::platform::timer), [messages](crate::platform::message) and
-//! [canvases](crate::platform::canvas) are in the files of these capabilities.
+//! The methods of [`Tx`] for [timers](crate::platform::timer), [messages](crate::platform::message)
+//! and [canvases](crate::platform::canvas) are in the files of these capabilities.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;

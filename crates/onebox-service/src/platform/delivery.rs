@@ -1,8 +1,8 @@
 //! The commands that deliver messages and events, and that manage subscriptions.
 //!
 //! Gateways and dispatchers send a [`DeliveryCommand`] to the leader of a tenant, like a request of
-//! a client. `onebox_replica::capabilities::deliveries` executes it. A *position* is the id after which the next
-//! event comes. An empty position comes before the first event.
+//! a client. `onebox_replica::capabilities::deliveries` executes it. A *position* is the id after
+//! which the next event comes. An empty position comes before the first event.
 
 use prost::bytes::Bytes;
 use prost::{Message, Oneof};

@@ -20,8 +20,8 @@ pub static ANONYMOUS: Caller =
     Caller { name: String::new(), roles: Vec::new(), has_all_roles: true };
 
 impl Caller {
-    /// Returns the service and the tenant from which a message or a followed event comes. `None` for
-    /// the request of a client.
+    /// Returns the service and the tenant from which a message or a followed event comes. `None`
+    /// for the request of a client.
     #[must_use]
     pub fn service(&self) -> Option<Address> {
         Address::of_caller(&self.name).filter(|address| self.has_role(&address.role()))

@@ -52,7 +52,8 @@ impl AdminApi {
             .map_err(|error| format!("the response of the node is not JSON: {error}"))
     }
 
-    /// Sends a request with an idempotency key or without one, and returns the body of its response.
+    /// Sends a request with an idempotency key or without one, and returns the body of its
+    /// response.
     pub(super) fn exchange(
         &self,
         request: HttpRequest,

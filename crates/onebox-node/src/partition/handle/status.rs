@@ -58,8 +58,8 @@ impl PartitionHandle {
     }
 
     /// Sets the nodes among which the client selects the target of each request: the members, or
-    /// all nodes in the peer registry if this node is none of them. Its members may then be those of
-    /// an old checkpoint, and lack the leader.
+    /// all nodes in the peer registry if this node is none of them. Its members may then be those
+    /// of an old checkpoint, and lack the leader.
     fn update_nodes(&self, members: &Membership) {
         let Some(peers) = self.peers.get() else { return };
         let nodes: Vec<u64> = if !members.contains(PeerId(self.local_node)) {

@@ -29,8 +29,8 @@ pub(crate) struct MoveMemory {
 }
 
 impl MoveMemory {
-    /// Returns the redirect for a write during the pause of a move. It names this partition, because
-    /// the destination may never respond.
+    /// Returns the redirect for a write during the pause of a move. It names this partition,
+    /// because the destination may never respond.
     pub(crate) fn check_pause(&self, tenant: TenantId, name: &str) -> Option<Refusal> {
         Some(Refusal::wrong_partition(name, self.export.as_ref()?.paused_for(tenant)?))
     }

@@ -1,7 +1,8 @@
 //! Begins and fences timelines, and pauses and resumes outgoing work.
 //!
-//! Invariant: no request takes effect after a fence in the log. The executor refuses attempts, because
-//! they may be queued already. Each command states in its policy whether a fence refuses it.
+//! Invariant: no request takes effect after a fence in the log. The executor refuses attempts,
+//! because they may be queued already. Each command states in its policy whether a fence refuses
+//! it.
 
 use onebox_service::{Fault, Keyspace, TenantId};
 use onebox_store::LogIndex;

@@ -59,8 +59,8 @@ pub struct FiredTimer {
     pub failure: Option<Refusal>,
 }
 
-/// Executes the requests of timers that are due, a bounded number per turn. Timers come before other
-/// requests, which could otherwise keep them waiting for ever.
+/// Executes the requests of timers that are due, a bounded number per turn. Timers come before
+/// other requests, which could otherwise keep them waiting for ever.
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
     let is_possible = leader.accepts_writes() && !leader.is_disk_low();
     let memory = leader.entry().memory;

@@ -1,4 +1,5 @@
-//! Presents an archive up to a moment to the search for a [consistent cut](crate::copies::consistent_cut).
+//! Presents an archive up to a moment to the search for a [consistent
+//! cut](crate::copies::consistent_cut).
 
 use onebox_service::Fault;
 use onebox_store::LogIndex;

@@ -36,8 +36,8 @@ impl Simulation {
         wrong * 2 < self.machines.len()
     }
 
-    /// Returns true if a checkpoint of the machine can be damaged. The node rebuilds it from its own
-    /// log and history, so that several machines can have damaged checkpoints at once.
+    /// Returns true if a checkpoint of the machine can be damaged. The node rebuilds it from its
+    /// own log and history, so that several machines can have damaged checkpoints at once.
     pub(crate) fn may_damage_checkpoint(&self, machine: usize) -> bool {
         let damaged = &self.machines[machine];
         let has_all_events = damaged

@@ -110,11 +110,12 @@ struct Node {
     "Peer address of one of the new nodes [default: {LOCAL_PEER}]"
 ))))]
 struct Init {
-    /// Number of partitions, which cannot change later [default: the setting partitions of the node]
+    /// Number of partitions, which cannot change later [default: the setting partitions of the
+    /// node]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     partitions: Option<u32>,
-    /// Creates the cluster even if a peer is unreachable; if that peer already belongs to a cluster,
-    /// there are two clusters afterwards
+    /// Creates the cluster even if a peer is unreachable; if that peer already belongs to a
+    /// cluster, there are two clusters afterwards
     #[arg(long)]
     force: bool,
     #[command(flatten)]

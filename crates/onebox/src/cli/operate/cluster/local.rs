@@ -159,7 +159,8 @@ fn has_tls(settings: &Settings) -> bool {
 }
 
 /// Creates the cluster if necessary. Succeeds if all nodes serve and vote.
-/// An overdue start does not wait for voters, because settings or an operator may have limited them.
+/// An overdue start does not wait for voters, because settings or an operator may have limited
+/// them.
 fn check_ready(
     schema: &Schema,
     settings: &Settings,
