@@ -26,7 +26,6 @@ use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::LogIndex;
-use prost::Message;
 
 pub use self::commands::{PauseOutgoing, ResumeOutgoing};
 pub use self::time_reset::{ResetTime, reset_time};

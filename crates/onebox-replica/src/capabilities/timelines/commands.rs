@@ -6,7 +6,6 @@
 
 use onebox_service::{Fault, Keyspace, TenantId};
 use onebox_store::LogIndex;
-use prost::Message;
 
 use super::{EndedTimeline, Fence};
 use crate::capabilities::erasure::removal;
