@@ -23,8 +23,8 @@ pub use self::compaction::stream::{
 };
 pub use self::compaction::{
     Compacted, Compaction, CompactionError, CompactionOptions, CompactionProgress, WrongRule,
+    event_replay, generator,
 };
-pub use self::compaction::{event_replay, generator};
 pub use self::consistent_cut::archive_copy::ArchivedCopy;
 pub use self::feeder::{Added, CompactedEvents, Feeder};
 pub use self::verify::{Verified, verify};

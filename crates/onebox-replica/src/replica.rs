@@ -48,7 +48,9 @@ use self::execution_observer::ExecutionObserver;
 use self::input::Input;
 use self::leader::Leader;
 pub use self::open::{Bootstrap, Opened, ReplicaConfig};
+pub use self::readiness::Readiness;
 use self::reads::PositionReads;
+pub use self::write::LEADER_MEMORY_FAILS;
 use crate::archive::archiver::Archiver;
 use crate::archive::reader::ArchiveReader;
 use crate::archive::{ArchiveConfig, ArchiveStatus};
@@ -76,9 +78,6 @@ use crate::transfer::history_transfer::{HistoryReceiver, HistorySender};
 use crate::transfer::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
 use crate::writer::samples::SampleBuffer;
 use crate::writer::watchdog::RunningRequest;
-
-pub use self::readiness::Readiness;
-pub use self::write::LEADER_MEMORY_FAILS;
 
 /// The default time between two [`Input::Tick`]s, in microseconds. A node uses its setting
 /// `heartbeat_ms`.

@@ -20,8 +20,7 @@ use std::ops::ControlFlow;
 use onebox_service::attempt::{RequestId, RequestStatus, SessionId};
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, keyspace};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, keyspace, row_numbers};
 
 use self::responses::{
     acknowledged_rows, delete_responses, find_response, first_response_rows, is_listed,

@@ -5,10 +5,9 @@
 //! receives the key in the handshake. Each node stores it in its data directory, in a file that
 //! only the owner can read.
 
-use std::fmt;
-use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::{fmt, fs};
 
 use onebox_replica::request_ids::RequestIds;
 use onebox_service::Signer;

@@ -17,8 +17,7 @@ use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::partition_count::folder_of;
-use crate::settings::PARTITIONS_MAX;
-use crate::settings::Settings;
+use crate::settings::{PARTITIONS_MAX, Settings};
 use crate::startup::opening::replica_config;
 use crate::tools::backup::NewData;
 

@@ -1,11 +1,9 @@
 //! The refused requests of a partition, in the file `slow-requests`. A restarted node reads them,
 //! and does not execute them again.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::thread;
+use std::{fs, io, thread};
 
 use onebox_replica::SlowRequest;
 use onebox_replica::limits::SLOW_REQUESTS_MAX;

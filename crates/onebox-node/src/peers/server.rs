@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use tokio::net::TcpListener;
+use tokio_stream::{Stream, StreamExt};
 use tonic::body::Body;
 use tonic::codegen::{Service, tokio_stream};
 use tonic::server::{Grpc, NamedService, StreamingService};
@@ -15,8 +16,6 @@ use tonic::transport::Server;
 use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
-
-use tokio_stream::{Stream, StreamExt};
 
 use super::connection::EXCHANGE;
 use super::incoming::{Handshakes, Incoming};

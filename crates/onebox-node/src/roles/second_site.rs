@@ -13,14 +13,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onebox_gateway::{Page, Pending, Tls};
-use onebox_replica::PartitionCommand;
 use onebox_replica::archive::Descriptor;
 use onebox_replica::copies::restore::RestoredPartition;
 pub use onebox_replica::copies::second_site::promotion::DataLoss;
 use onebox_replica::copies::second_site::promotion::{Takeover, take_over};
 use onebox_replica::copies::second_site::{Follower, convert_to_replica};
 use onebox_replica::{
-    Bootstrap, EndedTimeline, Input, Replica, ReplicaConfig, StopReason, TimelineId,
+    Bootstrap, EndedTimeline, Input, PartitionCommand, Replica, ReplicaConfig, StopReason,
+    TimelineId,
 };
 use onebox_service::{Fault, Service};
 use onebox_store::log::LogOptions;

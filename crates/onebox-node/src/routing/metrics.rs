@@ -1,10 +1,9 @@
 //! The metrics of a node: its partitions, its disk and its part in the cluster. The gateway adds
 //! them to `/metrics`.
 
-use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, fs};
 
 use onebox_replica::Status;
 use onebox_replica::capabilities::deliveries::census::Stuck;

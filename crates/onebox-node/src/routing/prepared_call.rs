@@ -18,8 +18,7 @@ use crate::directory::identity::entropy;
 use crate::machine::clocks::micros;
 use crate::machine::mutex::lock;
 use crate::partition::handle::{PartitionHandle, ReadRequest};
-use crate::partitions::Partitions;
-use crate::partitions::redirects;
+use crate::partitions::{Partitions, redirects};
 
 /// Calls of one tenant that wait for a thread or use one. Further calls are rejected as overload.
 const PREPARING_PER_TENANT_MAX: usize = 256;

@@ -23,8 +23,7 @@ pub(crate) mod source;
 
 use std::ops::ControlFlow;
 
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, TenantId, Time, keyspace};
+use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, TenantId, Time, keyspace, row_numbers};
 use onebox_store::LogIndex;
 use prost::{Enumeration, Message};
 

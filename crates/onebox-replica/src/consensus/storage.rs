@@ -8,8 +8,7 @@ use onebox_service::Fault;
 use onebox_service::buggify::buggify;
 use onebox_store::LogIndex;
 use onebox_store::log::{HardState, LogReader};
-use raft::eraftpb;
-use raft::{GetEntriesContext, RaftState, StorageError};
+use raft::{GetEntriesContext, RaftState, StorageError, eraftpb};
 
 use super::convert::{conf_state, raft_entry};
 use crate::limits::Limits;

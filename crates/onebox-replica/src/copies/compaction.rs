@@ -23,8 +23,9 @@ use std::sync::Arc;
 use onebox_service::compaction::{self, Cursor, StreamEvent};
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Failure, Fault, FaultKind, Keyspace, Service, TenantId, Time, version};
+use onebox_service::{
+    Failure, Fault, FaultKind, Keyspace, Service, TenantId, Time, row_numbers, version,
+};
 use onebox_store::keys::Keys;
 use onebox_store::state::{Chain, State};
 use onebox_store::{Disk, LogIndex, Term};

@@ -33,9 +33,8 @@ use onebox_store::log::LogEntry;
 
 use self::causes::{Causes, Place};
 use self::log_scan::LogScan;
-use super::archived_state::Progress;
-
 pub use self::ties::Ties;
+use super::archived_state::Progress;
 
 /// The facts about the cluster of a service that its rows do not state.
 #[derive(Debug, Clone, Copy)]

@@ -15,8 +15,7 @@ use onebox_store::keys::Keys;
 use prost::Message;
 
 pub use self::compacted::CompactedEvents;
-use crate::capabilities::migrations::Verb;
-use crate::capabilities::migrations::{ListedTenant, MigrationCommand, TenantReplay};
+use crate::capabilities::migrations::{ListedTenant, MigrationCommand, TenantReplay, Verb};
 use crate::limits::{REPLAY_BYTES_MAX, REPLAY_EVENTS_MAX};
 use crate::log::encryption::decrypt_entry;
 use crate::log::entry::Entry;

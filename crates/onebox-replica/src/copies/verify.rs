@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use onebox_service::Keyspace;
-use onebox_service::{Fault, Service, Time, usage};
+use onebox_service::{Fault, Keyspace, Service, Time, usage};
 use onebox_store::keys::owner_of;
 use onebox_store::state::{StateDigest, StatePosition};
 use onebox_store::{Disk, LogIndex};

@@ -1,7 +1,6 @@
 //! The counters of tenants and sessions.
 
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, row_numbers};
 
 use super::rows::{put, read_number};
 

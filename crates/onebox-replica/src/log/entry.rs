@@ -23,9 +23,8 @@ use onebox_service::version::FIRST_VERSION;
 use onebox_service::{Caller, EventId, Format, TenantId, Time};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-pub use crate::log::row_hashes::HashKey;
-
 pub use super::record_kind::{Properties, RecordKind};
+pub use crate::log::row_hashes::HashKey;
 
 /// The kind of log entries with requests, and of those without any data.
 pub const KIND_DATA: u8 = 0;

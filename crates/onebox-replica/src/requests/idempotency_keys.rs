@@ -1,11 +1,9 @@
 //! The idempotency keys of the request table: their lookup, their rows and their expiry.
 
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 
-use super::RequestTable;
-use super::{Expired, expired};
+use super::{Expired, RequestTable, expired};
 use crate::limits::{EXPIRED_PER_ENTRY_MAX, TIME_RESET_KEYS_MAX};
 use crate::log::entry::Retention;
 use crate::log::rows::{IdempotencyRow, TenantRow, delete, key, put, unpack};

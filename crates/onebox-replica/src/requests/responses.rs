@@ -3,8 +3,7 @@
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::RequestId;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, keyspace};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers};
 
 use crate::log::rows::{RetainedResponse, SessionRow, delete, key, unpack};
 

@@ -3,8 +3,7 @@
 //! The log has no index by tenant. Two rows bound the search: the last entry before the tenant was
 //! created, and the number of its last event.
 
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Format, KeyspaceMut, TenantId};
+use onebox_service::{Fault, Format, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;

@@ -3,8 +3,9 @@
 
 use std::ops::ControlFlow;
 
-use onebox_service::row_numbers;
-use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, keyspace};
+use onebox_service::{
+    Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, keyspace, row_numbers,
+};
 use prost::Message;
 
 use super::tenant_removal::is_removed;

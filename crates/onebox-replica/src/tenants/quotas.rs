@@ -8,9 +8,8 @@ use std::ops::ControlFlow;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::message::Outbox;
-use onebox_service::row_numbers;
 use onebox_service::usage::Quota;
-use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId};
+use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, row_numbers};
 use prost::Message;
 
 use crate::log::rows;

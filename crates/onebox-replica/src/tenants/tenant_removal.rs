@@ -14,8 +14,7 @@ use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::keyspace::{self, end_of_prefix};
 use onebox_service::message::Outbox;
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, timer};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, row_numbers, timer};
 
 use crate::log::rows::{self, SessionRow, TenantRow};
 

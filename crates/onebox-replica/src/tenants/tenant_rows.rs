@@ -6,9 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use onebox_service::row_numbers;
 use onebox_service::usage::Quota;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 use prost::Message;
 
 use crate::limits::CACHED_TENANTS_MAX;

@@ -7,8 +7,8 @@
 use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::buggify::buggify;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
-use onebox_service::function;
 use onebox_service::function::registry::{self, Registry};
+use onebox_service::function::{self};
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
 use onebox_service::{Fault, Keyspace, Schema, TenantId, Time};
 use prost::Message;

@@ -1,10 +1,8 @@
 //! Tests of the activation of a format, and of `pause`, which needs format 4.
 
-use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::timelines::PauseOutgoing;
-use onebox_replica::capabilities::timelines::ResumeOutgoing;
+use onebox_replica::capabilities::timelines::{PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::{AckPolicy, Bootstrap, Durability, Input, Limits, Token};
+use onebox_replica::{AckPolicy, Bootstrap, Durability, Input, Limits, PartitionCommand, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, FaultKind, Format};
 use onebox_store::{NodeId, format_file};

@@ -4,9 +4,8 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, TenantReplay, Verb};
-use onebox_replica::{Input, Limits};
+use onebox_replica::{Input, Limits, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::function::registry::{self, FunctionCommand};
 use onebox_service::migration::progress::{EventPosition, Phase, Stage, TenantProgress};

@@ -1,8 +1,7 @@
 //! Tests of the quotas of tenants, and of the report of their usage.
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::limits::{CACHED_TENANTS_MAX, TENANT_IDLE_SECONDS_MAX};
-use onebox_replica::{Input, Limits, Token};
+use onebox_replica::{Input, Limits, PartitionCommand, Token};
 use onebox_service::Code;
 use onebox_service::attempt::Reply;
 use onebox_service::delivery::{Subscription, SubscriptionAction};

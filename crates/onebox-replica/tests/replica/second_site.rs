@@ -4,17 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use fastrand::Rng;
-use onebox_replica::PartitionCommand;
 use onebox_replica::archive::{ArchiveConfig, Descriptor};
-use onebox_replica::capabilities::timelines;
-use onebox_replica::capabilities::timelines::Fence;
-use onebox_replica::capabilities::timelines::ResumeOutgoing;
+use onebox_replica::capabilities::timelines::{self, Fence, ResumeOutgoing};
 use onebox_replica::copies::second_site::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
 use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
 use onebox_replica::copies::verify;
 use onebox_replica::{
-    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, PeerId, ReplicaConfig,
-    TimelineId,
+    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, PartitionCommand, PeerId,
+    ReplicaConfig, TimelineId,
 };
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::enable_mutant;

@@ -1,12 +1,11 @@
 //! Tests of the limits of a move, and of cases that its simulation does not have.
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::{MoveCommand, Step};
 use onebox_replica::limits::{
     MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_CLOCK_SKEW_MAX, MOVE_LONG_PAUSES_MAX,
     MOVE_PAUSE_MAX,
 };
-use onebox_replica::{Input, Limits};
+use onebox_replica::{Input, Limits, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, TenantId};
 

@@ -1,10 +1,8 @@
 //! Tests of a partition whose log time is set back.
 
-use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::timelines;
-use onebox_replica::capabilities::timelines::ResetTime;
+use onebox_replica::capabilities::timelines::{self, ResetTime};
 use onebox_replica::limits::TIME_RESET_KEYS_MAX;
-use onebox_replica::{Input, Limits};
+use onebox_replica::{Input, Limits, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, TenantId, Time};
 

@@ -1,9 +1,8 @@
 //! Tests of timers: when requests execute, and what happens after failures.
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::ResumeOutgoing;
 use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
-use onebox_replica::{EndedTimeline, Input, Limits, TimelineId};
+use onebox_replica::{EndedTimeline, Input, Limits, PartitionCommand, TimelineId};
 use onebox_service::Code;
 use onebox_service::attempt::Reply;
 use onebox_service::timer::TimerId;

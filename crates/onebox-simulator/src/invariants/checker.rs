@@ -5,11 +5,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use onebox_replica::AppliedEntry;
-use onebox_replica::RowChanges;
 use onebox_replica::capabilities::events::EventPosition;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, Private, Record, RecordKind};
+use onebox_replica::{AppliedEntry, RowChanges};
 use onebox_service::attempt::{RequestId, RequestStatus};
 use onebox_service::message::DeliveryRefused;
 use onebox_service::timer::TimerFailed;

@@ -16,10 +16,9 @@ pub(crate) mod tenant_creation;
 
 use std::collections::BTreeMap;
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::versions::ActivateVersion;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_replica::{Input, MembershipChange, PeerId};
+use onebox_replica::{Input, MembershipChange, PartitionCommand, PeerId};
 use onebox_service::buggify;
 use onebox_service::usage::{Quota, QuotaChange};
 

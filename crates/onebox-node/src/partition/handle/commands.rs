@@ -1,7 +1,6 @@
 //! Sends commands and queries of a request status to the last known leader, once.
 
-use onebox_replica::PartitionCommand;
-use onebox_replica::{Input, PeerId, Token};
+use onebox_replica::{Input, PartitionCommand, PeerId, Token};
 use onebox_service::attempt::{Reply, RequestId, RequestStatus};
 use onebox_store::LogIndex;
 use tokio::sync::oneshot;

@@ -14,8 +14,7 @@ use tokio::sync::oneshot;
 use super::PartitionHandle;
 use super::requests::ReplyTo;
 use crate::machine::mutex::lock;
-use crate::peers::gateway_wire::done;
-use crate::peers::gateway_wire::{LeaderStatus, LeaderStatusRequest};
+use crate::peers::gateway_wire::{LeaderStatus, LeaderStatusRequest, done};
 use crate::peers::wire::RequestBody;
 
 /// The last status of a leader. Empty on a data node.

@@ -2,13 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::residences_version;
-use onebox_replica::capabilities::timelines::Fence;
-use onebox_replica::capabilities::timelines::ResumeOutgoing;
-use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::capabilities::versions::ActivateVersion;
-use onebox_replica::{Consistency, Input, PeerId, PeerMessage, Read, TimelineId, Token};
+use onebox_replica::capabilities::timelines::{Fence, ResumeOutgoing};
+use onebox_replica::capabilities::versions::{ActivateFormat, ActivateVersion};
+use onebox_replica::{
+    Consistency, Input, PartitionCommand, PeerId, PeerMessage, Read, TimelineId, Token,
+};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Format, Time};
 use onebox_store::LogIndex;

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use onebox_replica::copies::Progress;
-use onebox_replica::copies::RowsCheck;
 use onebox_replica::copies::consistent_cut::{PartitionCopy, Ties};
 use onebox_replica::copies::restore::{EntriesCheck, RestoredPartition};
+use onebox_replica::copies::{Progress, RowsCheck};
 use onebox_replica::encryption::decrypt_rows;
 use onebox_replica::peer::EntriesChunk;
 use onebox_service::{Fault, FaultKind, Schema};

@@ -7,12 +7,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::timelines;
-use onebox_replica::capabilities::timelines::ResetTime;
+use onebox_replica::capabilities::timelines::{self, ResetTime};
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::copies::survivor::{LogEnd, Survivor, have_quorum, most_complete};
-use onebox_replica::{EndedTimeline, Input, PeerId};
+use onebox_replica::{EndedTimeline, Input, PartitionCommand, PeerId};
 use onebox_service::{Service, Time};
 use onebox_store::log::LogOptions;
 use onebox_store::names::NodeId;

@@ -7,10 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::copies::Progress;
 use onebox_replica::copies::restore::RestoredPartition;
-use onebox_replica::{Bootstrap, EndedTimeline, Input, Replica};
+use onebox_replica::{Bootstrap, EndedTimeline, Input, PartitionCommand, Replica};
 use onebox_service::{Schema, Service};
 use onebox_store::Disk;
 use onebox_store::log::LogOptions;

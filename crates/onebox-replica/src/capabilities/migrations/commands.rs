@@ -12,8 +12,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
 
-use super::steps::last_event;
-use super::steps::{is_migration_held, take_migration_step};
+use super::steps::{is_migration_held, last_event, take_migration_step};
 use super::{ListedTenant, Listing, MigrationCommand, TenantReplay, Verb};
 use crate::capabilities::moves;
 use crate::capabilities::seam::{

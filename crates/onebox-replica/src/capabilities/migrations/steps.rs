@@ -3,7 +3,7 @@
 use onebox_service::attempt::Reply;
 use onebox_service::execute::{Context, Failure, RecordedEvents};
 use onebox_service::migration::progress::TenantProgress;
-use onebox_service::migration::step::{self, Action};
+use onebox_service::migration::step::{self, Action, Step};
 use onebox_service::{ANONYMOUS, Fault, MethodId, TenantId, Time};
 use prost::Message;
 
@@ -17,7 +17,6 @@ use crate::log::entry::RecordKind;
 use crate::protocol::caller::Read;
 use crate::tenants::directory;
 use crate::writer::StateWriter;
-use onebox_service::migration::step::Step;
 
 /// The tenant and the method under which the watchdog reports a step. No tenant can have this name.
 const WATCHED_STEP: (&str, &str) = ("(migration)", "migration step");

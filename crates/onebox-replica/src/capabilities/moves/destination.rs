@@ -5,8 +5,7 @@
 //! therefore never begins or changes a copy.
 
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, KeyspaceMut};
+use onebox_service::{Fault, KeyspaceMut, row_numbers};
 
 use super::{
     Context, ERASED, Move, MoveCommand, Phase, Residence, Step, read, redirect, retire, serve,

@@ -9,8 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, Keyspace, TenantId, keyspace, usage};
+use onebox_service::{Fault, Keyspace, TenantId, keyspace, row_numbers, usage};
 use onebox_store::state::State;
 
 use super::{Batch, Move, MoveCommand, Step, platform_index, prefix};

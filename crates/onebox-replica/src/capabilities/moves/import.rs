@@ -6,9 +6,8 @@
 use onebox_service::delivery::Subscription;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::message::Outbox;
-use onebox_service::row_numbers;
 use onebox_service::timer::{DUE, TIMER, Timer};
-use onebox_service::{Fault, KeyspaceMut, TenantId};
+use onebox_service::{Fault, KeyspaceMut, TenantId, row_numbers};
 
 use super::{Batch, decode, platform_index, prefix};
 use crate::log::row_changes::RowChange;

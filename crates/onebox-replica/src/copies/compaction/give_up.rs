@@ -15,9 +15,8 @@ use prost::Message;
 use super::stream::{CompactedStream, manifest_name, parts_folder};
 use super::{Compaction, CompactionError};
 use crate::TimelineId;
-use crate::archive::Cut;
 use crate::archive::objects::{self, newest_first};
-use crate::archive::{Archive, CheckpointName};
+use crate::archive::{Archive, CheckpointName, Cut};
 use crate::copies::archived_state::Moment;
 use crate::limits::DELETED_OBJECTS_PER_LISTING;
 

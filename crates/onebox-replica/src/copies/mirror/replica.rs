@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use onebox_service::keyspace::{PLATFORM_TABLE, unpack_first};
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers;
-use onebox_service::{Fault, FaultKind, Schema, Service, TenantId, Time};
+use onebox_service::{Fault, FaultKind, Schema, Service, TenantId, Time, row_numbers};
 use onebox_store::log::LogEntry;
 use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE, SnapshotImport, State, StateOptions};
 use onebox_store::{Disk, LogIndex, NodeId};

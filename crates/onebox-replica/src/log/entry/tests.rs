@@ -4,11 +4,10 @@
 use std::borrow::Cow;
 
 use expect_test::expect;
-use onebox_service::execute;
 use onebox_service::keyspace::EachRow;
 use onebox_service::{
     Apply, BadRequest, Event, Fault, Keyspace, KeyspaceMut, MethodId, Outcome, Reader, Rows,
-    Schema, Service, Tx,
+    Schema, Service, Tx, execute,
 };
 use prost::Message as _;
 

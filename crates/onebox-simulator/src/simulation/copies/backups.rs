@@ -2,13 +2,12 @@
 //!
 //! Invariant: the consistent cut of a backup has every write that was acknowledged before it began.
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::copies::backup::{self, BackupFetch, OldEntries, Part};
 use onebox_replica::copies::consistent_cut;
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::copies::survivor::Survivor;
 use onebox_replica::peer::PeerBody;
-use onebox_replica::{Bootstrap, Input, PeerMessage};
+use onebox_replica::{Bootstrap, Input, PartitionCommand, PeerMessage};
 use onebox_service::attempt::Reply;
 use onebox_service::{Fault, buggify};
 use onebox_store::LogIndex;

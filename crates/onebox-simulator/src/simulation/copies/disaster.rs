@@ -6,11 +6,11 @@
 mod copies;
 mod rewind;
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
-    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Membership, TimelineId,
+    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Membership, PartitionCommand,
+    TimelineId,
 };
 use onebox_service::{Fault, buggify};
 use onebox_store::LogIndex;

@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
-use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::timelines;
-use onebox_replica::capabilities::timelines::ResetTime;
+use onebox_replica::capabilities::timelines::{self, ResetTime};
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::copies::survivor::{LogEnd, Survivor, most_complete};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_replica::{Bootstrap, EndedTimeline, EndedTimelines, Input, TimelineId};
+use onebox_replica::{
+    Bootstrap, EndedTimeline, EndedTimelines, Input, PartitionCommand, TimelineId,
+};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::{Service, Time, buggify};
 use onebox_store::memory::{CrashKind, MemoryDisk};

@@ -1,10 +1,9 @@
 //! Verifies the archive at the end of a run, and restores random moments from a copy of the store,
 //! as `archive verify` and `restore --at` do. Store faults and power losses interrupt the restores.
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::archive::Archive;
 use onebox_replica::copies::{ArchivedState, Moment, RebuildOptions, Verified};
-use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership};
+use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership, PartitionCommand};
 use onebox_service::Fault;
 use onebox_store::LogIndex;
 

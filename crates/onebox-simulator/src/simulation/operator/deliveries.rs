@@ -16,8 +16,7 @@ use onebox_service::message::Receipt;
 use onebox_service::timer::AnyRequest;
 use prost::Message;
 
-use crate::invariants::tenants::messages_execute_once;
-use crate::invariants::tenants::{Role, Tenant, Told};
+use crate::invariants::tenants::{Role, Tenant, Told, messages_execute_once};
 use crate::plan::capabilities::Capability;
 use crate::report::verdict::Violation;
 use crate::simulation::event::Event;

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
-use onebox_replica::{Input, PeerId};
+use onebox_replica::{Input, PartitionCommand, PeerId};
 use onebox_service::attempt::Reply;
 use onebox_store::LogIndex;
 use prost::Message;

@@ -1,8 +1,7 @@
 //! The operator's part in functions: pushes the modules of the workload, and activates and rolls
 //! back random ones. Some commands arrive late, or twice.
 
-use onebox_replica::Input;
-use onebox_replica::PartitionCommand;
+use onebox_replica::{Input, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};

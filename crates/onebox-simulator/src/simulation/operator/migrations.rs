@@ -1,11 +1,10 @@
 //! The operator's part in a migration: starts it, replays earlier events, switches tenants in both
 //! directions, cancels it, and finishes it after the last fault at the latest.
 
-use onebox_replica::Input;
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
 use onebox_replica::copies::{Added, Feeder};
 use onebox_replica::entry::KIND_DATA;
+use onebox_replica::{Input, PartitionCommand};
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 use onebox_service::migration::progress::{Phase as TenantPhase, Stage};

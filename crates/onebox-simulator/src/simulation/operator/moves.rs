@@ -3,10 +3,9 @@
 
 use std::ops::ControlFlow;
 
-use onebox_replica::Input;
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::mover::{COMMAND_TIME_MAX, MoverStep};
 use onebox_replica::capabilities::moves::{MoveCommand, Step, is_moving};
+use onebox_replica::{Input, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Keyspace, Outcome, keyspace};
 use prost::Message;

@@ -3,12 +3,9 @@
 //!
 //! The previous release is this code with an older `format_max`. The system tests run the real one.
 
-use onebox_replica::Input;
-use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::timelines;
-use onebox_replica::capabilities::timelines::PauseOutgoing;
-use onebox_replica::capabilities::timelines::ResumeOutgoing;
+use onebox_replica::capabilities::timelines::{self, PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
+use onebox_replica::{Input, PartitionCommand};
 use onebox_service::Format;
 
 use crate::plan::faults::Fault;
