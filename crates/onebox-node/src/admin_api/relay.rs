@@ -88,8 +88,8 @@ impl Relay {
     fn require_tokens(&self) -> Outcome<()> {
         if self.ignores_tokens {
             let message = "this command needs the token of an administrator, and the node ignores \
-                           tokens (gateway.authentication = \"none\"); use --at with a peer address \
-                           or the data directory";
+                           tokens (gateway.authentication = \"none\"); use --at with a peer \
+                           address or the data directory";
             return Err(Refusal::platform(Code::PermissionDenied, message));
         }
         Ok(())
