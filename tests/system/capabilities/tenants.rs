@@ -59,7 +59,7 @@ fn quotas_reach_every_partition_and_survive_the_leader() {
     });
     let list = tenant_command(cluster.server(follower), "list");
     let listed = Vec::from_iter(list.lines().filter_map(|line| line.split(' ').next()));
-    assert_eq!(listed, ["TENANT", "a", "b", "c", "d", "default"], "{list}");
+    assert_eq!(listed, ["tenant", "a", "b", "c", "d", "default"], "{list}");
     assert!(list.contains("/900") && !list.contains(" 0/900"), "{list}");
 }
 

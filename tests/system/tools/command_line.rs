@@ -83,7 +83,7 @@ fn each_listing_has_json() {
         assert_eq!(listing.pointer(field), Some(&expected), "{line}: {listing}");
     }
     let key = run(format!("keys create shop --role clerk {node}"));
-    let first = || list(format!("keys list {node}"))["keys"][0].take();
+    let first = || list(format!("keys list {node}"))["keys"][0].clone();
     await_condition("the key is listed", || !first().is_null());
     assert!(key.starts_with(&format!("ob_{}_", text(&first()["id"]))), "{}", first());
     assert_eq!(first()["roles"], json!(["clerk"]));

@@ -140,21 +140,19 @@ fn a_replica_stops_at_a_committed_entry_that_panics() {
 
 #[test]
 fn a_single_voter_that_adds_a_learner_does_not_confirm_its_own_divergence() {
-    let run = |harness: &mut Harness| {
-        for _ in 0..20 {
-            harness.tick();
-            harness.turn();
-            harness.sync_frame();
-        }
-    };
     let mut harness = Harness::new(Limits::default());
     let (session, token) = (harness.session(), harness.token());
-    // The write lies between the two entries of the membership change.
+    // The process ends before it has written the second entry of the membership change.
     harness.inputs.push(Input::ChangeMembership(token, MembershipChange::AddLearner(PeerId(9))));
     harness.send(set(session, 1, "cell", b"value"));
-    run(&mut harness);
+    harness.turn();
+    harness.sync_frame();
     let mut harness = harness.reopened(Limits::default(), Replay::OtherValues);
-    run(&mut harness);
+    for _ in 0..40 {
+        harness.tick();
+        harness.turn();
+        harness.sync_frame();
+    }
     assert!(harness.replica.membership().is_joint());
     let stop = harness.host.stop.take();
     assert!(matches!(stop, Some(StopReason::Diverged { .. })), "{stop:?}");
