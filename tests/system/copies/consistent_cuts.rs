@@ -99,7 +99,7 @@ impl Ledger {
                     while !enough.load(SeqCst) {
                         connection.succeed(&send(from, &count.load(SeqCst).to_string()));
                         count.fetch_add(1, SeqCst);
-                        // Otherwise the log would grow with the duration of the last backup.
+                        // Limits the growth of the log during a backup.
                         thread::sleep(Duration::from_millis(25));
                     }
                 });
@@ -177,9 +177,16 @@ fn balance(connection: &mut Connection, tenant: &str, account: &str) -> i64 {
 /// `ONEBOX_TEST_RESTORES` sets the number of rounds.
 #[test]
 fn backups_and_restores_from_the_archive_have_balanced_books() {
-    let (_turn, ledger, sent) = (turn(), Ledger::start("cuts", true), Sent::default());
-    let (rounds, mut reports) = (number_from("ONEBOX_TEST_RESTORES", 1), Vec::new());
-    for round in 0..rounds {
+    let (_turn, rounds) = (turn(), number_from("ONEBOX_TEST_RESTORES", 1));
+    // The load runs during each backup, so the data of one cluster grows by half with each round.
+    for first in (0..rounds).step_by(5) {
+        check_restores(first..rounds.min(first + 5));
+    }
+}
+
+fn check_restores(rounds: std::ops::Range<u64>) {
+    let (ledger, sent, mut reports) = (Ledger::start("cuts", true), Sent::default(), Vec::new());
+    for round in rounds {
         let (at, mut before) = (ledger.nodes[round as usize % 3].peer_address(), [[0; 4]; 2]);
         let acknowledged = || sent.each_ref().map(|count| count.load(SeqCst));
         ledger.under_load(&sent, || {
