@@ -15,9 +15,9 @@ mod relay_client;
 mod status;
 mod tenant_commands;
 
-pub use onebox_replica::PartitionCommand;
 pub use onebox_replica::capabilities::api_keys::ApiKey;
 pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
+pub use onebox_replica::{PartitionCommand, capabilities};
 
 pub use self::address::{Address, UrlAccess};
 pub use self::api_keys::{NewApiKey, api_keys, create_api_key, revoke_api_key};
