@@ -41,9 +41,10 @@ impl Simulation {
             return false;
         }
         count.0 += 1;
-        // A leader with a wrong state would be a further broken machine. The leader cannot prevent
+        // A replica with a wrong state would be a further broken machine. A leader cannot prevent
         // this itself, because a machine with a hanging disk still looks reachable.
         buggify::disable(LEADER_MEMORY_FAILS);
+        buggify::disable("memory fails");
         let mut random = Random::stream(self.options.seed, "broken minority", 0);
         let mut working: Vec<usize> = (0..self.machines.len()).collect();
         for _ in 0..=random.index(minority_max) {
