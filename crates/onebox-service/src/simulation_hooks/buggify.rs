@@ -25,8 +25,8 @@ struct Run {
     counts: FireCounts,
     /// The points that no longer fire.
     disabled: Vec<&'static str>,
-    /// A point that does not fire at present.
-    suspended: Option<&'static str>,
+    /// The points that do not fire at present.
+    suspended: &'static [&'static str],
 }
 
 #[cfg(feature = "buggify")]
@@ -45,7 +45,7 @@ pub fn buggify(name: &'static str, once_in: u64) -> bool {
             xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), run.seed).is_multiple_of(2);
         let fires = is_enabled
             && !run.disabled.contains(&name)
-            && run.suspended != Some(name)
+            && !run.suspended.contains(&name)
             && xxhash_rust::xxh3::xxh3_64_with_seed(&run.calls.to_le_bytes(), run.seed)
                 .is_multiple_of(once_in);
         let count = run.counts.entry(name).or_default();
@@ -79,7 +79,7 @@ pub fn begin(_seed: u64) {
         calls: 0,
         counts: FireCounts::new(),
         disabled: Vec::new(),
-        suspended: None,
+        suspended: &[],
     }));
 }
 
@@ -89,10 +89,10 @@ pub fn disable(_name: &'static str) {
     RUN.with_borrow_mut(|run| run.iter_mut().for_each(|run| run.disabled.push(_name)));
 }
 
-/// Keeps one point from firing until the next call.
-pub fn suspend(_name: Option<&'static str>) {
+/// Keeps these points from firing until the next call.
+pub fn suspend(_names: &'static [&'static str]) {
     #[cfg(feature = "buggify")]
-    RUN.with_borrow_mut(|run| run.iter_mut().for_each(|run| run.suspended = _name));
+    RUN.with_borrow_mut(|run| run.iter_mut().for_each(|run| run.suspended = _names));
 }
 
 /// Runs code that [`buggify`] does not affect, in the middle of a simulation run. `work` must not

@@ -240,10 +240,8 @@ impl Checker {
         tenant: &mut Tenant,
     ) -> Result<(), Violation> {
         let Tenant { history, accepted, role, .. } = tenant;
-        // No request depends on the deletion of the rows that a move has left behind.
-        if record.kind != RecordKind::RemoveRows {
-            history.commits.push(commit);
-        }
+        history.commits.push(commit);
+        history.calls.extend((record.kind == RecordKind::Call).then_some(commit));
         history.add((commit, retention), record, private)?;
         let position = |number| EventPosition { entry: commit.index, number };
         self.events.extend(private.events().map(|event| (record.tenant, position(event.number))));

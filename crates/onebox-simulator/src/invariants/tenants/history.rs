@@ -45,8 +45,10 @@ pub(crate) struct History {
     pub(crate) served: Option<Place>,
     /// The home partition has recorded that another partition creates the tenant.
     pub(crate) is_placed: bool,
-    /// The entries on which later requests of the tenant depend.
+    /// The entries that concern the tenant.
     pub(crate) commits: Vec<Commit>,
+    /// The entries with calls of the tenant's clients.
+    pub(crate) calls: Vec<Commit>,
     /// For each event: the position of its id in `ids`, its entry, and its hash.
     pub(crate) events: Vec<(usize, LogIndex, u64)>,
     /// The log time of the last request.

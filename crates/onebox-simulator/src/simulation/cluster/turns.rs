@@ -93,9 +93,11 @@ impl Simulation {
         if let Some(until) = self.paused_until(machine) {
             return self.at(until, Event::Turn(replica, incarnation));
         }
-        // With a corrupt disk beside it, no majority could decide whose state is correct.
-        let has_corrupt_disk = self.machines.iter().any(|machine| machine.corrupted);
-        buggify::suspend(has_corrupt_disk.then_some(LEADER_MEMORY_FAILS));
+        // Beside a corrupt or lost disk, a wrong state could leave no majority.
+        let is_lost = |voter: &u64| self.machines.iter().all(|machine| machine.id().0 != *voter);
+        let lacks_disk = self.machines.iter().any(|machine| machine.corrupted)
+            || self.partitions[partition].members.1.voters.iter().any(is_lost);
+        buggify::suspend(if lacks_disk { &[LEADER_MEMORY_FAILS, "memory fails"] } else { &[] });
         if self.machines[machine]
             .running(partition)
             .is_some_and(|running| running.endless_turn.is_some())

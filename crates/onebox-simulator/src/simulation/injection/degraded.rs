@@ -10,7 +10,7 @@ use crate::plan::faults::Fault;
 use crate::random::Random;
 use crate::report::trace::{Location, TraceEventKind};
 use crate::simulation::Simulation;
-use crate::world::machine::{Machine, ReplicaId};
+use crate::world::machine::ReplicaId;
 
 /// The number under which the network registers the machines that stay cut off.
 const CUT_OFF: usize = usize::MAX;
@@ -28,13 +28,7 @@ impl Simulation {
         {
             return false;
         }
-        // A diverged machine is broken already: it needs a majority to confirm another state.
-        let awaits_state = |machine: &Machine| {
-            let mut replicas = machine.process.iter().flat_map(|process| &process.replicas);
-            replicas.any(|running| running.replica.status().snapshot_progress.is_some())
-        };
-        let is_diverged = self.has_diverged && self.machines.iter().any(awaits_state);
-        let is_possible = self.all_machines_are_intact_voters() && !is_diverged;
+        let is_possible = self.all_machines_are_intact_voters();
         let count = self.fault_counts.entry(Fault::BrokenMinority).or_default();
         if !is_possible {
             count.1 += 1;

@@ -102,6 +102,14 @@ impl Simulation {
             // The state of each machine may be needed to decide which one is correct.
             return false;
         }
+        // A diverged machine is broken already: it needs a majority to confirm another state.
+        let awaits_state = |machine: &Machine| {
+            let mut replicas = machine.process.iter().flat_map(|process| &process.replicas);
+            replicas.any(|running| running.replica.status().snapshot_progress.is_some())
+        };
+        if self.has_diverged && self.machines.iter().any(awaits_state) {
+            return false;
+        }
         let all_vote = |(number, partition): (usize, &Partition)| {
             let (since, members) = &partition.members;
             let votes = |machine: &Machine| {

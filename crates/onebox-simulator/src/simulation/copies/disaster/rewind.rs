@@ -10,6 +10,7 @@ use onebox_store::log::LogEntry;
 
 use crate::invariants::checker::Checker;
 use crate::invariants::partition::Partition;
+use crate::invariants::tenants::history::{Commit, History};
 use crate::invariants::tenants::{NewWorkload, Tenants};
 use crate::report::verdict::Violation;
 use crate::simulation::Simulation;
@@ -31,7 +32,12 @@ impl Simulation {
         new_workload: &mut NewWorkload<'_>,
     ) -> Result<(), Violation> {
         let lost_at = Vec::from_iter(self.tenants.all.iter().map(|tenant| {
-            let lost = tenant.history.commits.iter().find(|it| it.index > kept[it.partition].last);
+            // A kept call does not depend on the other partition of a move, whose copy or deletion
+            // of rows may be lost.
+            let History { commits, calls, .. } = &tenant.history;
+            let is_kept = |it: &&Commit| it.index <= kept[it.partition].last;
+            let last_call = calls.iter().rfind(is_kept).map_or(0, |call| call.at);
+            let lost = commits.iter().find(|it| !is_kept(it) && it.at >= last_call);
             lost.map_or(u64::MAX, |commit| commit.at)
         }));
         self.forget_operations(kept, &lost_at);
