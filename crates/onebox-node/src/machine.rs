@@ -1,4 +1,4 @@
-//! What the node reads from its machine and its process: clocks, processor time, its build.
+//! The clocks of the machine, and the processor time and the build of this process.
 
 pub(crate) mod build_id;
 pub(crate) mod clocks;

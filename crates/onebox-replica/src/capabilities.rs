@@ -159,7 +159,7 @@ pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReas
     timers::firing::step(leader)
 }
 
-/// What the capabilities remember besides their rows.
+/// The state that the capabilities keep in memory, besides their rows.
 #[derive(Default)]
 pub(crate) struct Memory {
     pub(crate) erasures: erasure::Erasures,

@@ -111,7 +111,7 @@ pub(crate) struct PartitionHandle {
     pub(crate) client_ids: ClientIds,
     /// The log index of the state that readers see.
     published: AtomicU64,
-    /// That state, until the node stops.
+    /// The state that readers see. `None` after the node has stopped.
     view: Mutex<Option<View>>,
     /// Log time minus uptime, as of the scheduler's last turn.
     log_time_offset: AtomicU64,

@@ -72,7 +72,7 @@ impl Peers {
             Some(packet @ Packet { body: Some(Body::Request(_)) }) => {
                 Some(link.request(packet).await.map_err(unavailable)?)
             }
-            // That release sends all chunks of an observer to its first stream.
+            // The release 0.1.0 sends all chunks of an observer to its first stream.
             Some(_) if hello.release.is_empty() => {
                 let message = format!(
                     "node {node:x} runs onebox 0.1.0, which sends its rows and its log only to a \

@@ -142,7 +142,7 @@ pub(crate) trait PlatformRecord: Sized {
     ) -> Result<Self::Output, Self::Error>;
 }
 
-/// What a follower may use to decode a record.
+/// The service and the format with which a follower decodes a record.
 #[derive(Clone, Copy)]
 pub(crate) struct Build<'b> {
     pub(crate) service: &'b dyn Service,

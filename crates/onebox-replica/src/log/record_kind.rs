@@ -69,7 +69,7 @@ pub enum RecordKind {
     PauseOutgoing = 25,
 }
 
-/// What other modules need to know about a kind of record.
+/// The properties of a kind of record that other modules depend on.
 #[derive(Debug, Clone, Copy)]
 pub struct Properties {
     /// The first format with this kind.

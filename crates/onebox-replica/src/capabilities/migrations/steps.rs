@@ -21,7 +21,7 @@ use crate::writer::StateWriter;
 /// The tenant and the method under which the watchdog reports a step. No tenant can have this name.
 const WATCHED_STEP: (&str, &str) = ("(migration)", "migration step");
 
-/// What a leader remembers about a migration. No row depends on it.
+/// A leader's state in memory during a migration. No row depends on it.
 #[derive(Default)]
 pub(crate) struct MigrationMemory {
     pub(crate) schedule: Schedule,

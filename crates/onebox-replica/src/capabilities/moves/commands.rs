@@ -21,7 +21,7 @@ use crate::log::entry::{NewRecord, RecordKind};
 use crate::log::row_changes::{LoggedKeyspace, RowChanges};
 use crate::writer::records::platform_record;
 
-/// What a leader remembers about the move out of its partition.
+/// A leader's state in memory while a tenant leaves its partition.
 #[derive(Default)]
 pub(crate) struct MoveMemory {
     /// The copy of a tenant that leaves this partition.

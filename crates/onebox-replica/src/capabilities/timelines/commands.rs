@@ -16,7 +16,7 @@ use crate::capabilities::seam::{
 use crate::log::entry::RecordKind;
 use crate::requests;
 
-/// What a replica remembers about its timeline.
+/// The fence and the pause of the timeline, as a replica keeps them in memory.
 #[derive(Debug, Default)]
 pub(crate) struct TimelineMemory {
     /// True if the state has no fence, which saves a read per request. Exact in an open entry.
