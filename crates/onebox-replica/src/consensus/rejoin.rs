@@ -32,9 +32,16 @@ struct Rejoin {
     id: u64,
     /// Term and index of the entry that completes the rejoin.
     entry: Option<(u64, u64)>,
+    /// The last term in which this replica, as the leader, has dropped the acknowledgements of the
+    /// peer's earlier process.
+    dropped_in: Option<u64>,
 }
 
 impl Rejoin {
+    fn new(id: u64) -> Rejoin {
+        Rejoin { id, entry: None, dropped_in: None }
+    }
+
     /// Returns the index of the entry, if the leader of this term has appended it.
     fn index_in(&self, term: u64) -> Option<u64> {
         self.entry.filter(|entry| entry.0 == term).map(|entry| entry.1)
@@ -45,7 +52,7 @@ impl Rejoins {
     pub(super) fn new(is_unclean: bool, seed: u64) -> Rejoins {
         // The seed itself stays secret, because it is the key of hash tables.
         let id = xxhash_rust::xxh3::xxh3_64_with_seed(b"rejoin", seed).max(1);
-        Rejoins { own: is_unclean.then_some(Rejoin { id, entry: None }), peers: BTreeMap::new() }
+        Rejoins { own: is_unclean.then(|| Rejoin::new(id)), peers: BTreeMap::new() }
     }
 
     pub(super) fn contains(&self, peer: u64) -> bool {
@@ -115,15 +122,17 @@ impl Consensus {
         }
         let leads = self.node.raft.state == StateRole::Leader && message.term == term;
         let known = self.rejoins.peers.get(&from.0).copied().filter(|known| known.id == id);
-        let mut rejoin = known.unwrap_or(Rejoin { id, entry: None });
+        let mut rejoin = known.unwrap_or_else(|| Rejoin::new(id));
         if leads && self.is_leader() && rejoin.index_in(term).is_none() {
             rejoin.entry = self.propose(Vec::new()).map(|index| (term, index.0));
         }
-        self.rejoins.peers.insert(from.0, rejoin);
 
+        // The peer's present process loses nothing. If each of its delayed rejections began the
+        // replication again, each delayed acknowledgement would cause a window of new messages.
         let last = self.last_index().0;
         if leads
             && message.reject
+            && rejoin.dropped_in != Some(term)
             && let Some(progress) = self.node.raft.mut_prs().get_mut(from.0)
             && message.index.min(message.reject_hint + 1) <= progress.matched
         {
@@ -131,7 +140,9 @@ impl Consensus {
             progress.matched = 0;
             progress.become_probe();
             progress.next_idx = message.index.min(last) + 1;
+            rejoin.dropped_in = Some(term);
         }
+        self.rejoins.peers.insert(from.0, rejoin);
     }
 
     /// Excludes rejoining peers from the quorum check, so that a leader steps down if it cannot

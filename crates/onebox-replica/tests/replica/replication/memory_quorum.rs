@@ -1,7 +1,7 @@
 //! Tests of the durability `Memory`.
 
-use onebox_replica::peer::PeerBody;
-use onebox_replica::{AckPolicy, Durability, Input, Limits};
+use onebox_replica::peer::{PeerBody, RaftMessageKind};
+use onebox_replica::{AckPolicy, Durability, Input, Limits, PeerMessage};
 
 use super::Cluster;
 use crate::harness::{Harness, set};
@@ -114,4 +114,31 @@ fn a_shutdown_is_clean_only_after_the_sync() {
     assert_eq!(state(&cluster.harnesses[1]), (false, true));
     cluster.run_until_idle(&mut |_, _| true);
     assert_eq!(state(&cluster.harnesses[1]), (true, false));
+}
+
+/// Each delayed pair of a rejection and an acknowledgement once caused a window of messages, whose
+/// responses caused more. The leader ran out of memory.
+#[test]
+fn delayed_responses_of_a_rejoining_replica_cause_no_further_messages() {
+    let (mut cluster, session) = start([1, 2, 3, 4, 5]);
+    assert!(write(&mut cluster, session));
+    cluster.restart(1, Replay::Correct);
+    let (rejoining, mut responses) = (cluster.ids[1].0, Vec::new());
+    // The replica does not learn of its entry, so that it continues to rejoin.
+    let mut filter = |to: usize, message: &mut PeerMessage| {
+        let Some(PeerBody::Raft(raft)) = &mut message.body else { return true };
+        if to == 1 {
+            (raft.rejoin_id, raft.rejoin_index) = (0, 0);
+        } else if message.from == rejoining && raft.kind() == RaftMessageKind::AppendResponse {
+            responses.push(message.clone());
+        }
+        true
+    };
+    (0..10).for_each(|_| cluster.tick(&mut filter));
+    let is_rejection = |it: &PeerMessage| matches!(&it.body, Some(PeerBody::Raft(it)) if it.reject);
+    assert!(responses.iter().any(is_rejection) && !responses.iter().all(is_rejection));
+    let leader = &mut cluster.harnesses[0];
+    leader.inputs.extend(responses.into_iter().map(|it| Input::Peer(Box::new(it))));
+    leader.turn();
+    assert_eq!(leader.host.messages.len(), 0);
 }
