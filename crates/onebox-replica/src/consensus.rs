@@ -20,6 +20,7 @@ mod membership_changes;
 mod outbox;
 mod peer_activity;
 mod rejoin;
+mod stand_in;
 mod storage;
 mod unsynced;
 mod validate;
@@ -37,6 +38,7 @@ use self::leadership::{ElectionTimeout, PendingTransfer};
 use self::outbox::Outbox;
 use self::peer_activity::PeerActivity;
 use self::rejoin::Rejoins;
+use self::stand_in::StandIn;
 use self::storage::LogStorage;
 use crate::limits::Limits;
 use crate::protocol::membership::{Membership, PeerId};
@@ -124,6 +126,8 @@ pub(crate) struct Consensus {
     membership_since: LogIndex,
     /// This replica has no usable state. It persists entries but does not apply them.
     awaiting_snapshot: bool,
+    /// Present if this replica has diverged, and may still lead to pass on its log.
+    stand_in: Option<StandIn>,
 }
 
 /// The arguments of [`Consensus::start`].
@@ -200,6 +204,7 @@ impl Consensus {
             membership: start.membership,
             membership_since: start.membership_since,
             awaiting_snapshot: start.awaiting_snapshot,
+            stand_in: None,
         };
         consensus.set_election_timeout();
         consensus.campaign_if_sole_voter();
@@ -314,10 +319,11 @@ impl Consensus {
         self.node.read_index(request.to_be_bytes().to_vec());
     }
 
-    /// Stops applying entries and campaigning: this replica's state is unusable until a snapshot is
-    /// installed.
+    /// Stops applying entries: this replica's state is unusable until a snapshot is installed. It
+    /// campaigns only as a [`StandIn`].
     pub(crate) fn await_snapshot(&mut self) {
         self.awaiting_snapshot = true;
+        self.stand_in = Some(StandIn::default());
     }
 
     pub(crate) fn tick(&mut self) {
@@ -627,6 +633,10 @@ impl Consensus {
             // This replica never applies these entries, so they need not stay in memory. Peers that
             // need them receive them from the disk.
             self.release_entries(self.returned_index);
+            if committed.iter().any(|entry| entry.get_entry_type() != EntryType::EntryNormal) {
+                // This replica no longer knows the voters.
+                self.stand_in = None;
+            }
             return Vec::new();
         }
         committed

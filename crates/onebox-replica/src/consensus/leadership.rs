@@ -98,11 +98,15 @@ impl Consensus {
 
     /// Advances raft's clock. Unless this replica leads, it may start a campaign.
     pub(super) fn tick_election(&mut self) {
+        let stands_in = self.tick_stand_in();
         if self.node.raft.state == StateRole::Leader || self.can_campaign() {
-            self.node.tick();
-            if self.node.raft.election_elapsed == 0 {
-                self.election_timeout.expirations += 1;
-            }
+            self.tick_raft();
+        } else if stands_in {
+            // raft-rs need not search the skipped entries: none of them changes the membership.
+            let applied =
+                std::mem::replace(&mut self.node.raft.raft_log.applied, self.returned_index);
+            self.tick_raft();
+            self.node.raft.raft_log.applied = applied;
         } else {
             // Without a tick, this replica would consider a dead leader alive and refuse to vote
             // for any other candidate.
@@ -112,6 +116,13 @@ impl Consensus {
         self.pending_transfer = self.pending_transfer.and_then(|transfer| {
             Some(PendingTransfer { ticks_left: transfer.ticks_left.checked_sub(1)?, ..transfer })
         });
+    }
+
+    fn tick_raft(&mut self) {
+        self.node.tick();
+        if self.node.raft.election_elapsed == 0 {
+            self.election_timeout.expirations += 1;
+        }
     }
 
     /// raft-rs draws the election timeout from its own random generator, possibly in any call.

@@ -1,9 +1,9 @@
 //! Divergence: a replica's state differs from the state that the log requires. The memory of this
 //! node or of the leader failed, or their builds behave differently.
 //!
-//! A diverged replica applies nothing more, does not campaign and serves no snapshot. It continues
-//! to persist entries, so that the partition does not lose a voter. It asks all voters for the
-//! digest of their state after the same entry, see
+//! A diverged replica applies nothing more and serves no snapshot. It campaigns only if nobody else
+//! wins. It continues to persist entries, so that the partition does not lose a voter. It asks all
+//! voters for the digest of their state after the same entry, see
 //! [`state_comparison`](crate::health::state_comparison).
 //!
 //! If a majority has the same state, this replica is right and the hashes in the log are wrong: the
