@@ -302,7 +302,10 @@ impl Compaction<'_> {
         stream: &CompactedStream,
         checkpoint: &Checkpoint,
     ) -> Result<TableDigest, CompactionError> {
-        let (active, supported) = (version::active(checkpoint.rows())?, self.service.versions());
+        let supported = self.service.versions();
+        // The first request of a partition activates its first version.
+        let is_new = checkpoint.0.executor.writer.state.chain() == Chain::default();
+        let active = if is_new { *supported.start() } else { version::active(checkpoint.rows())? };
         if !supported.contains(&active) {
             let detail =
                 format!("this build lacks version {active} of apply; use the cluster's build");

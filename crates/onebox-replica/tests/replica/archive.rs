@@ -12,8 +12,12 @@ use onebox_replica::limits::{
     DELETED_OBJECTS_PER_LISTING, LOST_CHECKPOINT_TICKS_MAX,
 };
 use onebox_replica::peer::{PeerBody, RaftMessage, RaftMessageKind};
-use onebox_replica::{Input, Limits, PeerId, PeerMessage, StopReason, TimelineId};
-use onebox_service::{Fault, FaultKind, Service, TenantId};
+use onebox_replica::{
+    AckPolicy, Bootstrap, Durability, Input, Limits, MembershipChange, PeerId, PeerMessage,
+    StopReason, TimelineId,
+};
+use onebox_service::older_build::OlderBuild;
+use onebox_service::{Fault, FaultKind, Format, Service, TenantId};
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::memory::MemoryDisk;
@@ -21,7 +25,7 @@ use onebox_store::objects::ObjectStore;
 use onebox_store::state::StateOptions;
 use onebox_store::{Disk, LogIndex, NodeId};
 
-use crate::harness::Harness;
+use crate::harness::{Harness, Member};
 use crate::service::{Cells, Replay};
 
 #[derive(Debug, Default)]
@@ -188,7 +192,14 @@ fn a_founder_without_a_state_and_without_a_leader_stops_at_the_limit() {
 
 /// Compacts an archive. Returns the result of `then`.
 fn compact<T>(config: &ArchiveConfig, then: impl FnOnce(&mut Compaction<'_>) -> T) -> T {
-    let service: &Arc<dyn Service> = &(Arc::new(Cells(Replay::Correct)) as _);
+    compact_with(&(Arc::new(Cells(Replay::Correct)) as _), config, then)
+}
+
+fn compact_with<T>(
+    service: &Arc<dyn Service>,
+    config: &ArchiveConfig,
+    then: impl FnOnce(&mut Compaction<'_>) -> T,
+) -> T {
     let scratch: &Arc<dyn Disk> = &(Arc::new(MemoryDisk::new()) as _);
     // The groups do not fit into one memtable.
     let (cache_bytes, flush_bytes_target) = (1 << 20, 256 << 10);
@@ -203,7 +214,7 @@ fn compact<T>(config: &ArchiveConfig, then: impl FnOnce(&mut Compaction<'_>) -> 
         run: 1,
         part_bytes: 1 << 20,
     };
-    assert!(matches!(compaction.run(options), Ok(Compacted::Published(..))));
+    assert!(matches!(compaction.run(options).unwrap(), Compacted::Published(..)));
     then(&mut compaction)
 }
 
@@ -219,6 +230,33 @@ fn with_archived_writes(writes: usize) -> (Harness, Arc<Store>, ArchiveConfig) {
         tick_until(&mut harness, |it| status(it).end.index == it.replica.status().applied);
     }
     (harness, store, config)
+}
+
+#[test]
+fn a_checkpoint_before_the_first_request_needs_no_version_of_apply() {
+    // With a later format, the first entry would activate that format and a version.
+    let member = Member {
+        node: NodeId(7),
+        bootstrap: Bootstrap::Single,
+        ack_policy: AckPolicy::Committed,
+        durability: Durability::Disk,
+        format_max: Format::V3,
+    };
+    let mut harness = Harness::member(Limits::default(), 64 << 10, 1 << 20, member);
+    // A membership change fills the log without a request.
+    let (store, token) = (Arc::default(), harness.token());
+    let config = config(&store, 1);
+    harness.replica.set_archive(config.clone());
+    harness.run_until_idle();
+    harness.inputs.push(Input::ChangeMembership(token, MembershipChange::AddLearner(PeerId(9))));
+    for _ in 0..50 {
+        harness.tick();
+        harness.turn();
+        harness.sync_frame();
+        harness.run_jobs();
+    }
+    let without_version_1 = OlderBuild { service: Arc::new(Cells(Replay::Correct)), version: 2 };
+    compact_with(&(Arc::new(without_version_1) as _), &config, |_| {});
 }
 
 #[test]
