@@ -62,6 +62,7 @@ use crate::health::ack_policy::AckPolicy;
 use crate::health::confirmation::Confirmations;
 use crate::health::disk_space::DiskSpace;
 use crate::health::divergence::Divergence;
+use crate::health::lag::Lag;
 use crate::health::log_clock::LogClock;
 use crate::health::lost_checkpoint::LostCheckpoint;
 use crate::health::peers::Peers;
@@ -116,6 +117,7 @@ pub struct Replica {
     jobs: BackgroundJobs,
     disk_space: DiskSpace,
     sync_stall: SyncStall,
+    lag: Lag,
     /// The node is shutting down: it accepts no new writes and finishes the accepted ones.
     draining: bool,
     /// The tick from which the keys of erased tenants may be destroyed.
@@ -287,6 +289,7 @@ impl Replica {
         let stalled = self.sync_stall.tick(clock.uptime, is_syncing, stall_max);
         self.effects.notices.extend(stalled);
         self.check_clock_skew(clock);
+        self.measure_lag();
         self.executor.memory.tick(clock.uptime);
         self.executor.writer.slow_requests.expire(clock.uptime);
         if let Err(stop) = self

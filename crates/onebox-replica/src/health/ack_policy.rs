@@ -50,6 +50,11 @@ impl AppliedIndexes {
         *last = (*last).max(applied);
     }
 
+    /// Returns the last entry that a peer is known to have applied.
+    pub(crate) fn of(&self, peer: PeerId) -> LogIndex {
+        self.0.get(&peer).copied().unwrap_or_default()
+    }
+
     pub(crate) fn retain(&mut self, members: &Membership) {
         self.0.retain(|peer, _| members.contains(*peer));
     }
@@ -75,7 +80,7 @@ impl AppliedIndexes {
         let majority_of = |voters: &[u64]| {
             let applied = |voter: &u64| match PeerId(*voter) {
                 peer if peer == own.0 => own.1,
-                peer => self.0.get(&peer).copied().unwrap_or_default(),
+                peer => self.of(peer),
             };
             let mut applied: Vec<LogIndex> = voters.iter().map(applied).collect();
             applied.sort_unstable();

@@ -24,6 +24,7 @@ use crate::executor::Executor;
 use crate::health::ack_policy::AckPolicy;
 use crate::health::confirmation::Confirmations;
 use crate::health::disk_space::DiskSpace;
+use crate::health::lag::Lag;
 use crate::health::log_clock::LogClock;
 use crate::health::lost_checkpoint::LostCheckpoint;
 use crate::health::peers::Peers;
@@ -217,6 +218,7 @@ impl Replica {
             jobs: BackgroundJobs::new(segment_bytes),
             disk_space: DiskSpace::default(),
             sync_stall: SyncStall::default(),
+            lag: Lag::default(),
             draining: false,
             destroy_keys_at: 0,
             formats,

@@ -24,7 +24,7 @@ pub enum Readiness {
     Rejoining,
     /// It knows no leader among the other members.
     NoLeader,
-    /// It has a leader, and lacks many entries.
+    /// It has a leader, and lacks many entries, or lacks an entry for long.
     Behind,
 }
 
@@ -59,7 +59,14 @@ impl Replica {
         match status.leader.filter(|leader| *leader != own && members.peers().contains(leader)) {
             None => Readiness::NoLeader,
             Some(_) if status.applied.0 + LAG_ENTRIES_MAX < status.committed.0 => Readiness::Behind,
+            Some(_) if self.lag.is_behind() => Readiness::Behind,
             Some(leader) => Readiness::Following(leader),
         }
+    }
+
+    /// Compares the progress of this replica with that of its leader. Repeated at every tick.
+    pub(super) fn measure_lag(&mut self) {
+        let of_leader = self.consensus.leader().map(|leader| self.peers.applied.of(leader));
+        self.lag.tick(self.consensus.applied_index(), of_leader.unwrap_or_default(), self.ticks);
     }
 }

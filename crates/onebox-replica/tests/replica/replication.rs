@@ -5,6 +5,7 @@ mod confirmation;
 mod divergence;
 mod memory_quorum;
 mod pipeline;
+mod readiness;
 mod samples;
 mod snapshot_window;
 

@@ -162,6 +162,12 @@ impl ReplicaHost {
                 None if readiness == Readiness::NoLeader && members.voters.len() > 1 => {
                     format!("no leader{}", self.effects.handle.unreachable_voters(&members.voters))
                 }
+                None if readiness == Readiness::Behind && status.disk_low => {
+                    "behind the leader, because the disk is nearly full".to_owned()
+                }
+                None if readiness == Readiness::Behind && applied == last => {
+                    format!("behind the leader: fetching the entries after {last}")
+                }
                 None => format!("applying the log: {applied} of {last} entries"),
             },
         };
