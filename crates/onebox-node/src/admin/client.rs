@@ -102,12 +102,7 @@ impl AdminClient<'_> {
         request: PeerRequest,
     ) -> Result<AdminResponse, String> {
         let security = Security::read(&self.settings.peer_tls)?;
-        peers::send_admin_request(&security, address, hello, request).await.map_err(|error| {
-            match error.contains("refused") {
-                true => format!("{error}; is a node running there? `--at` selects another address"),
-                false => error,
-            }
-        })
+        peers::send_admin_request(&security, address, hello, request).await
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::PauseOutgoing;
+use onebox_replica::capabilities::versions::ALREADY_ACTIVE;
 use onebox_replica::entry::RecordKind;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Schema};
@@ -29,8 +30,6 @@ const TRANSFER_BEFORE_REMOVE_TIMEOUT: Duration = Duration::from_secs(3);
 const STOPPED_AFTER_FAILURES: u32 = 3;
 /// Timeout for draining a node.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// A part of the error of a partition that has already activated the newest version.
-const ALREADY_ACTIVE: &str = "is already active";
 
 /// An admin command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -193,9 +193,9 @@ async fn connect(
 }
 
 /// Like [`dial`], with a timeout.
-pub(super) async fn dial_once(security: &Security, address: &str) -> Result<Channel, String> {
+pub(super) async fn dial_once(security: &Security, address: &str) -> Result<Channel, DialError> {
     let dialed = tokio::time::timeout(CONNECT_TIMEOUT, dial(security, address)).await;
-    dialed.map_err(|_| "no connection before the timeout")?
+    dialed.map_err(|_| DialError::Other("no connection before the timeout".to_owned()))?
 }
 
 /// Opens a stream on a connected transport. Returns the same as [`connect`].
@@ -213,8 +213,34 @@ async fn handshake(
     handshake.await.map_err(|_| "no response to the handshake")?
 }
 
+/// The reason why the transport is not connected.
+pub(super) enum DialError {
+    /// Nothing listens at the address.
+    Refused(String),
+    Other(String),
+}
+
+impl From<DialError> for String {
+    fn from((DialError::Refused(message) | DialError::Other(message)): DialError) -> String {
+        message
+    }
+}
+
 /// Connects the transport: TCP, TLS and HTTP/2.
-async fn dial(security: &Security, address: &str) -> Result<Channel, String> {
+async fn dial(security: &Security, address: &str) -> Result<Channel, DialError> {
+    let endpoint = endpoint(security, address).map_err(DialError::Other)?;
+    endpoint.connect().await.map_err(|error| match is_refused(&error) {
+        true => DialError::Refused(with_sources(&error)),
+        false => DialError::Other(with_tls_hint(security, &with_sources(&error))),
+    })
+}
+
+fn is_refused(error: &(dyn std::error::Error + 'static)) -> bool {
+    let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
+    kind == Some(std::io::ErrorKind::ConnectionRefused) || error.source().is_some_and(is_refused)
+}
+
+fn endpoint(security: &Security, address: &str) -> Result<Endpoint, String> {
     // The admin socket of a node on this machine needs no TLS.
     let is_local = address.starts_with(admin_socket::SCHEME);
     let uri =
@@ -229,13 +255,12 @@ async fn dial(security: &Security, address: &str) -> Result<Channel, String> {
         .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20);
-    let endpoint = match security.client().filter(|_| !is_local) {
+    match security.client().filter(|_| !is_local) {
         Some(tls) => endpoint
             .tls_config(tls)
-            .map_err(|error| format!("invalid files in peer_tls: {}", with_sources(&error)))?,
-        None => endpoint,
-    };
-    endpoint.connect().await.map_err(|error| with_tls_hint(security, with_sources(&error)))
+            .map_err(|error| format!("invalid files in peer_tls: {}", with_sources(&error))),
+        None => Ok(endpoint),
+    }
 }
 
 /// Starts to send the batches. Returns the stream of the node.
@@ -246,7 +271,7 @@ async fn open_stream(
     batches: Batches,
 ) -> Result<Streaming<Batch>, String> {
     let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(RECEIVED_BYTES_MAX);
-    grpc.ready().await.map_err(|error| with_tls_hint(security, with_sources(&error)))?;
+    grpc.ready().await.map_err(|error| with_tls_hint(security, &with_sources(&error)))?;
     let codec: ProstCodec<Batch, Batch> = ProstCodec::default();
     let started = grpc.streaming(Request::new(batches), PathAndQuery::from_static(EXCHANGE), codec);
     started.await.map(tonic::Response::into_inner).map_err(|status| match status.code() {
@@ -255,15 +280,12 @@ async fn open_stream(
             "{address} does not accept connections of nodes; use the peer_listen address of a node. \
              Commands also accept the address for clients, as a URL: http://{address}"
         ),
-        _ => with_tls_hint(security, status.message().to_owned()),
+        _ => with_tls_hint(security, status.message()),
     })
 }
 
 /// Adds the likely cause to an error that a different TLS configuration can produce.
-fn with_tls_hint(security: &Security, error: String) -> String {
-    if error.contains("refused") {
-        return error;
-    }
+fn with_tls_hint(security: &Security, error: &str) -> String {
     match security {
         Security::ClearText => {
             format!("{error}; this node does not use TLS, and the other may require it (peer_tls)")
@@ -337,7 +359,13 @@ pub(crate) async fn send_admin_request(
     let (outbox, batches) = Outbox::new();
     send_first(&outbox, Body::Hello(hello))?;
     send_first(&outbox, Body::Request(request))?;
-    let (mut received, hello, mut packets) = connect(security, address, batches).await?;
+    let channel = dial_once(security, address).await.map_err(|error| match error {
+        DialError::Refused(error) => {
+            format!("{error}; is a node running there? `--at` selects another address")
+        }
+        DialError::Other(error) => error,
+    })?;
+    let (mut received, hello, mut packets) = handshake(security, address, channel, batches).await?;
     loop {
         for packet in packets {
             if let Some(Body::Response(response)) = packet.body {

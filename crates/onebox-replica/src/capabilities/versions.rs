@@ -13,6 +13,10 @@ use super::seam::{
 };
 use crate::log::entry::RecordKind;
 
+/// A part of the refusal of a partition that has the newest version. Released builds mark this
+/// refusal in no other way.
+pub const ALREADY_ACTIVE: &str = "is already active";
+
 /// Activates the newest version of `apply` that the leader's build supports. The response is the
 /// version (4 bytes, big endian).
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +39,7 @@ impl Command for ActivateVersion {
         let (newest, active) = (*writer.service.versions().end(), version::active(&writer.state)?);
         if active >= newest {
             let message = format!(
-                "apply version {active} is already active, and this build supports no newer one"
+                "apply version {active} {ALREADY_ACTIVE}, and this build supports no newer one"
             );
             return refuse(Code::FailedPrecondition, message);
         }
