@@ -1,8 +1,9 @@
 //! The capabilities of a partition, and the lists through which the replica reaches them.
 //!
 //! A capability has its rows, commands, records and background step in one module. `seam.rs`
-//! defines these parts. The lists are static, because the numbers of records and the order of steps
-//! are part of the log. They are exhaustive, so a forgotten command or record does not compile.
+//! defines these parts, and `simulated.rs` its part in the simulator. The lists are static, because
+//! the numbers of records and the order of steps are part of the log. They are exhaustive, so a
+//! forgotten command or record does not compile.
 //!
 //! Calls and sessions are not capabilities. They are the hot path, and the executor runs them
 //! directly.
@@ -17,6 +18,7 @@ pub mod migrations;
 pub mod moves;
 pub(crate) mod quotas;
 pub(crate) mod seam;
+pub mod simulated;
 pub mod timelines;
 pub mod timers;
 pub mod versions;
@@ -27,6 +29,7 @@ use onebox_service::usage::{Quota, QuotaChange, UsageQuery};
 use prost::Message;
 
 use self::seam::{Admission, EntryContext, LeaderContext, Logged};
+use self::simulated::Simulated;
 use crate::log::entry::RecordKind;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::tenant_removal;
@@ -158,6 +161,10 @@ pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReas
     migrations::schedule::step(leader)?;
     timers::firing::step(leader)
 }
+
+/// The capabilities that bring their own part for the simulator. Append a new one, so that the
+/// seeds keep their other draws.
+pub const SIMULATED: &[Simulated] = &[quotas::simulation::SIMULATED];
 
 /// The state that the capabilities keep in memory, besides their rows.
 #[derive(Default)]

@@ -1,5 +1,6 @@
 //! Changes the quotas of tenants, and refuses the requests that exceed them.
 
+pub(super) mod simulation;
 mod usage;
 
 use onebox_service::execute::RecordedEvents;

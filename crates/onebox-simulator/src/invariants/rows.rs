@@ -3,7 +3,7 @@
 //! To add one, write a file with a function `check`, and add the function to [`INVARIANTS`]. The
 //! simulation checks some tenants of some states during a run, and all tenants at its end.
 
-mod bytes_are_counted;
+mod capabilities_accept_rows;
 mod index_entries_have_rows;
 mod workload_accepts_rows;
 
@@ -18,8 +18,11 @@ use crate::report::verdict::Violation;
 type Invariant = fn(&TenantRows<'_>) -> Result<(), Violation>;
 
 /// Append a new invariant: an injected read error hits the first invariant that reads the disk.
-const INVARIANTS: &[Invariant] =
-    &[bytes_are_counted::check, index_entries_have_rows::check, workload_accepts_rows::check];
+const INVARIANTS: &[Invariant] = &[
+    capabilities_accept_rows::check,
+    index_entries_have_rows::check,
+    workload_accepts_rows::check,
+];
 
 /// The rows of one tenant in a published state, and the conditions of the run at that moment.
 pub(crate) struct TenantRows<'r> {

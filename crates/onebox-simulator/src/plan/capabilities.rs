@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use onebox_replica::capabilities::SIMULATED;
+
 use crate::plan::Options;
 use crate::random::Random;
 
@@ -28,8 +30,6 @@ pub enum Capability {
     Functions,
     /// Tenants have webhooks.
     Webhooks,
-    /// A tenant has tight quotas.
-    Quotas,
     /// A SQL mirror follows the cluster.
     Mirror,
     /// The operator takes backups.
@@ -44,10 +44,12 @@ pub enum Capability {
     ManyTenants,
     /// All clocks skip days.
     SkippedDays,
+    /// The operator sends the commands of the capability at this position in [`SIMULATED`].
+    Listed(usize),
 }
 
-/// All capabilities with their names.
-pub const CAPABILITIES: [(Capability, &str); 18] = [
+/// The capabilities that the simulator itself defines, with their names.
+const OWN: [(Capability, &str); 17] = [
     (Capability::Moves, "moves"),
     (Capability::Archive, "archive"),
     (Capability::Erasures, "erasures"),
@@ -58,7 +60,6 @@ pub const CAPABILITIES: [(Capability, &str); 18] = [
     (Capability::FormatUpgrade, "format-upgrade"),
     (Capability::Functions, "functions"),
     (Capability::Webhooks, "webhooks"),
-    (Capability::Quotas, "quotas"),
     (Capability::Mirror, "mirror"),
     (Capability::Backups, "backups"),
     (Capability::SecondSite, "second-site"),
@@ -77,38 +78,57 @@ const ONE_IN: [u64; 4] = [8, 8, 4, 2];
 
 /// A set of capabilities.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Mix(u32);
+pub struct Mix(u64);
 
 impl Capability {
     /// Returns the capability with this name.
     pub fn named(name: &str) -> Option<Capability> {
-        CAPABILITIES.iter().find(|(_, known)| *known == name).map(|(capability, _)| *capability)
+        Mix::ALL.iter().find(|capability| capability.name() == name)
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Capability::Listed(position) => SIMULATED[position].name,
+            own => OWN[own.bit()].1,
+        }
+    }
+
+    /// Returns the position of this capability in a [`Mix`].
+    fn bit(self) -> usize {
+        match self {
+            Capability::Listed(position) => OWN.len() + position,
+            own => OWN.iter().position(|(it, _)| *it == own).expect("each capability has a name"),
+        }
     }
 }
 
 impl fmt::Display for Capability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(CAPABILITIES[*self as usize].1)
+        f.pad(self.name())
     }
 }
 
 impl Mix {
     /// All capabilities.
-    pub const ALL: Mix = Mix((1 << CAPABILITIES.len()) - 1);
+    pub const ALL: Mix = Mix((1 << (OWN.len() + SIMULATED.len())) - 1);
 
     /// Returns true if the set contains a capability.
     pub fn has(self, capability: Capability) -> bool {
-        self.0 >> capability as u32 & 1 == 1
+        self.0 >> capability.bit() & 1 == 1
     }
 
     /// Adds or removes a capability.
     pub fn set(&mut self, capability: Capability, is_member: bool) {
-        self.0 = self.0 & !(1 << capability as u32) | u32::from(is_member) << capability as u32;
+        self.0 = self.0 & !(1 << capability.bit()) | u64::from(is_member) << capability.bit();
     }
 
-    /// Returns the capabilities in the order of [`CAPABILITIES`].
+    /// Returns the capabilities in a fixed order.
     pub fn iter(self) -> impl Iterator<Item = Capability> {
-        CAPABILITIES.into_iter().map(|(capability, _)| capability).filter(move |it| self.has(*it))
+        let listed = (0..SIMULATED.len()).map(Capability::Listed);
+        OWN.into_iter()
+            .map(|(capability, _)| capability)
+            .chain(listed)
+            .filter(move |it| self.has(*it))
     }
 
     /// Draws the capabilities of a run, whatever its workload offers.
@@ -138,7 +158,7 @@ impl Mix {
 
 impl FromIterator<Capability> for Mix {
     fn from_iter<I: IntoIterator<Item = Capability>>(capabilities: I) -> Mix {
-        Mix(capabilities.into_iter().fold(0, |bits, capability| bits | 1 << capability as u32))
+        Mix(capabilities.into_iter().fold(0, |bits, capability| bits | 1 << capability.bit()))
     }
 }
 

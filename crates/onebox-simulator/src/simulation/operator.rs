@@ -16,11 +16,11 @@ pub(crate) mod tenant_creation;
 
 use std::collections::BTreeMap;
 
+use onebox_replica::capabilities::SIMULATED;
 use onebox_replica::capabilities::versions::ActivateVersion;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Input, MembershipChange, PartitionCommand, PeerId};
 use onebox_service::buggify;
-use onebox_service::usage::{Quota, QuotaChange};
 
 use crate::invariants::tenants::{NewWorkload, OTHER};
 use crate::plan::capabilities::Capability;
@@ -56,7 +56,7 @@ impl Simulation {
         self.add_followed_events();
         self.operate_webhooks();
         self.return_messages();
-        self.change_quota();
+        self.send_listed_commands();
         self.operate_erasures();
         self.operate_moves();
         self.operate_backup();
@@ -84,28 +84,20 @@ impl Simulation {
         self.trace.add(self.now, Location::Cluster, note);
     }
 
-    /// Sometimes gives the second tenant a tight quota, or removes the quota.
-    fn change_quota(&mut self) {
-        if self.plan.has(Capability::Quotas)
-            && self.phase == Phase::Faults
-            && let Some((partition, _)) = self.tenants.all[OTHER].history.served
-            && let Some(leader) = self.leader(partition)
-            && self.random.one_in(8)
-        {
-            let mut limit = |max| self.random.one_in(3).then(|| self.random.below(max));
-            let quota = Quota {
-                requests_per_second: limit(20),
-                bytes: limit(2_000),
-                keys: limit(20),
-                subscriptions: None,
-                messages: limit(8),
-            };
-            let change =
-                QuotaChange { tenant: Some(TENANTS[OTHER].to_owned()), quota, reset: true };
-            self.tally.meet(Capability::Quotas);
-            self.admin_request(leader, |token| {
-                Input::command(token, PartitionCommand::ChangeQuota(change))
-            });
+    /// Sometimes sends a command about the second tenant, for each capability that brings its own.
+    fn send_listed_commands(&mut self) {
+        for (position, listed) in SIMULATED.iter().enumerate() {
+            let capability = Capability::Listed(position);
+            if self.plan.has(capability)
+                && self.phase == Phase::Faults
+                && let Some((partition, _)) = self.tenants.all[OTHER].history.served
+                && let Some(leader) = self.leader(partition)
+                && self.random.one_in(8)
+            {
+                let command = (listed.command)(TENANTS[OTHER], &mut |max| self.random.below(max));
+                self.tally.meet(capability);
+                self.admin_request(leader, |token| Input::command(token, command));
+            }
         }
     }
 
