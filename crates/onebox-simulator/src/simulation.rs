@@ -43,7 +43,7 @@ use crate::plan::faults::Counts;
 use crate::plan::{Options, Plan};
 use crate::random::Random;
 use crate::report::MigrationCounts;
-use crate::report::tally::Tally;
+use crate::report::tally::{TIED, Tally};
 use crate::report::trace::{Location, Trace, TraceEventKind};
 use crate::report::verdict::{FailedInvariant, Verdict, Violation};
 use crate::simulation::cluster::connections::Connections;
@@ -139,8 +139,8 @@ pub(crate) struct Simulation {
     pub(crate) verdict: Option<Verdict>,
     pub(crate) undecided: u64,
     pub(crate) needs_recovery: bool,
-    /// True if the run has ended without a majority.
-    pub(crate) is_unfinished: bool,
+    /// The reason why the run has ended without a majority, if it has.
+    pub(crate) unfinished: Option<&'static str>,
     /// The time until which new leaders fail.
     pub(crate) leaders_fail_until: u64,
     pub(crate) ineffective: Ineffective,
@@ -202,6 +202,9 @@ impl Simulation {
 
     /// Ends the run because the cluster makes no progress.
     pub(crate) fn stuck(&mut self, invariant: &'static str, message: String) {
+        if self.are_states_tied() {
+            return self.end_unfinished(TIED);
+        }
         self.end(invariant, message, Verdict::Stuck);
     }
 

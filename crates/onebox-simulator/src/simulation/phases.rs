@@ -4,8 +4,9 @@
 use onebox_replica::Bootstrap;
 use onebox_replica::capabilities::timelines;
 use onebox_replica::limits::REQUEST_RESTART_AFTER;
+use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
-use onebox_service::{Format, added_index, version};
+use onebox_service::{Format, added_index, buggify, version};
 
 use crate::invariants::partition::Partition;
 use crate::invariants::requests::responses_are_linearizable;
@@ -250,12 +251,34 @@ impl Simulation {
         )
     }
 
-    pub(crate) fn check_whole_run(&mut self) {
+    /// Returns true if the wrong state of a leader has reached half of the voters through snapshots,
+    /// and the other half has diverged from it. No majority can then decide.
+    pub(crate) fn are_states_tied(&self) -> bool {
+        let is_tied = |(number, partition): (usize, &Partition)| {
+            let voters = &partition.members.1.voters;
+            let machines = self.machines.iter().filter(|it| voters.contains(&it.id().0));
+            let statuses = machines.filter_map(|it| Some(it.running(number)?.replica.status()));
+            let (diverged, others): (Vec<_>, Vec<_>) =
+                statuses.partition(|status| status.snapshot_progress.is_some());
+            [diverged.len(), others.len()].iter().all(|half| 2 * half == voters.len())
+                && others.iter().all(|other| diverged.iter().all(|it| it.applied < other.applied))
+        };
+        buggify::happened(LEADER_MEMORY_FAILS) && self.partitions.iter().enumerate().any(is_tied)
+    }
+
+    /// Ends a run whose cluster needs an operator, and checks what must hold nevertheless.
+    pub(crate) fn end_unfinished(&mut self, reason: &'static str) {
+        (self.phase, self.unfinished) = (Phase::Done, Some(reason));
+        self.tally.skip("the completion of timers, deliveries and moves", reason);
+        self.check_whole_run();
+    }
+
+    fn check_whole_run(&mut self) {
         let running = self.machines.iter().filter_map(|machine| machine.process.as_ref());
         let views = running
             .flat_map(|it| it.replicas.iter().map(|it| it.replica.view().clone()).enumerate());
         // Replicas that have caught up have equal digests.
-        let views = Vec::from_iter(views.take(if self.is_unfinished {
+        let views = Vec::from_iter(views.take(if self.unfinished.is_some() {
             usize::MAX
         } else {
             self.partitions.len()

@@ -165,7 +165,7 @@ impl Simulation {
             verdict: None,
             undecided: 0,
             needs_recovery: false,
-            is_unfinished: false,
+            unfinished: None,
             leaders_fail_until: 0,
             ineffective: Ineffective::default(),
             broken: Vec::new(),

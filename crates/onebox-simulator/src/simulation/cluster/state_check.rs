@@ -21,7 +21,7 @@ impl Simulation {
         let checker = &self.partitions[partition].checker;
         let one_in = if is_complete { 1 } else { 1 + checker.ids.len() as u64 / SAMPLED_TENANTS };
         let is_late = !is_complete && checker.is_after_leap(view.position().time);
-        let is_final = is_complete && !self.is_unfinished;
+        let is_final = is_complete && self.unfinished.is_none();
         let is_migrating = !PartitionProgress::read(view).is_ok_and(|it| it.stage() == Stage::Idle);
         for (id, tenant) in checker.ids.iter().map(|(id, tenant)| (*id, &self.tenants.all[*tenant]))
         {

@@ -119,9 +119,7 @@ impl Simulation {
             self.phase = Phase::Recovering { since: self.now };
             return self.wake_gateways(self.now);
         }
-        (self.phase, self.is_unfinished) = (Phase::Done, true);
-        self.tally.skip("the completion of timers, deliveries and moves", UNFINISHED);
-        self.check_whole_run();
+        self.end_unfinished(UNFINISHED);
     }
 
     fn has_lost_majority(&self, partition: usize) -> bool {

@@ -13,7 +13,6 @@ use crate::invariants::tenants::Role;
 use crate::plan::capabilities::Capability;
 use crate::plan::faults::Fault;
 use crate::random::Random;
-use crate::report::tally::UNFINISHED;
 use crate::report::trace::{Location, TraceEventKind};
 use crate::report::verdict::Violation;
 use crate::simulation::event::Event;
@@ -150,8 +149,8 @@ impl Simulation {
     pub(crate) fn check_erased_content(&self) -> Result<(), Violation> {
         if !self.plan.is_encrypted {
             return Ok(());
-        } else if self.is_unfinished {
-            self.tally.skip("the search for erased tenants", UNFINISHED);
+        } else if let Some(reason) = self.unfinished {
+            self.tally.skip("the search for erased tenants", reason);
             return Ok(());
         }
         for (number, partition) in self.partitions.iter().enumerate() {
