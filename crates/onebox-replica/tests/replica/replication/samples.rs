@@ -3,8 +3,8 @@
 use onebox_replica::{AckPolicy, Limits};
 
 use super::Cluster;
+use crate::copies::replay::{archive, replay};
 use crate::harness::set;
-use crate::replay::{archive, replay};
 use crate::service::{READS, Replay};
 
 #[test]

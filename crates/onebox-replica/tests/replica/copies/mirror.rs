@@ -15,8 +15,8 @@ use onebox_store::memory::MemoryDisk;
 use onebox_store::state::State;
 use onebox_store::{Disk, LogIndex, NodeId, Term};
 
+use crate::copies::second_site::config;
 use crate::harness::Harness;
-use crate::second_site::config;
 use crate::service::{Cells, Replay};
 
 /// Sends all remaining entries at once.

@@ -13,10 +13,10 @@ use onebox_service::timer::AnyRequest;
 use onebox_service::{Address, Code, Outcome};
 use prost::Message;
 
+use crate::capabilities::time_reset;
+use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, SECOND, call, touch};
 use crate::service::{PANICS, REFUSED, Request, SEND, WITH_CODE};
-use crate::time_reset;
-use crate::timers::{pass, schedule};
 
 pub(crate) fn execute(
     harness: &mut Harness,

@@ -15,7 +15,7 @@ use onebox_store::objects::ObjectStore;
 use onebox_store::state::StateOptions;
 use onebox_store::{Disk, NodeId};
 
-use crate::deliveries::{after, deliver};
+use crate::capabilities::deliveries::{after, deliver};
 use crate::harness::{Harness, call, set, with_key};
 use crate::service::{
     Cells, FOR_CLERKS, FRAGILE, NEW_ID, PANICS, RANDOM, READS, REFUSED, Replay, Request, SCHEDULE,

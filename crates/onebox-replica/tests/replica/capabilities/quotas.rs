@@ -10,14 +10,14 @@ use onebox_service::usage::{
 };
 use prost::Message;
 
-use crate::deliveries::{act, send};
-use crate::dispatcher::Courier;
+use crate::capabilities::deliveries::{act, send};
+use crate::capabilities::dispatcher::Courier;
+use crate::capabilities::tenants::with_tenants;
+use crate::copies::replay::{record, replay};
 use crate::harness::{
     Harness, SECOND, assert_refused, create_tenant, index, of_tenant, set, was_repeated, with_key,
 };
-use crate::replay::{record, replay};
 use crate::service::Replay;
-use crate::tenants::with_tenants;
 
 pub(crate) fn command<R: Message + Default>(
     harness: &mut Harness,

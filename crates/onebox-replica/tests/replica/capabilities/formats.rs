@@ -7,8 +7,8 @@ use onebox_service::attempt::Reply;
 use onebox_service::{Code, FaultKind, Format};
 use onebox_store::{NodeId, format_file};
 
+use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, Member, SECOND, assert_refused, was_repeated};
-use crate::timers::{pass, schedule};
 
 /// Returns a partition that a build of format 3 has created, with a timer, under this build.
 fn upgraded() -> Harness {

@@ -19,11 +19,11 @@ use onebox_store::state::{Chain, State, StateOptions, View};
 use onebox_store::{NodeId, Term};
 use prost::Message;
 
-use crate::deliveries::{self, act, execute, execute_for};
+use crate::capabilities::deliveries::{self, act, execute, execute_for};
+use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, SECOND, call, create_tenant};
+use crate::requests::slow_requests::{REFUSAL_TIME, refuse_last_request};
 use crate::service::{Cells, PANICS, REFUSED, Replay, Request, SCHEDULE};
-use crate::slow_requests::{REFUSAL_TIME, refuse_last_request};
-use crate::timers::{pass, schedule};
 
 /// A replica with a dispatcher. Other services are unavailable, and webhooks reject the cell
 /// [`REFUSED`].

@@ -9,12 +9,12 @@ use onebox_replica::{Input, Limits, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, TenantId};
 
+use crate::capabilities::quotas::command;
+use crate::capabilities::tenants::with_tenants;
 use crate::harness::{
     Harness, SECOND, assert_refused, call, of_tenant, set, was_repeated, with_key,
 };
-use crate::quotas::command;
 use crate::service::{Request, USE_BUDGET};
-use crate::tenants::with_tenants;
 
 /// A move of the tenant `second` from partition 0 to partition 1.
 struct Moving {

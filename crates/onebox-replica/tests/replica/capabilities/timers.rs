@@ -8,10 +8,10 @@ use onebox_service::attempt::Reply;
 use onebox_service::timer::TimerId;
 use prost::Message;
 
+use crate::capabilities::time_reset;
 use crate::harness::{Harness, SECOND, START, assert_refused, call, was_repeated};
+use crate::requests::slow_requests::{REFUSAL_TIME, refuse_last_request};
 use crate::service::{PANICS, REFUSED, Replay, Request, SCHEDULE};
-use crate::slow_requests::{REFUSAL_TIME, refuse_last_request};
-use crate::time_reset;
 
 /// A request that sets the cell `key` after `delay`, and then again after each interval.
 pub(crate) fn schedule(

@@ -7,9 +7,9 @@ use onebox_replica::reader_queue::ReaderQueue;
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 
+use crate::capabilities::tenants::with_tenants;
 use crate::harness::{call, of_tenant, response_of, set, was_repeated, with_key};
 use crate::service::{NEW_ID, Request, USE_BUDGET};
-use crate::tenants::with_tenants;
 
 struct Item(&'static str);
 

@@ -1,0 +1,12 @@
+//! Tests of single capabilities.
+
+pub(crate) mod deliveries;
+pub(crate) mod dispatcher;
+mod event_search;
+mod formats;
+mod migration_failures;
+pub(crate) mod quotas;
+mod tenant_moves;
+pub(crate) mod tenants;
+pub(crate) mod time_reset;
+pub(crate) mod timers;

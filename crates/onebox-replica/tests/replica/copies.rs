@@ -1,0 +1,6 @@
+//! Tests of the archive, and of the programs that work on copies of the data.
+
+mod archive;
+mod mirror;
+pub(crate) mod replay;
+pub(crate) mod second_site;
