@@ -114,7 +114,10 @@ impl Replica {
         {
             return Err(StopReason::Reopen);
         }
-        if divergence.should_reopen(self.consensus.has_active_leader(), self.ticks) {
+        // A replica that leads cannot receive a snapshot, and keeps others from being elected.
+        let has_other_leader = self.consensus.has_active_leader()
+            && self.consensus.leader() != Some(self.consensus.id());
+        if divergence.should_reopen(has_other_leader, self.ticks) {
             return Err(StopReason::Reopen);
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Decides whether a replica is fit to serve clients.
 
-use super::{Replica, Status};
+use super::{Replica, Role, Status};
 use crate::PeerId;
 use crate::capabilities::timelines;
 
@@ -24,7 +24,7 @@ pub enum Readiness {
     Rejoining,
     /// It knows no leader among the other members.
     NoLeader,
-    /// It has a leader, and lacks many entries, or lacks an entry for long.
+    /// It has a leader, but lacks a usable state, many entries, or one entry for long.
     Behind,
 }
 
@@ -59,7 +59,9 @@ impl Replica {
         match status.leader.filter(|leader| *leader != own && members.peers().contains(leader)) {
             None => Readiness::NoLeader,
             Some(_) if status.applied.0 + LAG_ENTRIES_MAX < status.committed.0 => Readiness::Behind,
-            Some(_) if self.lag.is_behind() => Readiness::Behind,
+            Some(_) if self.lag.is_behind() || matches!(self.role, Role::AwaitingSnapshot(_)) => {
+                Readiness::Behind
+            }
             Some(leader) => Readiness::Following(leader),
         }
     }

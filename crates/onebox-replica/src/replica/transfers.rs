@@ -41,7 +41,8 @@ impl Replica {
         self.effects.notices.extend(notice);
     }
 
-    pub(super) fn diverged_at(&self) -> Option<LogIndex> {
+    /// Returns the entry after which the state of this replica has diverged, if it has.
+    pub fn diverged_at(&self) -> Option<LogIndex> {
         match &self.role {
             Role::AwaitingSnapshot(divergence) => divergence.as_ref().map(|diverged| diverged.at),
             Role::Replaying { .. } | Role::Follower | Role::Leader(_) | Role::Stopped => None,

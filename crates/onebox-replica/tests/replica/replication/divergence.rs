@@ -1,6 +1,6 @@
 //! Tests of a partition in which only a diverged replica has the last entries.
 
-use onebox_replica::{AckPolicy, Limits, Notice};
+use onebox_replica::{AckPolicy, Input, Limits, Notice};
 
 use super::Cluster;
 use crate::harness::{set, was_repeated};
@@ -20,6 +20,8 @@ fn lose_the_leader(replay_of_third: Replay) -> (Cluster, u64) {
     assert_eq!(cluster.harnesses[0].reply(token).map(was_repeated), Some(Ok(false)));
     let is_divergence = |notice: &Notice| matches!(notice, Notice::Diverged { .. });
     assert!(cluster.harnesses[1].host.notices.iter().any(is_divergence));
+    let diverged = &cluster.harnesses[1].replica;
+    assert!(!diverged.readiness(&diverged.status()).is_ready());
     cluster.harnesses.remove(0);
     cluster.ids.remove(0);
     (cluster, session)
@@ -57,4 +59,12 @@ fn a_diverged_replica_passes_its_log_and_the_leadership_to_a_correct_one() {
     let token = cluster.harnesses[1].send(set(session, 1, "cell", b"one"));
     (0..20).for_each(|_| cluster.tick(&mut |_, _| true));
     assert_eq!(cluster.harnesses[1].reply(token).map(was_repeated), Some(Ok(true)));
+}
+
+#[test]
+fn a_diverged_replica_gives_up_the_leadership_although_no_other_one_wants_it() {
+    let (mut cluster, _) = lose_the_leader(Replay::Correct);
+    cluster.restart(0, Replay::OtherValues);
+    cluster.harnesses[1].inputs.push(Input::DiskFree { bytes: 0 });
+    assert_eq!(await_leader(&mut cluster, [Replay::OtherValues, Replay::Correct]), 1);
 }
