@@ -256,13 +256,16 @@ fn missing_departure(all: &[Ties], arrival: &Move) -> Option<String> {
 
 /// Returns true if the rows of a tenant meet a condition, or if nobody can check them anymore.
 ///
-/// A tenant without a holder is erased, or a checkpoint is later than its arrival elsewhere.
-/// [`Cluster::misfits`] reports the second case if that arrival never comes.
+/// An erasure counts from its first step in any partition. Otherwise the cause would vanish when
+/// another partition advances to the creation of the tenant.
+///
+/// A tenant without a holder has a checkpoint that is later than its arrival elsewhere.
+/// [`misfits`](super::misfits) reports it if that arrival never comes.
 fn has_reached(all: &[Ties], name: &str, is_met: impl Fn(&Ties, TenantId) -> bool) -> bool {
     let holders = holders(all, name);
-    let has_existed = |ties: &Ties| ties.ids.contains_key(name) || ties.erased.contains(name);
     holders.iter().any(|(partition, id)| is_met(&all[*partition], *id))
-        || (holders.is_empty() && all.iter().any(has_existed))
+        || all.iter().any(|ties| ties.erased.contains(name))
+        || (holders.is_empty() && all.iter().any(|ties| ties.ids.contains_key(name)))
         || is_unreadable(all, name)
 }
 
@@ -301,5 +304,22 @@ fn served_once(all: &[Ties], name: &str) -> Option<String> {
         [] if all.iter().any(may_be_absent) || is_unreadable(all, name) => None,
         [] => Some(format!("no partition has the tenant {name:?}")),
         _ => Some(format!("the partitions {serving:?} all serve the tenant {name:?}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_erasure_of_a_sender_stays_a_cause_when_another_partition_creates_it() {
+        let (name, id) = (|| "sender".to_owned(), TenantId(2));
+        let mut all = [Ties::default(), Ties::default()];
+        let has_sent = |all: &[Ties]| has_reached(all, "sender", |_, _| false);
+        assert!(!has_sent(&all));
+        all[1].extend([Change::Placed(name()), Change::Erased(name())]);
+        assert!(has_sent(&all));
+        all[0].extend([Change::Named(id, name()), Change::Served(name(), Some(id))]);
+        assert!(has_sent(&all));
     }
 }
