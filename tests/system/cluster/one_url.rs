@@ -16,6 +16,7 @@ use crate::setup::test_folder::TestFolder;
 use crate::turn;
 
 const REQUIRED: (&str, &str) = ("ONEBOX_GATEWAY_AUTHENTICATION", "required");
+const PEER_LISTEN: (&str, &str) = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
 const RELAY: &str = "/onebox/v1/admin/relay";
 const REPORT: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/functions/modules/report.wasm");
@@ -90,7 +91,7 @@ impl<'a> Operator<'a> {
 
 /// Starts three nodes that require tokens. The first one leads.
 fn start_cluster(folder: &TestFolder) -> Vec<Server> {
-    let settings = [REQUIRED, ("ONEBOX_PEER_LISTEN", "127.0.0.1:0")];
+    let settings = [REQUIRED, PEER_LISTEN];
     let mut nodes = vec![Server::spawn(&folder.join("node-0"), "127.0.0.1:0", &settings)];
     nodes[0].create_cluster(&[]);
     let first = nodes[0].peer_address().to_string();
@@ -306,4 +307,22 @@ fn a_node_that_ignores_tokens_refuses_the_verbs() {
     let anybody = Operator { folder: &folder, url, token: String::new() };
     anybody.check_refused("keys create mallory --role admin", "the node ignores tokens");
     anybody.succeed("keys create alice --role admin --at node");
+}
+
+#[test]
+fn usual_mistakes_fail_with_advice() {
+    let folder = TestFolder::new("one-url-mistakes");
+    let node = Server::spawn(&folder.join("node-0"), "127.0.0.1:0", &[PEER_LISTEN]);
+    node.create_cluster(&[]);
+    let at = |url| Operator { folder: &folder, url, token: String::new() };
+    let advice = "check http or https, and use the port for clients";
+    at(format!("http://{}", node.peer_address())).check_refused("tenant list", advice);
+    at(format!("https://{}", node.address())).check_refused("tenant list", advice);
+
+    let operator = at(format!("http://{}", node.address()));
+    operator.check_refused("cluster stauts", "a similar subcommand exists: 'status'");
+    operator.check_refused("backup --to node-0", "is a directory; name a new file in it");
+    operator.check_refused("restore --from node-0 --data new", "name an archive with a URL");
+    node.stop();
+    operator.check_refused("resume --at node-0", "is a node running there?");
 }

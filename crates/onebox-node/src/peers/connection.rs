@@ -3,6 +3,7 @@
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher, RandomState};
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -236,8 +237,10 @@ async fn dial(security: &Security, address: &str) -> Result<Channel, DialError> 
 }
 
 fn is_refused(error: &(dyn std::error::Error + 'static)) -> bool {
-    let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
-    kind == Some(std::io::ErrorKind::ConnectionRefused) || error.source().is_some_and(is_refused)
+    // The admin socket of a data directory exists only after the first start of its node.
+    let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
+    matches!(kind, Some(io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound))
+        || error.source().is_some_and(is_refused)
 }
 
 fn endpoint(security: &Security, address: &str) -> Result<Endpoint, String> {

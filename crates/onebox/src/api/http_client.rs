@@ -74,6 +74,8 @@ enum Failure {
     Retry(String),
     /// The service refused the request.
     Refused(String),
+    /// Another protocol is served at the address.
+    NotHttp(String),
 }
 
 impl HttpClient {
@@ -113,11 +115,14 @@ impl HttpClient {
             let attempt = self.attempt(address, request, key);
             let outcome = tokio::time::timeout(ATTEMPT_TIME_MAX, attempt).await;
             let what = format!("{} {}", request.method, request.path);
-            match outcome.unwrap_or_else(|_| Err(Failure::Retry("timeout".to_owned()))) {
+            let late =
+                || format!("timeout at {address}; `cluster status` shows whether it has a leader");
+            match outcome.unwrap_or_else(|_| Err(Failure::Retry(late()))) {
                 Ok(response) => return Ok(response),
                 Err(Failure::Refused(why)) => {
                     return Err(format!("the service refused {what}: {why}"));
                 }
+                Err(Failure::NotHttp(why)) => return Err(why),
                 Err(Failure::Retry(why)) if started.elapsed() > REQUEST_TIME_MAX => {
                     let seconds = REQUEST_TIME_MAX.as_secs();
                     return Err(format!(
@@ -157,7 +162,16 @@ impl HttpClient {
             builder = builder.header("Authorization", format!("Bearer {token}"));
         }
         let request = builder.body(Full::from(request.body.clone())).map_err(|e| failed(&e))?;
-        let response = self.client.request(request).await.map_err(|e| failed(&e))?;
+        let response = self.client.request(request).await.map_err(|error| {
+            if !is_other_protocol(&error) {
+                return failed(&error);
+            }
+            Failure::NotHttp(format!(
+                "{address}: {}; check http or https, and use the port for clients (the setting \
+                 listen)",
+                outgoing_http::root_cause(&error)
+            ))
+        })?;
         let status = response.status();
         let is_repeated = response.headers().contains_key("onebox-repeated");
         // A bug and an exceeded limit would end each retry in the same way.
@@ -171,7 +185,8 @@ impl HttpClient {
             return Ok(HttpResponse { body, is_repeated });
         }
         let problem: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-        let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+        let foreign = || format!("{status} from {address}, which is a proxy or no node of onebox");
+        let detail = problem["detail"].as_str().map_or_else(foreign, str::to_owned);
         if status == StatusCode::UNAUTHORIZED {
             return Err(Failure::Refused(format!(
                 "{detail}; commands read ONEBOX_TOKEN or --token"
@@ -179,6 +194,16 @@ impl HttpClient {
         }
         Err(if may_succeed_later { Failure::Retry(detail) } else { Failure::Refused(detail) })
     }
+}
+
+/// Returns true if the response is not HTTP, or if the TLS handshake has failed.
+fn is_other_protocol(error: &(dyn std::error::Error + 'static)) -> bool {
+    // The source of an I/O error is the source of its content, and not that content.
+    let content = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+    error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse)
+        || error.is::<tokio_rustls::rustls::Error>()
+        || content.is_some_and(|content| is_other_protocol(content))
+        || error.source().is_some_and(is_other_protocol)
 }
 
 /// A typed client of the service, for the code of a [`Load`](crate::Load).

@@ -155,7 +155,7 @@ fn warn_if_unreachable(address: &str, resolved: impl Iterator<Item = SocketAddr>
     if let Some(Err(error)) = attempts.reduce(Result::or) {
         eprintln!(
             "cannot connect to {address}: {error}; retrying for 30 seconds. Is the service running? \
-             `--at` selects another address"
+             `--at` or ONEBOX_URL selects another address"
         );
     }
 }

@@ -108,6 +108,9 @@ impl BackupWriter {
         format: Format,
     ) -> Result<BackupWriter, String> {
         let shown = target.display();
+        if target.is_dir() {
+            return Err(format!("{shown} is a directory; name a new file in it"));
+        }
         if target.try_exists().map_err(|error| format!("cannot access {shown}: {error}"))? {
             return Err(format!("{shown} exists already; choose another file, or remove it"));
         }
@@ -208,6 +211,13 @@ impl BackupReader {
     /// # Errors
     /// The file cannot be read, or it is no backup of a supported version.
     pub(crate) fn open(path: &Path) -> Result<BackupReader, String> {
+        if path.is_dir() {
+            let shown = path.display();
+            return Err(format!(
+                "{shown} is a directory, and a backup is a file; name an archive with a URL, like \
+                 file:///var/archive"
+            ));
+        }
         let file = File::open(path)
             .map_err(|error| format!("cannot open the backup {}: {error}", path.display()))?;
         let mut reader = BackupReader {

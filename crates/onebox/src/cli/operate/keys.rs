@@ -31,7 +31,7 @@ enum Action {
         /// Tenant that the key is valid for [default: all]
         #[arg(long)]
         tenant: Vec<String>,
-        /// Role of the caller; `admin` may create tenants
+        /// Role of the caller; `admin` for all tenants may copy, erase and change everything
         #[arg(long)]
         role: Vec<String>,
         /// Days until the key expires [default: never]

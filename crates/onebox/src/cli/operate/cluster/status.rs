@@ -133,9 +133,7 @@ fn to_text(first: &ClusterStatus, members: &[Member]) -> String {
         text.push_str(&format!("format {format} is not the newest; see `cluster format status`\n"));
     }
     if first.is_paused {
-        text.push_str(
-            "outgoing work is paused; to resume it, run `resume --at` with the address of a node\n",
-        );
+        text.push_str("outgoing work is paused; to resume it, run `resume`\n");
     }
     let rows = members.iter().map(|Member { node, role, address, status }| {
         let [digest, entries, events] = match status {
