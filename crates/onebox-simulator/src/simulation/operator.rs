@@ -96,6 +96,8 @@ impl Simulation {
             {
                 let command = (listed.command)(TENANTS[OTHER], &mut |max| self.random.below(max));
                 self.tally.meet(capability);
+                let note = TraceEventKind::Note(format!("operator sends {command:?}"));
+                self.trace.add(self.now, self.location(leader), note);
                 self.admin_request(leader, |token| Input::command(token, command));
             }
         }
