@@ -43,7 +43,7 @@ use crate::plan::faults::Counts;
 use crate::plan::{Options, Plan};
 use crate::random::Random;
 use crate::report::MigrationCounts;
-use crate::report::tally::{TIED, Tally};
+use crate::report::tally::Tally;
 use crate::report::trace::{Location, Trace, TraceEventKind};
 use crate::report::verdict::{FailedInvariant, Verdict, Violation};
 use crate::simulation::cluster::connections::Connections;
@@ -202,9 +202,6 @@ impl Simulation {
 
     /// Ends the run because the cluster makes no progress.
     pub(crate) fn stuck(&mut self, invariant: &'static str, message: String) {
-        if self.are_states_tied() {
-            return self.end_unfinished(TIED);
-        }
         self.end(invariant, message, Verdict::Stuck);
     }
 
