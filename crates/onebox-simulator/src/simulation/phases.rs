@@ -7,6 +7,7 @@ use onebox_replica::limits::REQUEST_RESTART_AFTER;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Format, added_index, buggify, version};
+use onebox_store::LogIndex;
 
 use crate::invariants::partition::Partition;
 use crate::invariants::requests::responses_are_linearizable;
@@ -281,6 +282,9 @@ impl Simulation {
     pub(crate) fn end_unfinished(&mut self, reason: &'static str) {
         (self.phase, self.unfinished) = (Phase::Done, Some(reason));
         self.tally.skip("the completion of timers, deliveries and moves", reason);
+        // The last step of a migration may be missing.
+        let migrations = self.partitions.iter_mut().flat_map(|it| &mut it.checker.migrating);
+        migrations.for_each(|entries| entries.end = LogIndex(u64::MAX));
         self.check_whole_run();
     }
 
