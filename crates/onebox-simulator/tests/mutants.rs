@@ -190,6 +190,7 @@ const SAMPLE: &[&str] = &[
     "mirror ignores a gap",
     "backup without later entries",
     "cut-off node reports the end",
+    "endless timer retried",
 ];
 
 /// The mutants that only certain faults reveal. A search with all faults takes much longer.

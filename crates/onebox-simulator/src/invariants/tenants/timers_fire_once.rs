@@ -1,5 +1,6 @@
 //! The request of a timer executes exactly once for each of its times, and not before it is due.
-//! When the cluster has recovered, no timer is overdue.
+//! When the cluster has recovered, no timer is overdue. A timer whose request does not end waits
+//! for an operator.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +69,10 @@ impl Timers {
                 check_next(timer, time, planned)?;
                 self.0.extend((planned > 0).then_some((id, Timer { due, planned, ..timer })));
             } else if event.id == TimerFailed::ID {
-                let TimerFailed { request, due, planned, .. } = decode(event.data)?;
+                let TimerFailed { request, due, planned, message, .. } = decode(event.data)?;
+                if due > 0 && message.starts_with("parked") {
+                    return Err((INVARIANT, format!("a timer is due again, and is {message}")));
+                }
                 let (id, due) = (id(request), if due > 0 { Time(due) } else { NEVER });
                 let timer = self.take(time, id)?;
                 if planned != timer.planned {
