@@ -40,6 +40,26 @@ impl Figures {
         resident_mib: f64::NAN,
     };
 
+    /// Returns the medians of at least one run. Pause and memory are the largest values.
+    pub(super) fn median(runs: &[Figures]) -> Figures {
+        let last = runs.len() - 1;
+        let ranked = |rank: usize, field: fn(&Figures) -> f64| {
+            let mut values: Vec<f64> = runs.iter().map(field).collect();
+            values.sort_by(f64::total_cmp);
+            values[rank]
+        };
+        Figures {
+            rate: ranked(last / 2, |run| run.rate),
+            range: (last > 0).then(|| (ranked(0, |run| run.rate), ranked(last, |run| run.rate))),
+            p50_ms: ranked(last / 2, |run| run.p50_ms),
+            p99_ms: ranked(last / 2, |run| run.p99_ms),
+            pause_ms: ranked(last, |run| run.pause_ms),
+            server_micros: ranked(last / 2, |run| run.server_micros),
+            client_micros: ranked(last / 2, |run| run.client_micros),
+            resident_mib: ranked(last, |run| run.resident_mib),
+        }
+    }
+
     pub(super) fn row(&self) -> String {
         let Figures { p50_ms, p99_ms, pause_ms, server_micros, client_micros, .. } = *self;
         let range = self.range.map(|(low, high)| format!("{}–{}", number(low), number(high)));
@@ -57,29 +77,14 @@ pub(super) struct Runs {
 }
 
 impl Runs {
-    /// Warms up, and returns the medians of the runs. Pause and memory are the largest values.
+    /// Warms up, and returns the medians of the runs.
     pub(super) fn measure(
         self,
         mut run: impl FnMut(Duration) -> Result<Figures>,
     ) -> Result<Figures> {
         run(self.span / 4)?;
         let runs = (0..self.count).map(|_| run(self.span)).collect::<Result<Vec<_>>>()?;
-        let last = runs.len() - 1;
-        let ranked = |rank: usize, field: fn(&Figures) -> f64| {
-            let mut values: Vec<f64> = runs.iter().map(field).collect();
-            values.sort_by(f64::total_cmp);
-            values[rank]
-        };
-        Ok(Figures {
-            rate: ranked(last / 2, |run| run.rate),
-            range: (last > 0).then(|| (ranked(0, |run| run.rate), ranked(last, |run| run.rate))),
-            p50_ms: ranked(last / 2, |run| run.p50_ms),
-            p99_ms: ranked(last / 2, |run| run.p99_ms),
-            pause_ms: ranked(last, |run| run.pause_ms),
-            server_micros: ranked(last / 2, |run| run.server_micros),
-            client_micros: ranked(last / 2, |run| run.client_micros),
-            resident_mib: ranked(last, |run| run.resident_mib),
-        })
+        Ok(Figures::median(&runs))
     }
 }
 

@@ -42,14 +42,15 @@ struct Options {
     /// The sections to run [default: all; with --cell: peers].
     #[arg(long, value_name = "SECTIONS", value_delimiter = ',')]
     only: Vec<Section>,
-    /// The systems of the section `peers`.
+    /// The systems of the section `peers`. Without --cell, each runs only its usual loads.
     #[arg(long, value_delimiter = ',', default_value = "onebox,postgres,redis,sqlite,tigerbeetle")]
     systems: Vec<System>,
     /// Runs only this load: clients, requests in flight per client, and transfers per request, like
     /// 64x1x1, 4x2048x1 or 2x1x8190-skewed.
     #[arg(long)]
     cell: Option<Cell>,
-    /// The duration of a run [default: 2 or 3], or of a tenth of the section `soak` [default: 60].
+    /// The duration of a run [default: 20 in `peers`, otherwise 2 or 3], or of a tenth of the
+    /// section `soak` [default: 60].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     seconds: Option<u64>,
     /// The number of runs per cell.

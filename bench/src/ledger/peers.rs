@@ -1,35 +1,62 @@
 //! The section `peers`: onebox beside other systems, and beside the limits of the machine.
 
+use std::time::Duration;
+
 use super::chart::{Bar, Panel};
-use super::figures::Runs;
+use super::figures::{Figures, Runs};
 use super::generator::Generator;
 use super::protocol::Protocol;
 use super::report::{Goal, Report, number};
-use super::systems::System::{self, Onebox, Postgres, Redis, Sqlite, Tigerbeetle};
+use super::systems::System::{self, Onebox, Postgres, Redis, Tigerbeetle};
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
 
-const CLIENTS_64: Cell = Cell { clients: 64, ..Cell::SINGLE };
-const BATCH_100: Cell = Cell { clients: 4, batch: 100, ..Cell::SINGLE };
+/// Shorter runs end before the flushes and compactions that they cause.
+const RUN_SECONDS: u64 = 20;
+const ACCOUNTS: u64 = 100_000;
 const BATCH_8190: Cell = Cell { clients: 2, batch: 8190, ..Cell::SINGLE };
-const CELLS: [Cell; 11] = [
-    Cell::STREAMS,
-    Cell::STREAMS.skewed(),
-    CLIENTS_64,
-    CLIENTS_64.skewed(),
-    BATCH_100,
-    BATCH_100.skewed(),
-    BATCH_8190,
-    BATCH_8190.skewed(),
-    Cell::SINGLE,
-    Cell { clients: 16, ..Cell::SINGLE },
-    Cell { clients: 16, depth: 32, ..Cell::SINGLE },
+
+/// A load, and the systems that run it besides onebox. Each has the goal for the rate of onebox
+/// divided by its own.
+#[derive(Clone, Copy)]
+struct Comparison<'p> {
+    cell: Cell,
+    accounts: u64,
+    peers: &'p [(System, f64)],
+}
+
+const COMPARISONS: [Comparison<'_>; 6] = [
+    Comparison { cell: BATCH_8190, accounts: ACCOUNTS, peers: &[(Tigerbeetle, 1.25)] },
+    Comparison { cell: BATCH_8190, accounts: 2_000_000, peers: &[(Tigerbeetle, 3.0)] },
+    Comparison {
+        cell: Cell { clients: 4, batch: 100, ..Cell::SINGLE },
+        accounts: ACCOUNTS,
+        peers: &[(Tigerbeetle, 2.0)],
+    },
+    Comparison { cell: Cell::STREAMS, accounts: ACCOUNTS, peers: &[(Redis, 3.0)] },
+    Comparison {
+        cell: Cell { clients: 64, ..Cell::SINGLE },
+        accounts: ACCOUNTS,
+        peers: &[(Redis, 1.1), (Postgres, 1.0)],
+    },
+    Comparison { cell: Cell::SINGLE, accounts: ACCOUNTS, peers: &[] },
 ];
 
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result {
-    let (runs, workload) = (bench.runs(2, report), bench.workload(100_000));
-    report.note(format!("{} accounts, one node.", number(workload.accounts as f64)));
+    let runs = Runs { count: bench.options.runs, span: bench.span(RUN_SECONDS) };
+    report.note(format!(
+        "One node. Medians of {} runs of {} s, in which the systems alternate.",
+        runs.count,
+        runs.span.as_secs()
+    ));
+    let others = bench.options.systems.iter().filter(|system| **system != Onebox);
+    let peers = Vec::from_iter(others.map(|system| (*system, 1.0)));
+    let comparisons = match bench.options.cell {
+        Some(cell) => vec![Comparison { cell, accounts: ACCOUNTS, peers: &peers }],
+        None => COMPARISONS.to_vec(),
+    };
     let mut systems = bench.options.systems.clone();
+    systems.retain(|system| comparisons.iter().any(|comparison| comparison.has(*system)));
     systems.retain(|system| {
         let prepared = system.prepare(bench);
         report.note(match &prepared {
@@ -38,58 +65,71 @@ pub(super) fn run(bench: &Bench, report: &mut Report) -> Result {
         });
         prepared.is_ok()
     });
-    let mut rates = Vec::new();
-    for cell in bench.options.cell.map_or(CELLS.to_vec(), |cell| vec![cell]) {
-        let mut bars = Vec::new();
-        for &system in systems.iter().filter(|system| system.supports(cell)) {
-            let workload = Workload { cell, ..workload };
-            let label = format!("{cell}: {}", system.name());
-            let figures = report.row(&label, system.measure(bench, workload, runs));
-            if (system, cell) == (Onebox, Cell::SINGLE) {
-                let ratio = figures.p50_ms / floor_ms(bench, workload, runs, report)?;
-                report.goal("1 client: p50 / (fdatasync + bare HTTP)", ratio, Goal::AtMost(1.5));
-            }
-            rates.push((system, cell, figures.rate));
-            let label = system.name().to_owned();
-            bars.push(Bar { label, value: figures.rate, is_onebox: system == Onebox });
-        }
-        report.panel(Panel { title: cell.to_string(), unit: "transfers/s", bars });
-    }
-    if bench.options.cell.is_none() {
-        compare(&rates, report);
-    }
-    Ok(())
+    comparisons.iter().try_for_each(|comparison| comparison.run(bench, &systems, runs, report))
 }
 
-fn compare(rates: &[(System, Cell, f64)], report: &mut Report) {
-    let best = |system, accepts: &dyn Fn(Cell) -> bool| {
-        let rates = rates.iter().filter(|&&(other, cell, _)| other == system && accepts(cell));
-        rates.map(|&(.., rate)| rate).fold(f64::NAN, f64::max)
-    };
-    let rate = |system, cell| best(system, &|other| other == cell);
-    for cell in [Cell::STREAMS, Cell::STREAMS.skewed()] {
-        let is_single = |other: Cell| other.batch == 1 && other.hot_percent == cell.hot_percent;
-        for (peer, factor) in [(Postgres, 10.0), (Redis, 1.0)] {
-            let label = format!("{cell}: onebox / best of {} without batches", peer.name());
-            report.goal(&label, rate(Onebox, cell) / best(peer, &is_single), Goal::AtLeast(factor));
-        }
+impl Comparison<'_> {
+    fn has(&self, system: System) -> bool {
+        let is_named = system == Onebox || self.peers.iter().any(|(peer, _)| *peer == system);
+        is_named && system.supports(self.cell)
     }
-    for cell in CELLS {
-        let peers: &[System] = match cell {
-            Cell { clients: 64, .. } => &[Postgres, Redis, Sqlite, Tigerbeetle],
-            Cell { batch: 2.., .. } => &[Postgres, Sqlite],
-            _ => &[],
+
+    fn run(&self, bench: &Bench, systems: &[System], runs: Runs, report: &mut Report) -> Result {
+        let workload = Workload { cell: self.cell, ..bench.workload(self.accounts) };
+        let title = match workload.accounts {
+            ACCOUNTS => self.cell.to_string(),
+            accounts => format!("{}, {} accounts", self.cell, number(accounts as f64)),
         };
-        for &peer in peers {
-            let label = format!("{cell}: onebox / {}", peer.name());
-            report.goal(&label, rate(Onebox, cell) / rate(peer, cell), Goal::AtLeast(1.0));
+        let systems = Vec::from_iter(systems.iter().copied().filter(|system| self.has(*system)));
+        let mut rows = Vec::new();
+        for (system, result) in systems.iter().zip(alternate(bench, &systems, workload, runs)) {
+            rows.push((*system, report.row(&format!("{title}: {}", system.name()), result)));
+        }
+        let of =
+            |system| rows.iter().find(|row| row.0 == system).map_or(Figures::UNKNOWN, |row| row.1);
+        for (peer, goal) in self.peers.iter().filter(|(peer, _)| self.has(*peer)) {
+            let label = format!("{title}: onebox / {}", peer.name());
+            report.goal(&label, of(Onebox).rate / of(*peer).rate, Goal::AtLeast(*goal));
+        }
+        if self.cell == Cell::SINGLE && systems.contains(&Onebox) {
+            let ratio = of(Onebox).p50_ms / floor_ms(bench, workload, runs.span / 4, report)?;
+            report.goal("1 client: p50 / (fdatasync + bare HTTP)", ratio, Goal::AtMost(1.5));
+        }
+        let bars = rows.iter().map(|(system, figures)| Bar {
+            label: system.name().to_owned(),
+            value: figures.rate,
+            is_onebox: *system == Onebox,
+        });
+        report.panel(Panel { title, unit: "transfers/s", bars: bars.collect() });
+        Ok(())
+    }
+}
+
+/// Measures the systems in turn, so that a slow minute of the machine affects all of them. Each run
+/// has a new server. Returns the medians of each system.
+fn alternate(
+    bench: &Bench,
+    systems: &[System],
+    workload: Workload,
+    runs: Runs,
+) -> Vec<Result<Figures>> {
+    let mut results = Vec::from_iter(systems.iter().map(|_| Ok(Vec::new())));
+    for run in 1..=runs.count {
+        for (system, result) in systems.iter().zip(&mut results) {
+            let Ok(figures) = result else { continue };
+            eprintln!("{}: {}, run {run} of {}", workload.cell, system.name(), runs.count);
+            match system.measure(bench, workload, Runs { count: 1, ..runs }) {
+                Ok(next) => figures.push(next),
+                Err(error) => *result = Err(error),
+            }
         }
     }
+    results.into_iter().map(|result| result.map(|runs| Figures::median(&runs))).collect()
 }
 
 /// Returns the sum of the median latencies of fdatasync and of an HTTP handler that does no work.
-fn floor_ms(bench: &Bench, workload: Workload, runs: Runs, report: &mut Report) -> Result<f64> {
-    let sync_ms = f64::from(bench.fdatasync(runs.span, report)?.p50) / 1e3;
+fn floor_ms(bench: &Bench, workload: Workload, span: Duration, report: &mut Report) -> Result<f64> {
+    let sync_ms = f64::from(bench.fdatasync(span, report)?.p50) / 1e3;
     let server =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let listener = server.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))?;
@@ -98,7 +138,7 @@ fn floor_ms(bench: &Bench, workload: Workload, runs: Runs, report: &mut Report) 
     let router = axum::Router::new().route("/v1/transfers", handler);
     server.spawn(async { axum::serve(listener, router).await });
     let mut generator = Generator::connect(address, Protocol::Json, workload, Vec::new())?;
-    let http_ms = generator.saturate(runs.span)?.p50_ms;
+    let http_ms = generator.saturate(span)?.p50_ms;
     report.note(format!("A bare HTTP handler (axum), 1 client: p50 {} ms.", number(http_ms)));
     Ok(sync_ms + http_ms)
 }

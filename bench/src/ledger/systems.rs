@@ -24,11 +24,14 @@ const POSTGRES: &str = "fsync=on synchronous_commit=on shared_buffers=512MB wal_
 const REDIS: &str = "appendonly=yes appendfsync=always auto-aof-rewrite-percentage=0 save=";
 const SQLITE: &str = "locking_mode=exclusive journal_mode=wal synchronous=full cache_size=-524288 \
     wal_autocheckpoint=10000 secure_delete=off temp_store=memory";
-const TIGERBEETLE: &str = "--cache-grid=512MiB --query-count=0 --validate";
+// Its benchmark fails at any refused transfer. The flag `--validate` panics with several clients.
+const TIGERBEETLE: &str = "--cache-grid=512MiB --query-count=0 --id-order=sequential";
 
 /// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
 const POSTGRES_DEPTH_MAX: u64 = 64;
 const TIGERBEETLE_BATCH_MAX: u64 = 8189;
+/// The highest guess of the rate of TigerBeetle, which determines the length of its warm-up.
+const TIGERBEETLE_FIRST_RATE_MAX: f64 = 100_000.0;
 /// The user and group `nobody`. PostgreSQL does not run as root.
 const NOBODY: u32 = 65534;
 
@@ -189,7 +192,7 @@ fn sqlite(program: &Path, data: &Path, workload: Workload, runs: Runs) -> Result
 /// the previous run.
 fn tigerbeetle(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
     let Cell { clients, batch, hot_percent, .. } = workload.cell;
-    let mut rate = 100.0 * batch as f64;
+    let mut rate = TIGERBEETLE_FIRST_RATE_MAX.min(500.0 * batch as f64);
     runs.measure(|span| {
         let options = [
             ("clients", clients),
