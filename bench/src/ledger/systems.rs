@@ -30,6 +30,8 @@ const TIGERBEETLE: &str = "--cache-grid=512MiB --query-count=0 --id-order=sequen
 /// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
 const POSTGRES_DEPTH_MAX: u64 = 64;
 const TIGERBEETLE_BATCH_MAX: u64 = 8189;
+/// The benchmark of TigerBeetle runs with so many clients, and hangs with 64.
+const TIGERBEETLE_CLIENTS_MAX: u64 = 16;
 /// The highest guess of the rate of TigerBeetle, which determines the length of its warm-up.
 const TIGERBEETLE_FIRST_RATE_MAX: f64 = 100_000.0;
 /// The user and group `nobody`. PostgreSQL does not run as root.
@@ -56,7 +58,11 @@ impl System {
     }
 
     pub(super) fn supports(self, cell: Cell) -> bool {
-        cell.depth == 1 || !matches!(self, System::Sqlite | System::Tigerbeetle)
+        match self {
+            System::Onebox | System::Postgres | System::Redis => true,
+            System::Sqlite => cell.depth == 1,
+            System::Tigerbeetle => cell.depth == 1 && cell.clients <= TIGERBEETLE_CLIENTS_MAX,
+        }
     }
 
     /// Prepares the system for its first cell. Returns its version and its settings.
