@@ -152,6 +152,19 @@ pub(crate) struct Harness {
     pub(crate) events: Vec<(TenantId, u64, u32)>,
 }
 
+impl Member {
+    /// Returns the only voter of a partition.
+    pub(crate) fn single(format_max: onebox_service::Format) -> Member {
+        Member {
+            node: NodeId(7),
+            bootstrap: Bootstrap::Single,
+            ack_policy: AckPolicy::Committed,
+            durability: Durability::Disk,
+            format_max,
+        }
+    }
+}
+
 impl Harness {
     /// Returns a new replica that is the only voter and serves requests.
     pub(crate) fn new(limits: Limits) -> Harness {
@@ -160,13 +173,7 @@ impl Harness {
 
     pub(crate) fn sized(limits: Limits, segment_bytes: u64, flush_bytes: usize) -> Harness {
         let clock = Clock { wall: Time(START), uptime: 0 };
-        let member = Member {
-            node: NodeId(7),
-            bootstrap: Bootstrap::Single,
-            ack_policy: AckPolicy::Committed,
-            durability: Durability::Disk,
-            format_max: onebox_service::Format::NEWEST,
-        };
+        let member = Member::single(onebox_service::Format::NEWEST);
         let mut harness = Harness::open(
             MemoryDisk::new(),
             limits,

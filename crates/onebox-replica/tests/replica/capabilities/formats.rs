@@ -2,23 +2,17 @@
 
 use onebox_replica::capabilities::timelines::{PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::{AckPolicy, Bootstrap, Durability, Input, Limits, PartitionCommand, Token};
+use onebox_replica::{Input, Limits, PartitionCommand, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, FaultKind, Format};
-use onebox_store::{NodeId, format_file};
+use onebox_store::format_file;
 
 use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, Member, SECOND, assert_refused, was_repeated};
 
 /// Returns a partition that a build of format 3 has created, with a timer, under this build.
 fn upgraded() -> Harness {
-    let member = Member {
-        node: NodeId(7),
-        bootstrap: Bootstrap::Single,
-        ack_policy: AckPolicy::Committed,
-        durability: Durability::Disk,
-        format_max: Format::V3,
-    };
+    let member = Member::single(Format::V3);
     let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
     harness.run_until_idle();
     schedule(&mut harness, "cell", 10 * SECOND, 0, false);

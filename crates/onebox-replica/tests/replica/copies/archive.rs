@@ -13,8 +13,7 @@ use onebox_replica::limits::{
 };
 use onebox_replica::peer::{PeerBody, RaftMessage, RaftMessageKind};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Durability, Input, Limits, MembershipChange, PeerId, PeerMessage,
-    StopReason, TimelineId,
+    Input, Limits, MembershipChange, PeerId, PeerMessage, StopReason, TimelineId,
 };
 use onebox_service::older_build::OlderBuild;
 use onebox_service::{Fault, FaultKind, Format, Service, TenantId};
@@ -235,13 +234,7 @@ fn with_archived_writes(writes: usize) -> (Harness, Arc<Store>, ArchiveConfig) {
 #[test]
 fn a_checkpoint_before_the_first_request_needs_no_version_of_apply() {
     // With a later format, the first entry would activate that format and a version.
-    let member = Member {
-        node: NodeId(7),
-        bootstrap: Bootstrap::Single,
-        ack_policy: AckPolicy::Committed,
-        durability: Durability::Disk,
-        format_max: Format::V3,
-    };
+    let member = Member::single(Format::V3);
     let mut harness = Harness::member(Limits::default(), 64 << 10, 1 << 20, member);
     // A membership change fills the log without a request.
     let (store, token) = (Arc::default(), harness.token());
