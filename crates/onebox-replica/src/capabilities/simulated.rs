@@ -9,7 +9,7 @@ use super::PartitionCommand;
 /// Returns a random number below its argument, which must not be 0.
 pub type Draw<'d> = &'d mut dyn FnMut(u64) -> u64;
 
-/// The commands of a simulated operator, and the invariant that holds whatever their fate is.
+/// The commands of a simulated operator, and an invariant that holds even if they fail.
 pub struct Simulated {
     /// The name for `simulate --with`. Each seed draws whether it sends the commands.
     pub name: &'static str,

@@ -7,8 +7,8 @@
 
 use super::Consensus;
 
-/// Minimum election timeouts without a leader after which a diverged replica begins its own
-/// timeout. All other voters have campaigned by then.
+/// A diverged replica first waits for so many election timeouts without a leader. All other voters
+/// have campaigned by then.
 const LEADERLESS_TIMEOUTS: usize = 2;
 
 /// A diverged replica that has skipped no membership change.

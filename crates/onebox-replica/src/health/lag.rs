@@ -8,7 +8,8 @@ use onebox_store::LogIndex;
 /// Ticks within which a follower must apply the entries that its leader has applied.
 const LAG_TICKS_MAX: u64 = 100;
 
-/// Measures the time that a follower needs for one entry of its leader after the other.
+/// Notes the last entry that the leader has applied, and counts the ticks until this replica has
+/// applied it, too. It then notes the next one.
 #[derive(Debug, Default)]
 pub(crate) struct Lag {
     /// An entry that the leader had applied, and the tick at which this replica noted it.
