@@ -17,8 +17,8 @@ use foldhash::fast::FixedState;
 use onebox_service::keyspace::is_of_platform;
 
 use super::hash_index::HashIndex;
-use super::row_buffer::{Row, decode_row, encode_row, key_prefix};
-use super::sort::sort_into;
+use super::row_buffer::{Row, decode_row, decode_rows, encode_row, key_prefix};
+use super::sort::sort_positions;
 
 /// The position of a row in its memtable. Rows are numbered in the order of their first writes.
 pub(crate) type RowNumber = u32;
@@ -27,7 +27,7 @@ pub(crate) type RowNumber = u32;
 pub(crate) type RowSerial = u64;
 
 /// The encoded writes of a sealed entry.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct EntryWrites {
     pub(crate) encoded: Arc<[u8]>,
     pub(crate) rows: usize,
@@ -95,8 +95,8 @@ pub(crate) struct Memtable {
 /// The position of a write. The open entry has the number after the sealed ones.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place {
-    entry: u32,
-    offset: u32,
+    pub(crate) entry: u32,
+    pub(crate) offset: u32,
 }
 
 /// A write, and how to undo it.
@@ -242,12 +242,22 @@ impl Memtable {
         self.open.extend_from_slice(&writes);
     }
 
+    /// Returns the writes of all sealed entries, from the oldest to the newest.
+    pub(crate) fn sealed_writes(&self) -> Vec<EntryWrites> {
+        let describe = |encoded: &Arc<[u8]>| EntryWrites {
+            encoded: encoded.clone(),
+            rows: decode_rows(encoded).count(),
+            platform_from: Some(0),
+        };
+        self.sealed.iter().map(describe).collect()
+    }
+
     /// Returns all rows in key order.
     pub(crate) fn sorted(&self) -> Vec<Row<'_>> {
         let mut all = Vec::with_capacity(self.rows.len());
         for Group { numbers, .. } in self.groups.values() {
             let rows = Vec::from_iter(numbers.iter().map(|number| self.row(*number)));
-            sort_into(&rows, &mut all);
+            sort_positions(&rows, &mut |position| all.push(rows[position]));
         }
         all
     }

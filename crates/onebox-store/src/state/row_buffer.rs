@@ -1,4 +1,4 @@
-//! Rows in one contiguous buffer. Runs in memory and blocks of the checkpoint share this encoding.
+//! Rows in one contiguous buffer. Memtables and blocks of the checkpoint share this encoding.
 //!
 //! Merging such buffers reads memory in order, and freeing one takes constant time.
 
@@ -16,18 +16,6 @@ pub(crate) struct RowBuffer {
 }
 
 impl RowBuffer {
-    pub(crate) fn with_room_for(rows: &[Row<'_>]) -> RowBuffer {
-        // Long keys and values need further bytes for their lengths.
-        let room = |row: &Row<'_>| row_bytes(*row) + row_bytes(*row) / 64;
-        let bytes = Vec::with_capacity(rows.iter().map(room).sum());
-        RowBuffer { bytes, starts: Vec::with_capacity(rows.len()) }
-    }
-
-    pub(crate) fn shrink_to_fit(&mut self) {
-        self.bytes.shrink_to_fit();
-        self.starts.shrink_to_fit();
-    }
-
     pub(crate) fn push(&mut self, row: Row<'_>) {
         self.starts.push(self.bytes.len());
         encode_row(row, &mut self.bytes);

@@ -74,10 +74,10 @@ impl RunStack {
             return;
         }
         let new = Arc::new(Run::unsorted(ids.next(), std::mem::take(&mut self.pending)));
-        let (mut rows, mut bytes) = (new.len(), new.memory());
+        let (mut rows, mut bytes) = (new.len(), new.row_bytes());
         let is_merged = |older: &&Arc<Run>| {
             let is_alike = older.len() <= 2 * rows;
-            (rows, bytes) = (rows + older.len(), bytes + older.memory());
+            (rows, bytes) = (rows + older.len(), bytes + older.row_bytes());
             is_alike && bytes <= INLINE_MERGE_BYTES_MAX && !self.merging.contains(&older.id)
         };
         let kept = self.runs.len() - self.runs.iter().rev().take_while(is_merged).count();
@@ -93,7 +93,8 @@ impl RunStack {
         assert!(self.pending.is_empty(), "replay adds no rows to runs");
         *self = RunStack::default();
         if !memtable.is_empty() {
-            self.replace(0..0, Run::of_sorted(ids.next(), &memtable.sorted()));
+            let unsorted = Arc::new(Run::unsorted(ids.next(), memtable.sealed_writes()));
+            self.replace(0..0, Run::merged(ids.next(), &[unsorted]));
         }
     }
 
@@ -110,7 +111,7 @@ impl RunStack {
             return None;
         }
         let large_bytes = (flush_bytes / LARGE_RUNS_PER_FLUSH).max(LARGE_RUN_BYTES_MIN);
-        let mut stretches = self.runs.split(|run| run.memory() >= large_bytes);
+        let mut stretches = self.runs.split(|run| run.row_bytes() >= large_bytes);
         let runs = stretches.find_map(|runs| {
             let alike = runs.windows(MERGE_JOB_RUNS).find(|runs| of_like_size(runs));
             alike.or_else(|| (runs.len() > RUNS_UNMERGED_MAX).then(|| best_growth(runs))?)
@@ -257,7 +258,7 @@ mod tests {
                 });
                 stack.publish(&mut ids);
             }
-            stack.merge_job(&mut ids, 0).map(|job| job.runs.iter().map(|run| run.memory()).max())
+            stack.merge_job(&mut ids, 0).map(|job| job.runs.iter().map(|run| run.row_bytes()).max())
         };
         assert_eq!(publish(LARGE_RUN_BYTES_MIN, 20), None);
         assert_eq!(publish(INLINE_MERGE_BYTES_MAX, MERGE_JOB_RUNS - 1), None);

@@ -13,18 +13,18 @@ type Item = u128;
 /// Sorts rows by key, and keeps the last row of each key.
 pub(crate) fn sorted<'a>(rows: &[Row<'a>]) -> Vec<Row<'a>> {
     let mut sorted = Vec::with_capacity(rows.len());
-    sort_into(rows, &mut sorted);
+    sort_positions(rows, &mut |position| sorted.push(rows[position]));
     sorted
 }
 
-/// Like [`sorted`]. Appends the rows to `out`.
-pub(crate) fn sort_into<'a>(rows: &[Row<'a>], out: &mut Vec<Row<'a>>) {
+/// Like [`sorted`]. Passes the positions of the rows to `out`.
+pub(crate) fn sort_positions(rows: &[Row<'_>], out: &mut impl FnMut(usize)) {
     let count = u32::try_from(rows.len()).expect("the rows of a sort are bounded");
     sort_from(0, &mut Vec::from_iter((0..count).map(Item::from)), rows, out);
 }
 
-/// Appends the rows of `items` to `out`, in order. Their keys are equal up to `depth`.
-fn sort_from<'a>(depth: usize, items: &mut [Item], rows: &[Row<'a>], out: &mut Vec<Row<'a>>) {
+/// Passes the positions of `items` to `out`, in order. Their keys are equal up to `depth`.
+fn sort_from(depth: usize, items: &mut [Item], rows: &[Row<'_>], out: &mut impl FnMut(usize)) {
     let row = |item: Item| rows[item as u32 as usize];
     let Some(first) = items.first() else { return };
     let mut shared = &row(*first).0[depth..];
@@ -46,7 +46,7 @@ fn sort_from<'a>(depth: usize, items: &mut [Item], rows: &[Row<'a>], out: &mut V
         if equal.len() > 1 && usize::from((last >> u32::BITS) as u8) > DIGIT_BYTES {
             sort_from(depth + DIGIT_BYTES, equal, rows, out);
         } else {
-            out.push(row(last));
+            out(last as u32 as usize);
         }
     }
 }
