@@ -58,8 +58,9 @@ impl Executor {
         });
         self.check_versions(index, &entry)?;
         let undecodable = |what| StopReason::CannotApply { at: index, what };
-        let chain = entry.chain_after().map_err(undecodable)?;
-        match self.apply_records(index, &entry) {
+        let records = entry.records().collect::<Result<Vec<_>, _>>().map_err(undecodable)?;
+        let chain = entry.chain_of(&records);
+        match self.apply_records(index, header, &records) {
             // In a state that differs, an apply function may fail.
             Err(StopReason::CannotApply { .. }) if self.difference.is_some() => {}
             applied => applied?,
@@ -95,13 +96,16 @@ impl Executor {
     }
 
     /// Writes the rows of an entry, and compares them with those of its leader.
-    fn apply_records(&mut self, index: LogIndex, entry: &Entry<'_>) -> Result<(), StopReason> {
-        let header = entry.header;
+    fn apply_records(
+        &mut self,
+        index: LogIndex,
+        header: EntryHeader,
+        records: &[Record<'_>],
+    ) -> Result<(), StopReason> {
         let undecodable = |what| StopReason::CannotApply { at: index, what };
-        for record in entry.records() {
-            let record = record.map_err(undecodable)?;
+        for record in records {
             let private = record.private().map_err(undecodable)?;
-            self.apply_record(index, header, &record, &private)?;
+            self.apply_record(index, header, record, &private)?;
         }
         self.apply_entry_end(header)
     }

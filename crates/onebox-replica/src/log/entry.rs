@@ -444,11 +444,13 @@ impl<'e> Entry<'e> {
     /// # Errors
     /// The reason why a record is invalid.
     pub fn chain_after(&self) -> Result<u128, String> {
-        let mut hashes = Vec::new();
-        for record in self.records() {
-            hashes.extend_from_slice(&record?.hash().to_le_bytes());
-        }
-        Ok(chain_after(self.header_bytes, &hashes))
+        Ok(self.chain_of(&self.records().collect::<Result<Vec<_>, _>>()?))
+    }
+
+    /// Like [`Entry::chain_after`], with all records of the entry.
+    pub(crate) fn chain_of(&self, records: &[Record<'_>]) -> u128 {
+        let hashes = Vec::from_iter(records.iter().map(|record| record.hash().to_le_bytes()));
+        chain_after(self.header_bytes, hashes.as_flattened())
     }
 
     fn record(&self, bytes: &'e [u8], offset: u32) -> Result<Record<'e>, String> {
