@@ -34,10 +34,11 @@ use self::encoding::{
     verified, with_checksum,
 };
 use self::encrypted_block::{RecentBlocks, decrypt, encrypt};
-use self::layer::{FilterKey, LayerIndex, NewBlocks};
+use self::layer::{LayerIndex, NewBlocks};
 use self::regions::{Directory, IndexCache, Region, RegionIndex};
 use self::scan::CheckpointScan;
 use self::twin_header::TwinHeader;
+use super::filter::FilterKey;
 use super::row_buffer::decode_rows;
 use super::{CheckpointMetadata, NodeId, cache_shares};
 use crate::disk::ensure_absent;

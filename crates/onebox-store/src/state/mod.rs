@@ -29,6 +29,7 @@
 mod cache_shares;
 pub(crate) mod checkpoint;
 mod digest;
+mod filter;
 mod flush;
 mod hash_index;
 mod key_bounds;

@@ -17,9 +17,10 @@ use onebox_service::mutant::mutant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::CheckpointReader;
-use super::layer::{BLOCK_BYTES_MAX, FilterKey, Layer, NewBlocks, SCANNED_BLOCK_BYTES_MAX};
+use super::layer::{BLOCK_BYTES_MAX, Layer, NewBlocks, SCANNED_BLOCK_BYTES_MAX};
 use super::regions::{Region, RegionIndex};
 use crate::keys::owner_of;
+use crate::state::filter::FilterKey;
 use crate::state::row_buffer::{Row, decode_rows, preload, row_bytes};
 use crate::state::sort::sorted;
 

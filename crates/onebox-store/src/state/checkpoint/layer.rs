@@ -4,9 +4,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use super::encrypted_block::Layout;
+use crate::state::filter::{FilterKey, empty_filter};
 use crate::state::row_buffer::{
     PRELOADED_ROWS, Row, RowBuffer, decode_number, decode_rows, encode_number, encode_row, preload,
     row_bytes,
@@ -17,12 +16,6 @@ pub(crate) const BLOCK_BYTES_MAX: usize = 4_000;
 
 /// The same for rows that are rarely looked up. redb has most of its cost per block.
 pub(crate) const SCANNED_BLOCK_BYTES_MAX: usize = 16_200;
-
-/// Rows per 64-bit word of a Bloom filter. About 1 % of the missing keys pass the filter.
-const FILTER_ROWS_PER_WORD: usize = 5;
-
-/// The bits that a key sets, all in one word. A test thus touches one cache line.
-const FILTER_BITS_PER_KEY: u64 = 5;
 
 /// The description of a layer.
 #[derive(Debug, Clone, Default)]
@@ -41,26 +34,6 @@ pub(crate) struct LayerIndex {
     filter: Arc<[u64]>,
     /// The last key of each data block.
     last_keys: Arc<RowBuffer>,
-}
-
-/// A key, prepared for tests against several Bloom filters.
-#[derive(Clone, Copy)]
-pub(crate) struct FilterKey {
-    /// Selects the word. Less than 2^32.
-    position: u64,
-    bits: u64,
-}
-
-impl FilterKey {
-    pub(crate) fn of(key: &[u8]) -> FilterKey {
-        let hash = xxh3_64(key);
-        let bits = (0..FILTER_BITS_PER_KEY).fold(0, |bits, n| bits | 1 << (hash >> (6 * n) & 63));
-        FilterKey { position: hash >> 32, bits }
-    }
-
-    fn word(self, words: usize) -> usize {
-        ((self.position * words as u64) >> 32) as usize
-    }
 }
 
 /// Blocks that wait to be written. The number of a committed block is never reused.
@@ -84,8 +57,8 @@ impl Layer {
         out: &mut NewBlocks,
     ) -> (Layer, LayerIndex) {
         let new_block = || Vec::with_capacity(block_bytes.next_power_of_two());
-        let mut filter = vec![0; rows.len().div_ceil(FILTER_ROWS_PER_WORD)];
-        let (first_block, words) = (out.next_number, filter.len());
+        let mut filter = empty_filter(rows.len());
+        let first_block = out.next_number;
         let (mut layer, mut last_keys) = (Layer::default(), RowBuffer::default());
         let mut block = new_block();
         for (number, &(key, value)) in rows.iter().enumerate() {
@@ -93,8 +66,7 @@ impl Layer {
                 preload(&rows[number..rows.len().min(number + PRELOADED_ROWS)]);
             }
             assert!(number == 0 || rows[number - 1].0 < key, "the keys of a layer ascend");
-            let filter_key = FilterKey::of(key);
-            filter[filter_key.word(words)] |= filter_key.bits;
+            FilterKey::of(key).add_to(&mut filter);
             layer.tombstones += u64::from(value.is_none());
             encode_row((key, value), &mut block);
             let next = rows.get(number + 1);
@@ -131,7 +103,7 @@ impl Layer {
 impl LayerIndex {
     /// Returns false if the layer has neither a value nor a tombstone for the key.
     pub(crate) fn may_contain(&self, key: FilterKey) -> bool {
-        self.filter[key.word(self.filter.len())] & key.bits == key.bits
+        key.may_be_in(&self.filter)
     }
 
     /// Returns the memory of this index in bytes.
