@@ -18,6 +18,7 @@ use crate::source::Sources;
 
 mod debug;
 mod functions;
+mod key_fields;
 mod literals;
 mod messages;
 mod rules;

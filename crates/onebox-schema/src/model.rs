@@ -15,6 +15,7 @@ mod events;
 mod functions;
 mod hooks;
 mod imports;
+mod key_fields;
 mod messages;
 mod migrations;
 pub(crate) mod names;
@@ -256,6 +257,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     functions::check(&model, &mut errors);
     retired::check(&model, &mut errors);
     rules::check(&model, &mut errors);
+    key_fields::check(&model, &mut errors);
     names::check(&model, &files, &mut errors);
     if errors.is_empty() { Ok(model) } else { Err(errors) }
 }

@@ -117,6 +117,8 @@ pub(crate) struct FieldOptions {
     pub(crate) prepared: bool,
     #[prost(string, tag = "11")]
     pub(crate) public_name: String,
+    #[prost(string, repeated, tag = "12")]
+    pub(crate) key_of: Vec<String>,
 }
 
 impl FieldOptions {
@@ -128,6 +130,7 @@ impl FieldOptions {
             prepared: false,
             since_version: 0,
             public_name: String::new(),
+            key_of: Vec::new(),
             ..self.clone()
         };
         rules != FieldOptions::default()

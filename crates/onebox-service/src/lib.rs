@@ -54,7 +54,7 @@ pub use platform::message::{ReplyRequest, Sendable, To};
 pub use platform::script::{Hook, ScriptInstalled};
 pub use platform::timer::Missed;
 pub use platform::{canvas, delivery, delivery_rows, message, script, timer};
-pub use runtime::{execute, function, migration, prefetch};
+pub use runtime::{execute, expected_keys, function, migration, prefetch};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;

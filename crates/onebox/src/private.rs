@@ -9,6 +9,8 @@ use std::fmt::{Display, Write};
 
 pub use onebox_service::added_index::AddedIndex;
 pub use onebox_service::compaction::{CompactionRule, rule_of};
+use onebox_service::expected_keys;
+pub use onebox_service::expected_keys::EachKey;
 use onebox_service::function::Runtime;
 pub use onebox_service::function::{
     FunctionInfo, RefusalDecoder, decode_refusal, record, unimplemented,
@@ -72,6 +74,7 @@ pub fn fill(sentence: &mut String, value: &impl Display) {
 /// Returns the refusal, or INVALID_ARGUMENT if the bytes cannot be decoded.
 pub fn run_feature<F: Feature>(tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
     let ask = decode_request::<F>(request)?;
+    expected_keys::of_request::<F>(tx, &ask);
     Ok(F::run(tx, ask)?.encode_to_vec())
 }
 
@@ -107,6 +110,7 @@ fn decode_request<M: Method>(request: &[u8]) -> Outcome<M::Request> {
 /// Returns a description if the bytes cannot be decoded.
 pub fn apply_event<E: Apply>(bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
     let event = E::decode(bytes).map_err(|error| format!("the event does not decode: {error}"))?;
+    expected_keys::of_event(rows, &event);
     rows.apply(event);
     Ok(())
 }

@@ -17,7 +17,7 @@ use crate::public_names::{self, PublicName};
 pub(crate) fn text(model: &Model) -> String {
     let mut text = String::new();
     for event in &model.events {
-        text.push_str(&event_text(event));
+        text.push_str(&event_text(model, event));
     }
     for refusal in &model.refusals {
         text.push_str(&refusal_text(refusal));
@@ -63,7 +63,7 @@ fn field_options_text(model: &Model) -> String {
     text
 }
 
-fn event_text(event: &Event) -> String {
+fn event_text(model: &Model, event: &Event) -> String {
     let name = event.message.name();
     let mut new_ids = String::new();
     for field in event.message.fields().filter(|field| options::field(field).new_id) {
@@ -77,7 +77,8 @@ fn event_text(event: &Event) -> String {
         "impl onebox_private::Event for {name} {{\n\
          const ID: onebox_private::EventId = onebox_private::EventId({id});\n\
          const NAME: &'static str = {public_name:?};\n{since}\
-         fn new_ids(&self, each: &mut dyn ::core::ops::FnMut(u64)) {{\n{new_ids}}}\n{needed}}}\n",
+         fn new_ids(&self, each: &mut dyn ::core::ops::FnMut(u64)) {{\n{new_ids}}}\n{keys}{needed}}}\n",
+        keys = super::key_fields::function_text(model, "event_keys", &event.message),
         needed = if contains_newer_field(&event.message) {
             "fn needed_version(&self) -> u32 {\n\
              Self::SINCE_VERSION.max(onebox_private::NewerFields::newest_field(self))\n}\n"

@@ -88,6 +88,9 @@ fn rename_message(set: &mut FileSet, message: &MessageDescriptor) {
 fn rename_field(set: &mut FileSet, field: &FieldDescriptor) {
     let descriptor = set.rename(field);
     set_text(descriptor, "json_name", json_name(field));
+    if let Some(options) = option(descriptor, "onebox.field") {
+        replace(options, "key_of", &|name| table_name(&field.parent_file(), name));
+    }
     match field.kind() {
         Kind::Message(message) => set_type(descriptor, "type_name", &message),
         Kind::Enum(enumeration) => set_type(descriptor, "type_name", &enumeration),

@@ -8,6 +8,9 @@ use prost::Message;
 
 use crate::{EventId, MethodId, Outcome, Reader, Rows, Spec, Tx};
 
+/// A function that gets the id of a table, and a function that appends the first field of a key.
+pub type EachKey<'a> = dyn FnMut(u32, &dyn Fn(&mut Vec<u8>)) + 'a;
+
 /// A method of the service. Generated code declares a marker type with the name of the method.
 pub trait Method: 'static {
     /// The request message.
@@ -18,6 +21,8 @@ pub trait Method: 'static {
     const ID: MethodId;
     /// The name of the method in the schema, for example `UpdateStock`.
     const NAME: &'static str;
+    /// Calls `each` with every value of the fields marked `key_of`.
+    fn request_keys(_request: &Self::Request, _each: &mut EachKey<'_>) {}
 }
 
 /// The implementation of a method that changes data.
@@ -101,6 +106,8 @@ pub trait Event: Message + Default + 'static {
     const SINCE_VERSION: u32 = 1;
     /// Calls `each` with every value of the fields marked `new_id`.
     fn new_ids(&self, each: &mut dyn FnMut(u64));
+    /// Calls `each` with every value of the fields marked `key_of`.
+    fn event_keys(_event: &Self, _each: &mut EachKey<'_>) {}
     /// Returns the first version of `apply` with which this event can be recorded. It depends on
     /// the fields that are set.
     fn needed_version(&self) -> u32 {

@@ -429,6 +429,10 @@ impl<'a> Rows<'a> {
         }
     }
 
+    pub(crate) fn expect(&mut self, table: u32, field: &dyn Fn(&mut Vec<u8>)) {
+        self.access.with_key(table, 0, field, |key| self.keyspace.expect(key));
+    }
+
     pub(crate) fn put_message<R: Row>(&mut self, row: &R) {
         let mut value = self.access.take_value_buffer();
         // Unlike `encode`, this does not compute the length first.

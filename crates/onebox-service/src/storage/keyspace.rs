@@ -59,6 +59,10 @@ pub trait KeyspaceMut: Keyspace {
     /// # Errors
     /// Returns a fault if the previous value cannot be read.
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault>;
+
+    /// Announces a key, or the prefix of keys that end with a number, which the following reads and
+    /// writes will probably use. This affects only their speed.
+    fn expect(&mut self, _key: &[u8]) {}
 }
 
 /// Appends the prefix that all keys of an index share.

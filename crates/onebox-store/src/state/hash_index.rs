@@ -55,6 +55,18 @@ impl HashIndex {
         Some(&mut shard.slots[shard.position(tag_of(hash), is_match)?].number)
     }
 
+    /// Loads the first slots of these searches into the processor's cache.
+    #[inline]
+    pub(super) fn preload(&self, hashes: &[u64]) {
+        let mut sum = 0;
+        for hash in hashes {
+            let slots = &self.shards[self.shard(*hash)].slots;
+            let position = tag_of(*hash) as usize & slots.len().wrapping_sub(1);
+            sum ^= slots.get(position).map_or(0, |slot| slot.tag);
+        }
+        std::hint::black_box(sum);
+    }
+
     /// Adds an entry, even if another one has the same hash.
     #[inline]
     pub(super) fn insert(&mut self, hash: u64, number: u32) {

@@ -79,6 +79,12 @@ impl KeyBounds {
         self.raise(key, !is_covered) && is_covered
     }
 
+    /// Loads the bounds of the prefixes with these hashes into the processor's cache.
+    #[inline]
+    pub(super) fn preload(&self, hashes: &[u64]) {
+        self.prefixes.preload(hashes);
+    }
+
     /// Returns the key at which the survey continues, or `None` if it is complete.
     pub(super) fn surveyed_below(&self) -> Option<&[u8]> {
         self.surveyed_below.as_deref()

@@ -10,7 +10,8 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Bytes, Fault};
 
 use super::key_bounds::KeyBounds;
-use super::memtable::{HashedKey, KeyHasher, RowNumber, RowSerial};
+use super::lookahead::Lookahead;
+use super::memtable::{HashedKey, KeyHasher, Memtable, RowNumber, RowSerial};
 use super::row_cache::{Place, RowCache};
 use super::survey::{SurveyJob, Surveyed};
 use super::{State, cache_shares};
@@ -31,6 +32,7 @@ pub(super) struct KnownRows {
     /// Keys that have no row and are not in the active memtable, each at the slot of its hash.
     misses: Vec<Option<(u64, Vec<u8>)>>,
     pub(super) bounds: KeyBounds,
+    lookahead: Lookahead,
     /// The new rows of the service since it last used an existing row.
     new_rows: usize,
     /// The misses in the checkpoint since the last step of the survey.
@@ -64,6 +66,7 @@ impl KnownRows {
             cache: RowCache::new(cache_bytes, hasher.clone()),
             misses: Vec::new(),
             bounds: KeyBounds::new(cache_shares::bounds(cache_bytes), hasher.clone(), has_rows),
+            lookahead: Lookahead::default(),
             new_rows: 0,
             checkpoint_misses: 0,
             checkpoint_reads: 0,
@@ -74,6 +77,19 @@ impl KnownRows {
     pub(super) fn forget(&mut self, key: HashedKey<'_>) {
         self.cache.remove(key);
         self.forget_miss(key);
+    }
+
+    /// Notes a key, or the prefix of numbered keys, that the next lookups will use.
+    #[inline]
+    pub(super) fn expect(&mut self, key: HashedKey<'_>) {
+        self.lookahead.add(key.hash, self.cache.may_hold(key.bytes));
+    }
+
+    #[inline]
+    fn load_expected(&mut self, key: HashedKey<'_>, active: &Memtable) {
+        let Some((rows, prefixes)) = self.lookahead.take_due(key.hash) else { return };
+        self.bounds.preload(prefixes);
+        active.preload(&self.cache.preload(rows)[..rows.len()]);
     }
 
     #[inline]
@@ -140,6 +156,7 @@ impl State {
         read: impl FnOnce(&[u8]) -> T,
     ) -> Result<Found<T>, Fault> {
         let known = &mut *self.known.borrow_mut();
+        known.load_expected(key, &self.active);
         let mut found =
             Found { value: None, in_active: None, in_cache: None, is_proven_new: false };
         if let Some((place, value, serial)) = known.cache.get(key) {

@@ -172,6 +172,16 @@ impl Memtable {
         serial.checked_sub(self.first_serial).map(|number| number as RowNumber)
     }
 
+    /// Loads the places of rows into the processor's cache.
+    #[inline]
+    pub(crate) fn preload(&self, serials: &[RowSerial]) {
+        let Some(last) = self.rows.len().checked_sub(1) else { return };
+        // Rows of earlier memtables load the last place, so that the loop needs no branch.
+        let number = |serial: &RowSerial| serial.wrapping_sub(self.first_serial).min(last as u64);
+        let offsets = serials.iter().map(|serial| self.rows[number(serial) as usize].offset);
+        std::hint::black_box(offsets.fold(0, |sum, offset| sum ^ offset));
+    }
+
     /// Writes a row that the memtable contains.
     #[inline]
     pub(crate) fn replace(&mut self, number: RowNumber, row: Row<'_>) -> Write {

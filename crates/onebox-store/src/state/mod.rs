@@ -34,6 +34,7 @@ mod flush;
 mod hash_index;
 mod key_bounds;
 mod lifecycle;
+mod lookahead;
 mod lookup;
 mod memtable;
 mod merge_scan;

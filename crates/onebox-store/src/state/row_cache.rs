@@ -6,10 +6,12 @@
 //! (the CLOCK algorithm).
 
 use std::collections::VecDeque;
+use std::hint::black_box;
 
 use onebox_service::keyspace::table_prefix;
 
 use super::hash_index::HashIndex;
+use super::lookahead::LOADED_KEYS_MAX;
 use super::memtable::{HashedKey, KeyHasher, RowSerial};
 
 /// The bounds for the size of a chunk. A row that does not fit into a chunk is not cached.
@@ -151,9 +153,34 @@ impl RowCache {
         self.index.memory() + self.order.len() * self.chunk_bytes
     }
 
+    /// Returns false if no row of this key's table was ever cached.
+    #[inline]
+    pub(super) fn may_hold(&self, key: &[u8]) -> bool {
+        self.tables & table_bit(key) != 0
+    }
+
+    /// Loads the rows with these hashes into the processor's cache, and returns their serials.
+    pub(super) fn preload(&self, hashes: &[u64]) -> [RowSerial; LOADED_KEYS_MAX] {
+        self.index.preload(hashes);
+        // Each search ends with a branch that is hard to predict. The loads get their own loop.
+        let mut rows = [&[0; HEADER_BYTES][..]; LOADED_KEYS_MAX];
+        let rows = &mut rows[..hashes.len()];
+        for (row, hash) in rows.iter_mut().zip(hashes) {
+            if let Some(place) = self.index.find(*hash, |_| true) {
+                let (number, offset) = Place(place).split();
+                let rest = &self.chunks[number][offset..];
+                *row = &rest[..rest.len().min(ROW_BYTES_TYPICAL)];
+            }
+        }
+        black_box(rows.iter().fold(0, |sum, row| sum ^ row[0] ^ row[row.len() - 1]));
+        let mut serials = [0; LOADED_KEYS_MAX];
+        serials.iter_mut().zip(rows).for_each(|(serial, row)| *serial = Header::read(row).serial);
+        serials
+    }
+
     #[inline]
     fn find(&self, key: HashedKey<'_>) -> Option<Place> {
-        if self.tables & table_bit(key.bytes) == 0 {
+        if !self.may_hold(key.bytes) {
             return None;
         }
         let is_match = |place| {

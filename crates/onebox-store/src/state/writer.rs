@@ -265,4 +265,8 @@ impl KeyspaceMut for State {
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
         self.write(key, None)
     }
+
+    fn expect(&mut self, key: &[u8]) {
+        self.known.get_mut().expect(self.hasher.hash(key));
+    }
 }
