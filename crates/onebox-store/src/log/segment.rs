@@ -16,7 +16,8 @@ use crate::disk::{Disk, DiskFile, OpenMode, ensure_absent};
 const PREALLOCATED: &str = "preallocated";
 const PREALLOCATED_NEW: &str = "preallocated.new";
 const SUFFIX: &str = ".seg";
-static ZEROS: [u8; 1 << 18] = [0; 1 << 18];
+/// Linux caches a larger write in larger pages, and each append to a segment handles a whole page.
+static ZEROS: [u8; 1 << 15] = [0; 1 << 15];
 
 /// The folder of the segments.
 pub(super) const FOLDER: &str = "log";
