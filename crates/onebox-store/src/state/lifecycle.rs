@@ -53,7 +53,8 @@ impl State {
                 runs.extend(previous.runs.newest_first().cloned());
             }
         }
-        self.view = View::new(runs, self.checkpoint.clone(), position);
+        let was_read = self.active_runs.was_read.clone();
+        self.view = View::new(runs, self.checkpoint.clone(), position, was_read);
         self.view.clone()
     }
 
@@ -201,7 +202,7 @@ impl State {
         self.previous = Some(PreviousMemtable {
             number,
             rows: Arc::new(rows),
-            runs: std::mem::take(&mut self.active_runs),
+            runs: self.active_runs.rotate(),
             is_late: std::mem::take(&mut self.is_flush_late),
             phase,
         });

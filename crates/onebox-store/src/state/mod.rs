@@ -184,7 +184,7 @@ impl State {
         let state = State {
             disk,
             options,
-            view: View::new(Vec::new(), checkpoint.clone(), metadata.applied),
+            view: View::new(Vec::new(), checkpoint.clone(), metadata.applied, Arc::default()),
             checkpoint,
             known: RefCell::new(KnownRows::new(options.cache_bytes, &hasher, totals.rows > 0)),
             active: Memtable::new(options.flush_bytes_target, hasher.clone()),

@@ -5,11 +5,13 @@
 //!
 //! The writer sorts only small runs. The first reader of a larger run sorts it, or a merge job. The
 //! rows of the platform are sorted apart, because the node's own threads read them from each view.
+//! A filter spares most lookups of other rows the search, and the sort.
 
 use std::sync::{Arc, OnceLock};
 
 use onebox_service::keyspace::{is_of_platform, table_prefix};
 
+use super::filter::{FilterKey, empty_filter};
 use super::memtable::{EntryWrites, Place};
 use super::row_buffer::{Row, decode_row, row_bytes};
 use super::sort::sort_positions;
@@ -21,13 +23,21 @@ pub(crate) struct RunId(pub(super) u64);
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) id: RunId,
-    /// The entries to which the places refer. Until both parts are sorted, the oldest is the first.
+    /// The entries to which the places refer, from the oldest to the newest.
     writes: Vec<EntryWrites>,
     /// The rows of the platform, and those of the service: in key order, each key once.
     parts: [OnceLock<Vec<Place>>; 2],
+    /// The keys of the service, from the first lookup on.
+    filter: OnceLock<Vec<u64>>,
     rows: usize,
     row_bytes: usize,
 }
+
+/// A search in a smaller run is about as fast as a test of a filter.
+const FILTERED_ROWS_MIN: usize = 64;
+
+/// The memory of a row's place and of its share of the filter.
+const BYTES_PER_ROW: usize = size_of::<Place>() + 2;
 
 const PLATFORM: usize = 0;
 const SERVICE: usize = 1;
@@ -42,18 +52,22 @@ impl Run {
     pub(crate) fn unsorted(id: RunId, writes: Vec<EntryWrites>) -> Run {
         let rows = writes.iter().map(|writes| writes.rows).sum();
         let row_bytes = writes.iter().map(|writes| writes.encoded.len()).sum();
-        Run { id, writes, parts: Default::default(), rows, row_bytes }
+        Run { id, writes, parts: Default::default(), filter: OnceLock::new(), rows, row_bytes }
+    }
+
+    /// Like [`Run::merged`], but leaves the sort to the first reader.
+    pub(crate) fn joined(id: RunId, runs: &[Arc<Run>]) -> Run {
+        Run::unsorted(id, runs.iter().flat_map(|run| run.writes.iter().cloned()).collect())
     }
 
     /// Merges runs, given from the oldest to the newest.
     pub(crate) fn merged(id: RunId, runs: &[Arc<Run>]) -> Run {
         let count = runs.iter().map(|run| run.rows).sum();
         let (mut rows, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
-        // Each entry, with its number in the result if one of its rows remains.
         let mut entries = Vec::new();
         for run in runs {
             let first = entries.len() as u32;
-            entries.extend(run.writes.iter().map(|writes| (writes, None)));
+            entries.extend(&run.writes);
             let mut add = |place: Place, row| {
                 places.push(Place { entry: first + place.entry, ..place });
                 rows.push(row);
@@ -65,21 +79,20 @@ impl Run {
                 _ => run.each_write(|_| 0, add),
             }
         }
-        let (mut writes, mut bytes) = (Vec::new(), 0);
-        let mut parts = [Vec::new(), Vec::with_capacity(count)];
+        let (mut parts, mut bytes) = ([Vec::new(), Vec::with_capacity(count)], 0);
         sort_positions(&rows, &mut |position| {
-            let (row, place) = (rows[position], places[position]);
-            let (shared, number) = &mut entries[place.entry as usize];
-            let entry = *number.get_or_insert_with(|| {
-                writes.push(EntryWrites::clone(shared));
-                writes.len() as u32 - 1
-            });
-            parts[part_of(row.0)].push(Place { entry, ..place });
-            bytes += row_bytes(row);
+            parts[part_of(rows[position].0)].push(places[position]);
+            bytes += row_bytes(rows[position]);
         });
         parts.iter_mut().for_each(Vec::shrink_to_fit);
-        let rows = parts.iter().map(Vec::len).sum();
-        Run { id, writes, parts: parts.map(OnceLock::from), rows, row_bytes: bytes }
+        Run {
+            id,
+            writes: keep_used(&entries, &mut parts),
+            rows: parts.iter().map(Vec::len).sum(),
+            parts: parts.map(OnceLock::from),
+            filter: OnceLock::new(),
+            row_bytes: bytes,
+        }
     }
 
     /// Returns the number of rows. Before a merge, each write counts.
@@ -92,15 +105,20 @@ impl Run {
         self.row_bytes
     }
 
-    /// Returns the memory of the places in bytes, even if they are not sorted yet.
+    /// Returns the memory without the rows in bytes, as it is after the first read.
     pub(crate) fn memory(&self) -> usize {
-        self.rows * size_of::<Place>() + size_of_val(&self.writes[..])
+        self.rows * BYTES_PER_ROW + size_of_val(&self.writes[..])
     }
 
     /// Returns the value or tombstone at `key`. Returns `None` if this run does not contain the
     /// key.
-    pub(crate) fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
-        let (found, value) = self.row(*self.seek(part_of(key), key, key).first()?);
+    pub(crate) fn get(&self, key: &[u8], filter_key: FilterKey) -> Option<Option<&[u8]>> {
+        let part = part_of(key);
+        if part == SERVICE && self.rows >= FILTERED_ROWS_MIN && !filter_key.may_be_in(self.filter())
+        {
+            return None;
+        }
+        let (found, value) = self.row(*self.seek(part, key, key).first()?);
         (found == key).then_some(value)
     }
 
@@ -137,6 +155,18 @@ impl Run {
         decode_row(&mut &self.writes[entry as usize].encoded[offset as usize..])
     }
 
+    fn filter(&self) -> &[u64] {
+        self.filter.get_or_init(|| {
+            let mut filter = empty_filter(self.rows);
+            let mut add = |(key, _): Row<'_>| FilterKey::of(key).add_to(&mut filter);
+            match self.parts[SERVICE].get() {
+                Some(places) => places.iter().for_each(|place| add(self.row(*place))),
+                None => self.each_write(|_| 0, |_, row| add(row)),
+            }
+            filter
+        })
+    }
+
     fn part(&self, part: usize) -> &[Place] {
         self.parts[part].get_or_init(|| {
             let (mut rows, mut places) = (Vec::new(), Vec::new());
@@ -170,4 +200,20 @@ impl Run {
             }
         }
     }
+}
+
+/// Returns the entries to which a place refers, and gives the places their new numbers. Otherwise a
+/// row that changes often would keep a list of all its entries.
+fn keep_used(entries: &[&EntryWrites], parts: &mut [Vec<Place>]) -> Vec<EntryWrites> {
+    let mut numbers = vec![None; entries.len()];
+    parts.iter().flatten().for_each(|place| numbers[place.entry as usize] = Some(0));
+    let mut used = Vec::new();
+    for (entry, number) in entries.iter().zip(&mut numbers).filter(|it| it.1.is_some()) {
+        *number = Some(used.len() as u32);
+        used.push(EntryWrites::clone(entry));
+    }
+    for place in parts.iter_mut().flatten() {
+        place.entry = numbers[place.entry as usize].expect("its entry is used");
+    }
+    used
 }

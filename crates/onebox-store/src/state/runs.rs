@@ -6,15 +6,20 @@
 //! highest ratio of all their rows to the rows of the largest run. Large runs are not merged: there
 //! are few of them, and the flush will soon replace them.
 //!
+//! A job only joins its inputs, without a sort, if no reader has used the rows of the service during
+//! this memtable and the previous one. This is usual on a follower.
+//!
 //! Invariant: the result of a job has at least 25 % more rows than its largest input, and at least
 //! twice the rows of each other input. In a stack of n rows, jobs therefore merge each row at most
 //! 5 log2(n) times on average.
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::memtable::{EntryWrites, Memtable};
 use super::run::{Run, RunId};
+use super::view::WasRead;
 
 /// The maximum bytes of rows merged on the writer's thread at once. This takes about 0.03 ms.
 const INLINE_MERGE_BYTES_MAX: usize = 24 << 10;
@@ -60,9 +65,18 @@ pub(crate) struct RunStack {
     bytes: usize,
     /// The inputs of the running merge job.
     merging: Vec<RunId>,
+    pub(crate) was_read: WasRead,
+    /// No reader used the rows of the service during the previous memtable.
+    follows_unread: bool,
 }
 
 impl RunStack {
+    /// Returns this stack, and replaces it by that of the next memtable.
+    pub(crate) fn rotate(&mut self) -> RunStack {
+        let follows_unread = !self.was_read.load(Ordering::Relaxed);
+        std::mem::replace(self, RunStack { follows_unread, ..RunStack::default() })
+    }
+
     /// Adds the writes of a committed entry.
     pub(crate) fn collect(&mut self, writes: EntryWrites) {
         self.pending.push(writes);
@@ -118,7 +132,8 @@ impl RunStack {
         });
         let runs = runs?.to_vec();
         self.merging = runs.iter().map(|run| run.id).collect();
-        Some(MergeJob { id: ids.next(), runs })
+        let sorts = !self.follows_unread || self.was_read.load(Ordering::Relaxed);
+        Some(MergeJob { id: ids.next(), runs, sorts })
     }
 
     /// Replaces the inputs of a merge job by its result. Returns the unchanged result if the inputs
@@ -179,6 +194,7 @@ fn of_like_size(runs: &[Arc<Run>]) -> bool {
 pub struct MergeJob {
     id: RunId,
     runs: Vec<Arc<Run>>,
+    sorts: bool,
 }
 
 impl MergeJob {
@@ -186,7 +202,8 @@ impl MergeJob {
     #[must_use]
     pub fn run(self) -> Merged {
         let replaced = self.runs.iter().map(|run| run.id).collect();
-        Merged { replaced, run: Run::merged(self.id, &self.runs) }
+        let merge = if self.sorts { Run::merged } else { Run::joined };
+        Merged { replaced, run: merge(self.id, &self.runs) }
     }
 }
 

@@ -4,12 +4,14 @@
 //! redb cannot reuse the pages that the view can read. Views should therefore be short-lived.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use onebox_service::keyspace::EachRow;
+use onebox_service::keyspace::{EachRow, is_of_platform};
 use onebox_service::{Bytes, Fault, Keyspace};
 
 use super::StatePosition;
 use super::checkpoint::CheckpointReader;
+use super::filter::FilterKey;
 use super::merge_scan::{self, RowSource};
 use super::run::{Run, RunId};
 use crate::keys::Keys;
@@ -24,7 +26,11 @@ struct Contents {
     runs: Vec<Arc<Run>>,
     checkpoint: Arc<CheckpointReader>,
     position: StatePosition,
+    was_read: WasRead,
 }
+
+/// Set when a reader uses rows of the service. The views of one memtable share it.
+pub(crate) type WasRead = Arc<AtomicBool>;
 
 /// The writes that [`View::new_keys`] has returned from the views of one state.
 #[derive(Debug, Default)]
@@ -35,8 +41,15 @@ impl View {
         runs: Vec<Arc<Run>>,
         checkpoint: Arc<CheckpointReader>,
         position: StatePosition,
+        was_read: WasRead,
     ) -> View {
-        View(Arc::new(Contents { runs, checkpoint, position }))
+        View(Arc::new(Contents { runs, checkpoint, position, was_read }))
+    }
+
+    fn note_read(&self, key: &[u8]) {
+        if !self.0.was_read.load(Ordering::Relaxed) && !is_of_platform(key) {
+            self.0.was_read.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Returns the keys as of the last flush.
@@ -68,7 +81,9 @@ impl View {
 
 impl Keyspace for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        match self.0.runs.iter().find_map(|run| run.get(key)) {
+        self.note_read(key);
+        let filter_key = FilterKey::of(key);
+        match self.0.runs.iter().find_map(|run| run.get(key, filter_key)) {
             // `None` is a deleted row.
             Some(value) => Ok(value.map(Bytes::from)),
             None => self.0.checkpoint.get(key),
@@ -79,6 +94,7 @@ impl Keyspace for View {
         if from >= to {
             return Ok(());
         }
+        self.note_read(from);
         let ranges = self.0.runs.iter().flat_map(|run| run.ranges(from, to));
         // Skip runs without rows in the range: the merge would check them for each row.
         let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
