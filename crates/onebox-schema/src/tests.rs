@@ -16,6 +16,7 @@ mod errors;
 mod first_format;
 mod functions;
 mod imports;
+mod key_fields;
 mod migrations;
 mod open_version;
 mod public_names;

@@ -1,5 +1,6 @@
 //! Generates the functions that list the values of the fields marked `key_of`.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
@@ -7,9 +8,12 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use crate::model::{Model, is_optional, is_singular, names};
 use crate::options;
 
+/// Fields in more deeply nested messages are not listed. This bounds the generated code.
+const DEPTH_MAX: usize = 4;
+
 /// Returns the function `name` for a request or an event, or nothing if it has no such field.
 pub(crate) fn function_text(model: &Model, name: &str, message: &MessageDescriptor) -> String {
-    let body = message_text(model, message, &mut Vec::new());
+    let body = message_text(model, message, DEPTH_MAX);
     if body.is_empty() {
         return body;
     }
@@ -17,20 +21,24 @@ pub(crate) fn function_text(model: &Model, name: &str, message: &MessageDescript
     format!("fn {name}(value: &{path}, each: &mut onebox_private::EachKey<'_>) {{\n{body}}}\n")
 }
 
-/// `outer` are the messages that contain this one. Messages of other services name other tables.
-fn message_text(
-    model: &Model,
-    message: &MessageDescriptor,
-    outer: &mut Vec<MessageDescriptor>,
-) -> String {
+/// Returns true if a message has such a field, at any depth. Other services name other tables.
+fn has_key_field(model: &Model, message: &MessageDescriptor, seen: &mut BTreeSet<String>) -> bool {
+    message.package_name() == model.package
+        && seen.insert(message.full_name().to_owned())
+        && message.fields().any(|field| match field.kind() {
+            Kind::Message(inner) => has_key_field(model, &inner, seen),
+            _ => !options::field(&field).key_of.is_empty(),
+        })
+}
+
+fn message_text(model: &Model, message: &MessageDescriptor, depth_left: usize) -> String {
     let mut text = String::new();
-    if outer.contains(message) || message.package_name() != model.package {
+    if depth_left == 0 || !has_key_field(model, message, &mut BTreeSet::new()) {
         return text;
     }
-    outer.push(message.clone());
     for field in message.fields().filter(|field| is_singular(field) || field.is_list()) {
         let (body, is_message) = match field.kind() {
-            Kind::Message(inner) => (message_text(model, &inner, outer), true),
+            Kind::Message(inner) => (message_text(model, &inner, depth_left - 1), true),
             _ => (keys_text(model, &field), false),
         };
         let member = format!("&value.{}", names::field(field.name()));
@@ -40,7 +48,6 @@ fn message_text(
             false => writeln!(text, "{{\nlet value = {member};\n{body}}}"),
         };
     }
-    outer.pop();
     text
 }
 

@@ -6,7 +6,7 @@ use super::{KeyKind, Model, is_singular, type_text};
 use crate::declaration::Declaration;
 use crate::{SchemaError, keep, options};
 
-/// Rejects each `key_of` that could have no effect.
+/// Rejects each `key_of` that does not fit the key of its table.
 pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     for field in model.messages.iter().flat_map(|message| Vec::from_iter(message.fields())) {
         for name in options::field(&field).key_of {

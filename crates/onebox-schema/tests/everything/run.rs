@@ -747,3 +747,24 @@ fn schema_description() {
     let event = pool.get_extension_by_name("onebox.event").unwrap();
     assert!(message.options().has_extension(&event), "the descriptors contain custom options");
 }
+
+#[test]
+fn requests_and_events_list_the_keys_in_their_fields() {
+    use onebox::private::{EachKey, Method};
+    let listed = |list: &dyn Fn(&mut EachKey<'_>)| {
+        let mut keys = Vec::new();
+        list(&mut |table, field| {
+            let mut packed = Vec::new();
+            field(&mut packed);
+            keys.push((table, packed));
+        });
+        keys
+    };
+    let key = |table: u32, id: u8| (table, vec![0x15, id]);
+    let extra = |id| book_request::Extra { id, inner: None };
+    let book = BookRequest { extras: vec![extra(7)], extra: Some(extra(8)), ..Default::default() };
+    let expected = [key(1, 7), key(3, 7), key(1, 8), key(3, 8)];
+    assert_eq!(listed(&|each| Book::request_keys(&book, each)), expected);
+    let event = ThingsRegistered { things: vec![4, 5], ..Default::default() };
+    assert_eq!(listed(&|each| Event::event_keys(&event, each)), [key(1, 4), key(1, 5)]);
+}

@@ -9,6 +9,9 @@ pub(super) const LOADED_KEYS_MAX: usize = 32;
 /// The lookup of one of the next so many rows loads them. A request may skip some expected rows.
 const TRIGGER_ROWS: usize = 8;
 
+/// Further keys of one kind and request are ignored.
+const KEYS_MAX: usize = 32 << 10;
+
 /// The hashes of the expected keys, in the order of their use.
 #[derive(Debug, Default)]
 pub(super) struct Lookahead {
@@ -27,7 +30,10 @@ impl Lookahead {
             self.rows.clear();
             self.prefixes.clear();
         }
-        if is_row { &mut self.rows } else { &mut self.prefixes }.push(hash);
+        let hashes = if is_row { &mut self.rows } else { &mut self.prefixes };
+        if hashes.len() < KEYS_MAX {
+            hashes.push(hash);
+        }
     }
 
     /// Returns the rows and the prefixes to load before the lookup of this key.

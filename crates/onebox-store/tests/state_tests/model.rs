@@ -120,6 +120,7 @@ impl Model {
         assert_eq!(self.state.rows(), self.rows.len() as u64);
         assert_eq!(self.state.chain().0, self.chain);
         let key = self.key();
+        self.state.expect(&key);
         assert_eq!(
             self.state.get(&key).expect("reads").as_deref(),
             self.rows.get(&key).map(|value| &value[..])
