@@ -55,9 +55,11 @@ impl Run {
         Run { id, writes, parts: Default::default(), filter: OnceLock::new(), rows, row_bytes }
     }
 
-    /// Like [`Run::merged`], but leaves the sort to the first reader.
+    /// Like [`Run::merged`], but leaves the sort of the service's rows to their first reader.
     pub(crate) fn joined(id: RunId, runs: &[Arc<Run>]) -> Run {
-        Run::unsorted(id, runs.iter().flat_map(|run| run.writes.iter().cloned()).collect())
+        let run = Run::unsorted(id, runs.iter().flat_map(|it| it.writes.iter().cloned()).collect());
+        run.part(PLATFORM);
+        run
     }
 
     /// Merges runs, given from the oldest to the newest.

@@ -88,6 +88,30 @@ fn a_merge_that_finishes_during_the_flush_is_installed() {
 }
 
 #[test]
+fn runs_that_nobody_has_read_are_joined_and_hold_the_same_rows() {
+    let mut rng = Rng::with_seed(6);
+    let (mut state, _) = fixture::open(&MemoryDisk::new(), usize::MAX).expect("opens");
+    let (mut rows, mut merges) = (Rows::new(), 0);
+    for index in 1..=400 {
+        // Small entries are merged by the writer, and then joined with the others.
+        let size = [3, 40, 2000][rng.usize(..3)];
+        let writes = entry(&mut rng, size, 3000);
+        apply(&mut rows, &writes);
+        fixture::commit(&mut state, &writes, index);
+        state.publish();
+        if let Some(job) = state.merge_job() {
+            state.merged(job.run());
+            merges += 1;
+        }
+        if index == 1 {
+            fixture::flush_all(&mut state).expect("flushes");
+        }
+    }
+    assert!(merges >= 3, "only {merges} merges");
+    assert_holds(&state.publish(), &rows, "the first view that is read");
+}
+
+#[test]
 fn views_are_sync_and_jobs_are_send() {
     fn shared<T: Send + Sync>() {}
     fn moved<T: Send>() {}
