@@ -264,7 +264,9 @@ impl Replica {
     fn advance(&mut self, clock: Clock) -> Result<(), StopReason> {
         self.update_durability();
         self.commit()?;
-        if let Role::Leader(leader) = &mut self.role {
+        if self.must_respond_first() {
+            self.effects.needs_turn = true;
+        } else if let Role::Leader(leader) = &mut self.role {
             leader.set_uptime(clock.uptime);
             self.executor.writer.activity.set_uptime(clock.uptime);
             self.check_keyring().map_err(StopReason::Fault)?;

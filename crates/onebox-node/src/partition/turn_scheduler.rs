@@ -19,6 +19,7 @@ use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use onebox_replica::{Durability, Input, PersistBatch};
+use onebox_service::attempt::{Attempt, Command};
 
 use crate::partition::threads::replica_host::ReplicaHost;
 
@@ -30,6 +31,8 @@ const TURN_INPUTS_MAX: usize = 4_096;
 /// While a frame is being synced, attempts wait in the inbox until there are this many, or until
 /// the sync ends. The log could not write their entry earlier anyway.
 const SYNC_ATTEMPTS_MAX: usize = 16;
+/// A large attempt counts as one further attempt for each so many bytes.
+const BYTES_PER_ATTEMPT: usize = 256;
 
 /// Why the scheduler rejects an input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +59,8 @@ struct Inbox {
     inputs: VecDeque<Input>,
     /// The number of attempts among the inputs.
     attempts: usize,
+    /// The bytes of their requests.
+    attempt_bytes: usize,
     /// The number of reads among the inputs.
     reads: usize,
     /// The last turn was not able to finish its work.
@@ -70,6 +75,13 @@ struct Inbox {
 
 fn is_attempt(input: &Input) -> bool {
     matches!(input, Input::Attempt(..))
+}
+
+fn attempt_bytes(input: &Input) -> usize {
+    match input {
+        Input::Attempt(_, Attempt { command: Command::Call { body, .. }, .. }) => body.len(),
+        _ => 0,
+    }
 }
 
 fn is_read(input: &Input) -> bool {
@@ -87,6 +99,7 @@ enum LogWork {
 impl Inbox {
     fn push(&mut self, input: Input) {
         self.attempts += usize::from(is_attempt(&input));
+        self.attempt_bytes += attempt_bytes(&input);
         self.reads += usize::from(is_read(&input));
         self.inputs.push_back(input);
     }
@@ -96,6 +109,7 @@ impl Inbox {
         let from = batch.len();
         batch.extend(self.inputs.drain(..count));
         self.attempts -= batch[from..].iter().filter(|input| is_attempt(input)).count();
+        self.attempt_bytes -= batch[from..].iter().map(attempt_bytes).sum::<usize>();
         self.reads -= batch[from..].iter().filter(|input| is_read(input)).count();
         self.needs_turn = false;
     }
@@ -112,7 +126,7 @@ impl Inbox {
     fn needs_turn_during_sync(&self) -> bool {
         let can_wait = !self.needs_turn
             && self.attempts == self.inputs.len()
-            && self.attempts < SYNC_ATTEMPTS_MAX;
+            && self.attempts + self.attempt_bytes / BYTES_PER_ATTEMPT < SYNC_ATTEMPTS_MAX;
         self.is_syncing && self.has_work() && (!can_wait || self.durability == Durability::Memory)
     }
 
@@ -285,10 +299,11 @@ impl TurnScheduler {
             self.close();
             return host.into_iter().for_each(ReplicaHost::reject_inbox);
         }
-        drop(replica);
         if needs_turn {
+            // Without the flag, a network thread could run the next turn for a read.
             let mut inbox = self.inbox();
             inbox.needs_turn = true;
+            drop(replica);
             self.wake(inbox);
         }
     }
@@ -298,7 +313,7 @@ impl TurnScheduler {
         let mut inbox = self.inbox();
         inbox.is_closed = true;
         let inputs = std::mem::take(&mut inbox.inputs);
-        (inbox.attempts, inbox.reads) = (0, 0);
+        (inbox.attempts, inbox.attempt_bytes, inbox.reads) = (0, 0, 0);
         drop(inbox);
         drop(inputs);
         unpark(&self.log_thread);
@@ -338,8 +353,8 @@ mod tests {
     use std::sync::Arc;
 
     use onebox_replica::Token;
-    use onebox_service::Time;
-    use onebox_service::attempt::{Attempt, Command, RequestId, Sequence, SessionId};
+    use onebox_service::attempt::{RequestId, Sequence, SessionId};
+    use onebox_service::{Caller, MethodId, Time};
 
     use super::*;
 
@@ -365,6 +380,20 @@ mod tests {
         assert!(!inbox.needs_turn_during_sync());
         inbox.push(Input::Drain);
         assert!(inbox.needs_turn_during_sync(), "the input is not an attempt");
+    }
+
+    #[test]
+    fn during_a_sync_a_large_attempt_does_not_wait() {
+        let Input::Attempt(token, small) = attempt() else { unreachable!("it is an attempt") };
+        let (tenant, method, caller) = (String::new(), MethodId(0), Caller::default());
+        let body = vec![0; SYNC_ATTEMPTS_MAX * BYTES_PER_ATTEMPT];
+        let command = Command::Call { tenant, method, body, key: None, caller };
+        let mut inbox = Inbox { is_syncing: true, ..Inbox::default() };
+        inbox.push(Input::Attempt(token, Attempt { command, ..small }));
+        assert!(inbox.needs_turn_during_sync());
+        inbox.take_into(&mut Vec::new());
+        inbox.push(attempt());
+        assert!(!inbox.needs_turn_during_sync());
     }
 
     #[test]

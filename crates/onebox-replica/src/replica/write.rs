@@ -38,6 +38,9 @@ use crate::writer::outcome::ExecutionOutcome;
 /// Ticks without a write after which a frame marks the end of the log: one second by default.
 const END_MARKER_TICKS: u64 = 20;
 
+/// A smaller queue is executed within about one sync, and its entry should not wait for responses.
+const RESPOND_FIRST_BYTES_MIN: usize = 4 << 10;
+
 /// The point of [`buggify`] at which a leader writes an entry that no other replica can reproduce.
 pub const LEADER_MEMORY_FAILS: &str = "the memory of a leader fails";
 
@@ -559,6 +562,17 @@ impl Replica {
     }
 
     // ---- respond ----
+
+    /// Returns true if this turn should only send its responses. They leave at the end of the turn,
+    /// and would otherwise wait for the execution of the queued requests.
+    pub(super) fn must_respond_first(&mut self) -> bool {
+        let replies = self.effects.replies.len();
+        let has_work = |leader: &Leader| leader.queue.bytes() >= RESPOND_FIRST_BYTES_MIN;
+        if self.leader().is_some_and(|it| has_work(it) && it.committed_unacknowledged() > 0) {
+            self.respond();
+        }
+        self.effects.replies.len() > replies
+    }
 
     /// Sends the responses whose entries are acknowledged, and runs the reads that no longer wait.
     pub(super) fn respond(&mut self) {

@@ -134,6 +134,10 @@ impl<T: Queued> FairQueue<T> {
         self.size.items
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.size.bytes
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.size.items == 0
     }

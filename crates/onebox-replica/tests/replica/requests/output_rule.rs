@@ -284,3 +284,18 @@ fn draining_executes_queued_requests_and_rejects_new_ones() {
             .any(|notice| matches!(notice, onebox_replica::Notice::BecameLeader { .. }))
     );
 }
+
+#[test]
+fn a_reply_does_not_wait_for_the_execution_of_later_requests() {
+    let mut harness = Harness::new(Limits::default());
+    let session = harness.session();
+    let first = harness.send(set(session, 1, "cell", b"1"));
+    harness.turn();
+    harness.sync_frame();
+    let second = harness.send(set(session, 2, "cell", &[2; 5000]));
+    harness.turn();
+    assert!(harness.reply(first).is_some());
+    assert_eq!(harness.replica.status().queued, 1);
+    harness.run_until_idle();
+    assert!(harness.reply(second).is_some());
+}
