@@ -163,7 +163,7 @@ version = "0.1.0"
 edition = "2024"
 
 [dependencies]
-mimalloc = {{ version = "0.1", default-features = false, features = ["no_thp"] }}
+mimalloc = {{ version = "0.1", default-features = false, features = ["no_thp", "v2"] }}
 # Add the feature "sqlite" for the commands `explore`, `export` and `mirror`.
 onebox = {{ {}, default-features = false }}
 
