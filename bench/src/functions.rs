@@ -134,7 +134,7 @@ impl Partition {
     fn call<M: Method>(&mut self, request: &M::Request) -> Attempt {
         let (tenant, body) = ("default".to_owned(), request.encode_to_vec());
         let caller = ANONYMOUS.clone();
-        self.attempt(Command::Call { tenant, method: M::ID, body, key: None, caller })
+        self.attempt(Command::Call { tenant, method: M::ID, body: body.into(), key: None, caller })
     }
 
     fn attempt(&mut self, command: Command) -> Attempt {

@@ -167,7 +167,7 @@ impl LocalReplica {
         let command = Command::Call {
             tenant: "default".to_owned(),
             method,
-            body,
+            body: body.into(),
             key: None,
             caller: onebox_service::ANONYMOUS.clone(),
         };

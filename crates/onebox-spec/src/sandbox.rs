@@ -373,7 +373,8 @@ impl Sandbox {
             tenant: tenant.name.clone(),
             method,
             body: body
-                .map_err(|refusal| InvalidSpec(format!("given[{at}]: {}", refusal.message)))?,
+                .map_err(|refusal| InvalidSpec(format!("given[{at}]: {}", refusal.message)))?
+                .into(),
             key: None,
             caller: ANONYMOUS.clone(),
         };
@@ -517,7 +518,7 @@ impl Sandbox {
         let call = Command::Call {
             tenant: tenant.name.clone(),
             method: spec.method,
-            body: request.to_vec(),
+            body: request.into(),
             key: None,
             caller: spec.sender(),
         };

@@ -1,16 +1,7 @@
 //! Sends more writes than the disk can sync. The server rejects some with status 429, and its
-//! memory stays below a limit for the default duration of 5 seconds.
+//! memory stays within `cache_bytes`, `dirty_bytes_max` and 256 MiB.
 //!
-//! `ONEBOX_OVERLOAD_SECONDS` sets the duration. The limit of 768 MiB consists of
-//! - 32 MiB cache of the checkpoint (`cache_bytes`),
-//! - 64 MiB rows that are not in the checkpoint yet (`dirty_bytes_max`),
-//! - 3 x 64 MiB bodies in flight (`gateway.bodies_in_flight_bytes_max`): as received, as decoded,
-//!   and as queued for the executor with the copy that is kept to be sent again,
-//! - 64 MiB responses, entries that are being written, and connections,
-//! - 416 MiB for the rest, whose parts are not identified.
-//!
-//! Longer runs exceed the limit: the memory rises and falls between about 450 and 830 MiB. The peak
-//! was 800 MiB in 60 seconds, 831 MiB in 90 seconds, and 811 MiB in 200 seconds.
+//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,7 +17,7 @@ use crate::setup::test_folder::TestFolder;
 use crate::{exclusive_turn, number_from};
 
 const MIB: u64 = 1024 * 1024;
-const RESIDENT_MAX: u64 = 768 * MIB;
+const RESIDENT_MAX: u64 = (32 + 64 + 256) * MIB;
 /// A run of a few seconds fills these small buffers.
 const SETTINGS: [(&str, &str); 3] = [
     ("ONEBOX_CACHE_BYTES", "33554432"),

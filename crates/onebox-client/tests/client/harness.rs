@@ -144,7 +144,7 @@ impl Harness {
 }
 
 pub(crate) fn command(body: u64) -> Command {
-    let (tenant, body) = ("default".to_owned(), body.to_be_bytes().to_vec());
+    let (tenant, body) = ("default".to_owned(), body.to_be_bytes().into());
     Command::Call {
         tenant,
         method: MethodId(0),

@@ -386,7 +386,7 @@ mod tests {
     fn during_a_sync_a_large_attempt_does_not_wait() {
         let Input::Attempt(token, small) = attempt() else { unreachable!("it is an attempt") };
         let (tenant, method, caller) = (String::new(), MethodId(0), Caller::default());
-        let body = vec![0; SYNC_ATTEMPTS_MAX * BYTES_PER_ATTEMPT];
+        let body = vec![0; SYNC_ATTEMPTS_MAX * BYTES_PER_ATTEMPT].into();
         let command = Command::Call { tenant, method, body, key: None, caller };
         let mut inbox = Inbox { is_syncing: true, ..Inbox::default() };
         inbox.push(Input::Attempt(token, Attempt { command, ..small }));

@@ -608,6 +608,7 @@ impl AttemptMessage {
             Command::Call { tenant, method, body, key, caller } => {
                 let Caller { name: caller, roles, has_all_roles } = caller;
                 let method = schema.info(method).name.to_owned();
+                let body = body.to_vec();
                 let call = CallMessage { tenant, method, body, key, caller, roles, has_all_roles };
                 CommandMessage::Call(call)
             }
@@ -638,7 +639,7 @@ impl AttemptMessage {
                 let CallMessage { tenant, method, body, key, caller, roles, has_all_roles } = call;
                 let method = schema.method(&method).ok_or_else(|| unknown_method(&method))?;
                 let caller = Caller { name: caller, roles, has_all_roles };
-                Command::Call { tenant, method, body, key, caller }
+                Command::Call { tenant, method, body: body.into(), key, caller }
             }
             CommandMessage::CreateTenant(name) => Command::CreateTenant { name },
             CommandMessage::PlaceTenant(PlacementMessage { name, partition }) => {

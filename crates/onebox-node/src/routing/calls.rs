@@ -79,7 +79,7 @@ fn send(handle: &Arc<PartitionHandle>, call: Call) -> Pending<Answer> {
     let running = RunningCalls::begin(handle, std::slice::from_ref(&call));
     let Call { method, tenant, key, caller, body, consistency, deadline, trace: _ } = call;
     if !handle.service().schema().info(method).read_only {
-        let command = Command::Call { tenant, method, body, key, caller };
+        let command = Command::Call { tenant, method, body: body.into(), key, caller };
         let receiver = handle.call(command, deadline);
         return Box::pin(traced_answer(Arc::clone(handle), running, receiver));
     }

@@ -63,7 +63,7 @@ fn send_to(handle: &Arc<PartitionHandle>, calls: Vec<Call>) -> Pending<Vec<Batch
     let Some(first) = calls.first() else { return Box::pin(std::future::ready(Vec::new())) };
     let (mut running, timeout) = (RunningCalls::begin(handle, &calls), first.deadline);
     let commands = calls.into_iter().map(|Call { tenant, method, body, key, caller, .. }| {
-        Command::Call { tenant, method, body, key, caller }
+        Command::Call { tenant, method, body: body.into(), key, caller }
     });
     let (receiver, handle) = (handle.call_batch(commands, timeout), Arc::clone(handle));
     Box::pin(async move {

@@ -532,7 +532,7 @@ pub(crate) fn call(session: u64, sequence: u64, method: MethodId, request: &Requ
     let command = Command::Call {
         tenant: "default".to_owned(),
         method,
-        body: request.encode_to_vec(),
+        body: request.encode_to_vec().into(),
         key: None,
         caller: onebox_service::ANONYMOUS.clone(),
     };

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::{Caller, Code, MethodId, Refusal, Time};
+use crate::{Bytes, Caller, Code, MethodId, Refusal, Time};
 
 /// The id of a session: a numbered sequence of requests of one client. The leader assigns the id
 /// when it opens the session, and never reuses an id.
@@ -45,8 +45,8 @@ pub enum Command {
         tenant: String,
         /// The method.
         method: MethodId,
-        /// The request in canonical protobuf encoding.
-        body: Vec<u8>,
+        /// The request in canonical protobuf encoding. The client shares it with its attempts.
+        body: Bytes,
         /// The idempotency key, if the caller sent one.
         key: Option<String>,
         /// The sender of the request.

@@ -43,7 +43,8 @@ impl PreparedCalls {
             (self.service.preparation(*method)?, Signer::new(&CLUSTER_KEY, tenant));
         *body = steps
             .prepare(&*self.service, body, input, entropy, &signer)
-            .expect("the service has no bugs");
+            .expect("the service has no bugs")
+            .into();
         Some(pending.clone())
     }
 

@@ -94,7 +94,13 @@ impl Replicas {
         } else {
             let (tenant, key, caller) =
                 (self.tenant.to_owned(), self.key.clone(), ANONYMOUS.clone());
-            match self.execute(Command::Call { tenant, method: M::ID, body, key, caller }) {
+            match self.execute(Command::Call {
+                tenant,
+                method: M::ID,
+                body: body.into(),
+                key,
+                caller,
+            }) {
                 Reply::Done { response, .. } | Reply::NoChange(response) => Ok(response),
                 Reply::Refused(refusal) => Err(refusal),
                 reply => panic!("{reply:?}"),

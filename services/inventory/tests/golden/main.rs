@@ -315,7 +315,7 @@ impl Writer {
         let call = Command::Call {
             tenant: "default".to_owned(),
             method: next.method,
-            body: next.body.clone(),
+            body: next.body[..].into(),
             key,
             caller: onebox_service::ANONYMOUS.clone(),
         };

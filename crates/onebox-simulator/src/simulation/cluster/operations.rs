@@ -332,7 +332,13 @@ impl Simulation {
             Request::Read(ReadRequest { tenant, call, consistency })
         } else {
             let caller = Caller { name: caller_of(number).to_owned(), ..ANONYMOUS.clone() };
-            Request::Write(Command::Call { tenant, method: *method, body: call.body, key, caller })
+            Request::Write(Command::Call {
+                tenant,
+                method: *method,
+                body: call.body.into(),
+                key,
+                caller,
+            })
         };
         self.begin_request(gateway, (name, request), purpose);
     }
