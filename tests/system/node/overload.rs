@@ -1,7 +1,8 @@
 //! Sends more writes than the disk can sync. The server rejects some with status 429, and its
-//! memory stays within `cache_bytes`, `dirty_bytes_max` and 256 MiB.
+//! memory stays within `cache_bytes`, `dirty_bytes_max` and 256 MiB for the default duration.
 //!
-//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default.
+//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default. Longer runs exceed
+//! the limit: about 410 MiB in 60 seconds, of which 60 MiB are the code of the debug build.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
