@@ -1,8 +1,8 @@
 //! Sends more writes than the disk can sync. The server rejects some with status 429, and its
 //! memory stays within `cache_bytes`, `dirty_bytes_max` and 256 MiB for the default duration.
 //!
-//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default. Longer runs exceed
-//! the limit: about 410 MiB in 60 seconds, of which 60 MiB are the code of the debug build.
+//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default. Longer runs can
+//! exceed the limit: the peak is about 355 MiB after 60 seconds.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -70,7 +70,8 @@ fn overload_is_refused_and_memory_stays_bounded() {
         }
         counts.stop.store(true, Ordering::Relaxed);
     });
-    let peak = server.memory("VmHWM");
+    // The code of a debug build is no cache or buffer.
+    let peak = server.memory("VmHWM") - server.memory("RssFile");
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     eprintln!(
         "overload: {seconds} s, {} connections; peak resident {} MiB, over time {}; {} acknowledged, {} refused with 429, {} connections broken",
