@@ -21,6 +21,7 @@ mod chart;
 mod figures;
 mod generator;
 mod loads;
+mod medians;
 mod nodes;
 mod peers;
 mod protocol;
@@ -44,10 +45,11 @@ struct Options {
     /// The binary of the service [default: `ledger` beside this program].
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// An earlier build of the service, for the ratios of the section `baseline`.
+    /// An earlier build of the service, for the sections `baseline` and `medians`.
     #[arg(long, value_name = "PATH")]
     baseline: Option<PathBuf>,
-    /// The sections to run [default: all; with --cell: peers].
+    /// The sections to run [default: all but `hour`; `medians` only with --baseline; with --cell:
+    /// peers].
     #[arg(long, value_name = "SECTIONS", value_delimiter = ',')]
     only: Vec<Section>,
     /// The systems of the section `peers`. Without --cell, each runs only its usual loads.
@@ -57,11 +59,11 @@ struct Options {
     /// 64x1x1, 4x2048x1-random or 2x1x8190-skewed.
     #[arg(long)]
     cell: Option<Cell>,
-    /// The duration of a run [default: 2 or 3 in `delay`, `cache` and `size`, otherwise 20], or of a tenth of the
-    /// section `soak` [default: 60].
+    /// The duration of a run [default: 2 or 3 in `delay`, `cache` and `size`, otherwise 20], or of
+    /// a tenth of the sections `soak` [default: 60] and `hour` [default: 360].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     seconds: Option<u64>,
-    /// Limits the transfers per second of the section `soak`, for a small disk.
+    /// Limits the transfers per second of the sections `soak` and `hour`, for a small disk.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     rate: Option<u32>,
     /// The number of runs per cell.
@@ -84,10 +86,12 @@ enum Section {
     Latency,
     Loads,
     Baseline,
+    Medians,
     Delay,
     Cache,
     Size,
     Soak,
+    Hour,
 }
 
 /// The options and the files that all sections share.
@@ -123,10 +127,15 @@ impl Bench {
     }
 
     fn run(&self) -> Result<ExitCode> {
+        let is_usual = |section: &Section| match section {
+            Section::Hour => false,
+            Section::Medians => self.options.baseline.is_some(),
+            _ => true,
+        };
         let sections = match &self.options.only[..] {
-            [] if self.options.cell.is_some() => &[Section::Peers][..],
-            [] => Section::value_variants(),
-            sections => sections,
+            [] if self.options.cell.is_some() => vec![Section::Peers],
+            [] => Section::value_variants().iter().copied().filter(is_usual).collect(),
+            sections => sections.to_vec(),
         };
         let mut code = ExitCode::SUCCESS;
         for section in sections {
@@ -139,9 +148,11 @@ impl Bench {
                 Section::Latency => ("Latency below the peak", loads::latency(self, report)),
                 Section::Loads => ("Random ids, and reads", loads::variants(self, report)),
                 Section::Baseline => ("Replay and replication", baseline::run(self, report)),
+                Section::Medians => ("Latency beside an earlier build", medians::run(self, report)),
                 Section::Delay => ("Delay between nodes", scenarios::delay(self, report)),
                 Section::Cache => ("More data than cache", scenarios::cache(self, report)),
-                Section::Soak => ("Sustained load", scenarios::soak(self, report)),
+                Section::Soak => ("Sustained load", scenarios::soak(self, 60, 0.8, report)),
+                Section::Hour => ("One hour", scenarios::soak(self, 360, 0.5, report)),
                 Section::Size => {
                     scenarios::size(self, report);
                     ("Cost against size", Ok(()))

@@ -13,6 +13,8 @@ use super::{Bench, Result};
 
 const ACCOUNTS: u64 = 100_000;
 pub(super) const BATCH_8190: Cell = Cell { clients: 2, batch: 8190, ..Cell::SINGLE };
+pub(super) const BATCH_100: Cell = Cell { clients: 4, batch: 100, ..Cell::SINGLE };
+pub(super) const PLAIN_64: Cell = Cell { clients: 64, ..Cell::SINGLE };
 
 /// A load, and the systems that run it besides onebox. Each has the goal for the rate of onebox
 /// divided by its own.
@@ -26,17 +28,9 @@ struct Comparison<'p> {
 const COMPARISONS: [Comparison<'_>; 6] = [
     Comparison { cell: BATCH_8190, accounts: ACCOUNTS, peers: &[(Tigerbeetle, 1.25)] },
     Comparison { cell: BATCH_8190, accounts: 2_000_000, peers: &[(Tigerbeetle, 3.0)] },
-    Comparison {
-        cell: Cell { clients: 4, batch: 100, ..Cell::SINGLE },
-        accounts: ACCOUNTS,
-        peers: &[(Tigerbeetle, 2.0)],
-    },
+    Comparison { cell: BATCH_100, accounts: ACCOUNTS, peers: &[(Tigerbeetle, 2.0)] },
     Comparison { cell: Cell::STREAMS, accounts: ACCOUNTS, peers: &[(Redis, 3.0)] },
-    Comparison {
-        cell: Cell { clients: 64, ..Cell::SINGLE },
-        accounts: ACCOUNTS,
-        peers: &[(Redis, 1.1), (Postgres, 1.0)],
-    },
+    Comparison { cell: PLAIN_64, accounts: ACCOUNTS, peers: &[(Redis, 1.1), (Postgres, 1.0)] },
     Comparison { cell: Cell::SINGLE, accounts: ACCOUNTS, peers: &[] },
 ];
 

@@ -1,4 +1,4 @@
-//! The sections that measure onebox alone: `delay`, `cache`, `size` and `soak`.
+//! The sections that measure onebox alone: `delay`, `cache`, `size`, `soak` and `hour`.
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
@@ -129,8 +129,9 @@ pub(super) fn size(bench: &Bench, report: &mut Report) {
     }
 }
 
-pub(super) fn soak(bench: &Bench, report: &mut Report) -> Result {
-    let (window, workload) = (bench.span(60), bench.workload(5_000_000));
+/// Offers a share of the peak for ten windows.
+pub(super) fn soak(bench: &Bench, window_seconds: u64, share: f64, report: &mut Report) -> Result {
+    let (window, workload) = (bench.span(window_seconds), bench.workload(5_000_000));
     describe(workload, report);
     let nodes = Nodes::with_accounts(bench, workload)?;
     let mut generator = nodes.connect(workload)?;
@@ -138,7 +139,7 @@ pub(super) fn soak(bench: &Bench, report: &mut Report) -> Result {
     generator.saturate(window.min(PEAK_SPAN_MAX) / 3)?;
     let span = window.min(PEAK_SPAN_MAX);
     let peak = report.row(&format!("peak for {span:?}"), Ok(generator.saturate(span)?)).rate;
-    let offered = bench.options.rate.map_or(0.8 * peak, |rate| f64::from(rate).min(0.8 * peak));
+    let offered = bench.options.rate.map_or(f64::INFINITY, f64::from).min(share * peak);
     let share = format!("{:.0} % of the peak", 100.0 * offered / peak);
     let mut rows: Vec<(String, Figures)> = Vec::new();
     generator.pace(offered, window, SOAK_WINDOWS, |figures| {
