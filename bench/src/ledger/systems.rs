@@ -25,7 +25,9 @@ const REDIS: &str = "appendonly=yes appendfsync=always auto-aof-rewrite-percenta
 const SQLITE: &str = "locking_mode=exclusive journal_mode=wal synchronous=full cache_size=-524288 \
     wal_autocheckpoint=10000 secure_delete=off temp_store=memory";
 // Its benchmark fails at any refused transfer. The flag `--validate` panics with several clients.
-const TIGERBEETLE: &str = "--cache-grid=512MiB --query-count=0 --id-order=sequential";
+// It bypasses the cache of the operating system, so its own caches must hold the data of a run.
+const TIGERBEETLE: &str =
+    "--cache-grid=4GiB --cache-accounts=512MiB --query-count=0 --id-order=sequential";
 
 /// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
 const POSTGRES_DEPTH_MAX: u64 = 64;
@@ -61,7 +63,9 @@ impl System {
         match self {
             System::Onebox | System::Postgres | System::Redis => true,
             System::Sqlite => cell.depth == 1,
-            System::Tigerbeetle => cell.depth == 1 && cell.clients <= TIGERBEETLE_CLIENTS_MAX,
+            System::Tigerbeetle => {
+                cell.depth == 1 && cell.clients <= TIGERBEETLE_CLIENTS_MAX && !cell.has_random_ids
+            }
         }
     }
 
