@@ -14,7 +14,7 @@ fn lowest_limit(groups: &str, mount: &Path) -> Option<u64> {
         let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
         let files = match controllers {
             "" => &["memory.max", "memory.high"][..],
-            list if list.split(',').any(|it| it == "memory") => &["memory.limit_in_bytes"],
+            list if list.split(',').any(|it| it == "memory") => &["memory.stat"],
             _ => return None,
         };
         // A parent limits its children. A container may see its own group as the root.
@@ -22,9 +22,15 @@ fn lowest_limit(groups: &str, mount: &Path) -> Option<u64> {
         let paths = folders.flat_map(|it| files.iter().map(|file| it.join(file)));
         let texts =
             paths.filter_map(|it| fs::read_to_string(mount.join(controllers).join(it)).ok());
-        texts.filter_map(|text| text.trim().parse().ok()).min()
+        texts.filter_map(|text| parse_limit(&text)).min()
     };
     groups.lines().filter_map(limit_of).min()
+}
+
+/// In version 1, a line of `memory.stat` has the limit. It includes parents that a container hides.
+fn parse_limit(text: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    line.unwrap_or(text).trim().parse().ok()
 }
 
 #[cfg(test)]
@@ -45,7 +51,7 @@ mod tests {
         write("pod/memory.max", "2000\n");
         write("memory.max", "3000\n");
         assert_eq!((limit("0::/pod/node\n"), limit("0::/\n")), (Some(2000), Some(3000)));
-        write("memory/memory.limit_in_bytes", "1000\n");
+        write("memory/memory.stat", "cache 7\nhierarchical_memory_limit 1000\ntotal_rss 9\n");
         assert_eq!(limit("5:cpu,cpuacct:/docker/a\n4:memory:/docker/a\n"), Some(1000));
     }
 }

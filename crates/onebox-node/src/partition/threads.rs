@@ -33,7 +33,7 @@ use crate::partition::watchdog::{PartitionWatchdog, Suspect};
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICENESS: i32 = 10;
 
-/// Lowers the priority of a thread whose jobs take long and are never urgent. If that fails, they
+/// Lowers the priority of a thread whose jobs take long, also of a late flush. If that fails, they
 /// still run. On other systems than Linux, `nice` would slow down the whole process.
 fn lower_priority() {
     #[cfg(target_os = "linux")]
