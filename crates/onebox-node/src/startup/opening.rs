@@ -212,14 +212,26 @@ pub(crate) fn replica_config(
     seed: u64,
     partitions: u32,
 ) -> Result<ReplicaConfig, String> {
-    let settings = &settings.fitted(memory_limit(), partitions);
+    let limit = memory_limit();
+    let (given, settings) = (settings, &settings.fitted(limit, partitions));
+    if settings != given {
+        let Settings { cache_bytes, flush_bytes, dirty_bytes_max, .. } = settings;
+        tracing::info!(
+            limit,
+            cache_bytes,
+            flush_bytes,
+            dirty_bytes_max,
+            "lowered the default sizes to fit the memory limit"
+        );
+    }
     Ok(ReplicaConfig {
         limits: settings.limits(),
         node,
         seed,
         segment_bytes: settings.segment_bytes,
         cache_bytes: settings.cache_bytes / partitions as usize,
-        flush_bytes_target: settings.flush_bytes,
+        // With 0, an empty memtable would be due for a flush, too.
+        flush_bytes_target: settings.flush_bytes.max(1),
         election_ticks: ELECTION_TICKS,
         bootstrap,
         ack_policy: settings.ack_policy.try_into()?,
