@@ -257,7 +257,10 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     functions::check(&model, &mut errors);
     retired::check(&model, &mut errors);
     rules::check(&model, &mut errors);
-    key_fields::check(&model, &mut errors);
+    // The model lacks invalid tables.
+    if errors.is_empty() {
+        key_fields::check(&model, &mut errors);
+    }
     names::check(&model, &files, &mut errors);
     if errors.is_empty() { Ok(model) } else { Err(errors) }
 }

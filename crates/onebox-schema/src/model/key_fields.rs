@@ -27,8 +27,10 @@ fn check_table(model: &Model, field: &FieldDescriptor, name: &str) -> Result<(),
     let first = table.row.get_field_by_name(&table.key[0].name).map(|first| first.kind());
     if let Some(first) = first.filter(|first| *first != field.kind()) {
         return Err(format!(
-            "the field has the type {}, and the key of `{name}` begins with {}; use the same type",
+            "the field has the type {}, and the key of `{name}` begins with `{}` ({}); put the \
+             option on a field that holds this value",
             type_text(&model.package, &field.kind()),
+            table.key[0].name,
             type_text(&model.package, &first),
         ));
     }

@@ -27,11 +27,17 @@ fn a_field_names_a_table_whose_key_begins_with_it() {
     expect![[r#"
         shop.proto:1: `key_of` of field `id`: there is no table `item`; the tables are: items
         shop.proto:1: `key_of` of field `id`: the field has the type uint64, and the key of
-        `items` begins with string; use the same type
+        `items` begins with `id` (string); put the option on a field that holds this value
         shop.proto:1: `key_of` of field `id`: the key of `items` must be one text or number,
         alone or before an unsigned number; remove the table from the option
         shop.proto:1: `key_of` of field `id`: maps and oneofs are not supported; remove the
         option
     "#]]
     .assert_eq(&rejected.concat());
+}
+
+#[test]
+fn an_invalid_table_is_not_reported_as_missing() {
+    let errors = errors("string id", "items", r#""misspelled""#);
+    assert!(errors.contains("misspelled") && !errors.contains("key_of"), "{errors}");
 }
