@@ -1,8 +1,7 @@
 //! Sends more writes than the disk can sync. The server rejects some with status 429, and its
-//! memory stays within `cache_bytes`, `dirty_bytes_max` and 256 MiB for the default duration.
+//! memory stays within `cache_bytes`, `dirty_bytes_max` and 256 MiB.
 //!
-//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default. Longer runs can
-//! exceed the limit: the peak is about 355 MiB after 60 seconds.
+//! `ONEBOX_OVERLOAD_SECONDS` sets the duration, which is 5 seconds by default.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -121,6 +121,12 @@ pub(crate) fn start(parts: PartitionParts) {
             do_work(&*disk, &received_merges, &scheduler)
         }
     });
+    // On the worker, a flushed memtable would stay in memory until the next flush has ended.
+    let (frees, received_frees) = sync_channel(64);
+    spawn("freer", &events, {
+        let (disk, scheduler) = (Arc::clone(&disk), Arc::clone(&scheduler));
+        move || do_work(&*disk, &received_frees, &scheduler)
+    });
     // If a preallocation waited for a flush, the log thread would have to write the segment itself.
     let segments = start_thread("segments");
     spawn("worker", &events, {
@@ -138,6 +144,7 @@ pub(crate) fn start(parts: PartitionParts) {
         background,
         prefetch,
         merges,
+        frees,
         segments,
         log_reads,
         uploads,

@@ -234,9 +234,13 @@ impl State {
             return;
         }
         known.new_rows += 1;
-        if known.new_rows >= IMPORT_ROWS_MIN
-            && known.cache.memory() < self.row_bytes_max(&known.bounds) / 8 * 7
-        {
+        if known.new_rows < IMPORT_ROWS_MIN {
+            return;
+        }
+        // The indexes grow during an import, which lowers the limit.
+        let bytes_max = self.row_bytes_max(&known.bounds);
+        known.cache.shrink(bytes_max);
+        if known.cache.memory() < bytes_max / 8 * 7 {
             self.add_to_cache(known, key, (value, self.active.serial_of(row)));
         }
     }

@@ -21,6 +21,11 @@ impl RowBuffer {
         encode_row(row, &mut self.bytes);
     }
 
+    /// Returns a copy without spare capacity. An allocator may ignore `shrink_to_fit`.
+    pub(crate) fn compacted(&self) -> RowBuffer {
+        RowBuffer { bytes: self.bytes.clone(), starts: self.starts.clone() }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.starts.len()
     }

@@ -205,15 +205,20 @@ impl RowCache {
         self.order.back().copied().filter(has_room)
     }
 
-    /// Returns the newest chunk, after it has got room for a row.
-    #[cold]
-    fn make_room(&mut self, row_bytes: usize, bytes_max: usize) -> usize {
+    /// Frees one chunk if the cache is larger than `bytes_max`.
+    pub(super) fn shrink(&mut self, bytes_max: usize) {
         if self.order.len() > 1 && self.memory() > bytes_max {
             let number = self.evict_until(self.chunk_bytes);
             self.order.pop_back();
             self.chunks[number] = Vec::new();
             self.unused.push(number);
         }
+    }
+
+    /// Returns the newest chunk, after it has got room for a row.
+    #[cold]
+    fn make_room(&mut self, row_bytes: usize, bytes_max: usize) -> usize {
+        self.shrink(bytes_max);
         let can_grow = self.memory() + self.chunk_bytes <= bytes_max;
         if self.order.is_empty() || (can_grow && self.order.len() < CHUNKS_MAX) {
             let number = self.unused.pop().unwrap_or_else(|| {

@@ -20,6 +20,7 @@ pub(super) struct EffectHost {
     pub(super) background: SyncSender<Work>,
     pub(super) prefetch: SyncSender<Work>,
     pub(super) merges: SyncSender<Work>,
+    pub(super) frees: SyncSender<Work>,
     pub(super) segments: SyncSender<Work>,
     pub(super) log_reads: SyncSender<Work>,
     pub(super) uploads: SyncSender<Work>,
@@ -94,7 +95,7 @@ impl Host for EffectHost {
     }
 
     fn discard(&mut self, retired: Retired) {
-        let _ = self.background.send(Work::Free(retired));
+        let _ = self.frees.send(Work::Free(retired));
     }
 
     fn notify(&mut self, notice: Notice) {

@@ -77,7 +77,8 @@ impl Layer {
             }
         }
         (layer.blocks, layer.rows) = (first_block..out.next_number, rows.len() as u64);
-        let index = LayerIndex { filter: filter.into(), last_keys: Arc::new(last_keys) };
+        let index =
+            LayerIndex { filter: filter.into(), last_keys: Arc::new(last_keys.compacted()) };
         index.encode(&mut block);
         out.push(Layout::KeysAfter(block.len() - index.last_keys.encoded().len()), block);
         (layer, index)
@@ -122,7 +123,7 @@ impl LayerIndex {
         let (filter, last_keys) = block.split_at(words * size_of::<u64>());
         LayerIndex {
             filter: filter.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect(),
-            last_keys: Arc::new(decode_rows(last_keys).collect()),
+            last_keys: Arc::new(decode_rows(last_keys).collect::<RowBuffer>().compacted()),
         }
     }
 }
