@@ -130,7 +130,14 @@ impl Bench {
         let is_usual = |section: &Section| match section {
             Section::Hour => false,
             Section::Medians => self.options.baseline.is_some(),
-            _ => true,
+            Section::Peers
+            | Section::Latency
+            | Section::Loads
+            | Section::Baseline
+            | Section::Delay
+            | Section::Cache
+            | Section::Size
+            | Section::Soak => true,
         };
         let sections = match &self.options.only[..] {
             [] if self.options.cell.is_some() => vec![Section::Peers],
