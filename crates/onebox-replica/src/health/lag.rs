@@ -15,6 +15,8 @@ pub(crate) struct Lag {
     /// An entry that the leader had applied, and the tick at which this replica noted it.
     goal: Option<(LogIndex, u64)>,
     is_behind: bool,
+    /// The entry that the leader had applied when this replica first heard of one.
+    first_goal: Option<LogIndex>,
 }
 
 impl Lag {
@@ -23,8 +25,16 @@ impl Lag {
         self.is_behind
     }
 
-    /// Compares the last applied entries of this replica and of its leader.
-    pub(crate) fn tick(&mut self, own: LogIndex, of_leader: LogIndex, ticks: u64) {
+    /// Returns true if this replica has caught up with a leader since its start. Until then, it
+    /// may yet learn that it needs a snapshot, which ends with a restart.
+    pub(crate) fn has_caught_up(&self, own: LogIndex) -> bool {
+        self.first_goal.is_some_and(|goal| own >= goal)
+    }
+
+    /// Compares the last applied entries of this replica and of its leader, if it has one.
+    pub(crate) fn tick(&mut self, own: LogIndex, of_leader: Option<LogIndex>, ticks: u64) {
+        self.first_goal = self.first_goal.or(of_leader);
+        let of_leader = of_leader.unwrap_or_default();
         if let Some((goal, noted_at)) = self.goal {
             let is_late = ticks - noted_at > LAG_TICKS_MAX;
             if own < goal {
@@ -46,7 +56,7 @@ mod tests {
     fn a_follower_is_behind_from_a_late_entry_until_it_applies_one_in_time() {
         let (mut lag, late) = (Lag::default(), LAG_TICKS_MAX + 1);
         let mut is_behind = |own, of_leader, ticks| {
-            lag.tick(LogIndex(own), LogIndex(of_leader), ticks);
+            lag.tick(LogIndex(own), Some(LogIndex(of_leader)), ticks);
             lag.is_behind()
         };
         assert!(!is_behind(5, 10, 0));

@@ -24,7 +24,8 @@ pub enum Readiness {
     Rejoining,
     /// It knows no leader among the other members.
     NoLeader,
-    /// It has a leader, but lacks a usable state, many entries, or one entry for long.
+    /// It has a leader, but has not caught up since its start, needs a snapshot, or lacks many
+    /// entries, or one entry for long.
     Behind,
 }
 
@@ -58,17 +59,22 @@ impl Replica {
         }
         match status.leader.filter(|leader| *leader != own && members.peers().contains(leader)) {
             None => Readiness::NoLeader,
-            Some(_) if status.applied.0 + LAG_ENTRIES_MAX < status.committed.0 => Readiness::Behind,
-            Some(_) if self.lag.is_behind() || matches!(self.role, Role::AwaitingSnapshot(_)) => {
-                Readiness::Behind
-            }
+            Some(_) if self.is_behind(status) => Readiness::Behind,
             Some(leader) => Readiness::Following(leader),
         }
+    }
+
+    fn is_behind(&self, status: &Status) -> bool {
+        status.applied.0 + LAG_ENTRIES_MAX < status.committed.0
+            || !self.lag.has_caught_up(status.applied)
+            || self.lag.is_behind()
+            || status.snapshot_progress.is_some()
+            || matches!(self.role, Role::AwaitingSnapshot(_))
     }
 
     /// Compares the progress of this replica with that of its leader. Repeated at every tick.
     pub(super) fn measure_lag(&mut self) {
         let of_leader = self.consensus.leader().map(|leader| self.peers.applied.of(leader));
-        self.lag.tick(self.consensus.applied_index(), of_leader.unwrap_or_default(), self.ticks);
+        self.lag.tick(self.consensus.applied_index(), of_leader, self.ticks);
     }
 }
