@@ -52,7 +52,11 @@ impl Replica {
     pub(super) fn continue_snapshot_transfers(&mut self) {
         self.snapshot_sender.expire(self.ticks);
         self.entries_sender.expire(self.ticks);
-        if matches!(self.role, Role::AwaitingSnapshot(_)) && self.consensus.leader().is_some() {
+        if !matches!(self.role, Role::AwaitingSnapshot(_)) {
+            // A later leader may have had the entries. If this replica then leads, no peer would
+            // send it the snapshot.
+            self.snapshot_receiver.cancel_if_reached(self.consensus.applied_index());
+        } else if self.consensus.leader().is_some() {
             // The snapshot must reach the start of this replica's log. Otherwise installing the
             // snapshot would remove entries that this replica has acknowledged.
             let (applied, last) = (self.consensus.applied_index(), self.consensus.last_index());

@@ -69,6 +69,14 @@ impl SnapshotReceiver {
         Some(Notice::SnapshotRequired { at_least })
     }
 
+    /// Ends the transfer if the replica has applied the required entry from its log. A running job
+    /// may complete the snapshot, so the transfer then continues.
+    pub(crate) fn cancel_if_reached(&mut self, applied: LogIndex) {
+        if !self.writing && self.required.is_some_and(|required| applied >= required) {
+            *self = SnapshotReceiver::default();
+        }
+    }
+
     /// Returns true if the last request is old enough to repeat it.
     pub(crate) fn is_request_due(&self, ticks: u64) -> bool {
         self.requested_at.is_none_or(|requested| ticks - requested >= REQUEST_RETRY_TICKS)

@@ -1,7 +1,7 @@
 //! Tests of the readiness of a follower.
 
-use onebox_replica::peer::{PeerBody, RaftMessageKind};
-use onebox_replica::{AckPolicy, Limits, PeerMessage, Readiness};
+use onebox_replica::peer::{PeerBody, RaftMessageKind, SnapshotRequired};
+use onebox_replica::{AckPolicy, Input, Limits, PeerMessage, Readiness};
 
 use super::{Cluster, Replay};
 use crate::harness::set;
@@ -71,4 +71,29 @@ fn a_follower_that_fetches_a_snapshot_is_not_ready() {
     let replica = &cluster.harnesses[follower].replica;
     assert!(replica.status().snapshot_progress.is_some());
     assert_eq!(replica.readiness(&replica.status()), Readiness::Behind);
+}
+
+/// A replica that waits for a snapshot also destroys no keys of erased tenants.
+#[test]
+fn a_follower_that_catches_up_from_a_log_no_longer_waits_for_its_snapshot() {
+    let (mut cluster, leader) = Cluster::new(Limits::default(), AckPolicy::Committed);
+    let (session, follower) = (cluster.session(leader), (leader + 1) % 3);
+    for sequence in 1..=3 {
+        cluster.harnesses[leader].send(set(session, sequence, "cell", b"one"));
+        cluster.tick(&mut |to, _| to != follower);
+    }
+    let status = cluster.harnesses[leader].replica.status();
+    let log = SnapshotRequired { term: status.term.0, first_index: status.applied.0 + 1 };
+    let (from, to) = (cluster.ids[leader].0, cluster.ids[follower].0);
+    let body = Some(PeerBody::SnapshotRequired(log));
+    let message = PeerMessage { from, to, body, ..PeerMessage::default() };
+    cluster.harnesses[follower].inputs.push(Input::Peer(Box::new(message)));
+    cluster.tick(&mut |to, _| to != follower);
+    assert!(cluster.harnesses[follower].replica.status().snapshot_progress.is_some());
+    for _ in 0..20 {
+        cluster.tick(&mut |_, message| !matches!(message.body, Some(PeerBody::SnapshotChunk(_))));
+    }
+    let replica = &cluster.harnesses[follower].replica;
+    assert_eq!(replica.status().snapshot_progress, None);
+    assert!(replica.readiness(&replica.status()).is_ready());
 }
