@@ -31,6 +31,16 @@ use crate::service::Replay;
 const SEGMENT_BYTES: u64 = 64 << 10;
 const FLUSH_BYTES: usize = 16 << 10;
 
+/// Returns limits with which a follower that is cut off soon needs a snapshot.
+fn limits_of_a_short_log() -> Limits {
+    Limits {
+        log_segments_kept_max: 1,
+        log_segments_kept_by_followers: 1,
+        log_replay_bytes_max: 16 << 10,
+        ..Limits::default()
+    }
+}
+
 struct Cluster {
     harnesses: Vec<Harness>,
     ids: Vec<PeerId>,
@@ -591,12 +601,7 @@ fn a_snapshot_is_kept_while_its_follower_requests_it() {
 /// Old entries once disappeared when a replica installed a snapshot: it deleted its history.
 #[test]
 fn a_replica_that_installed_a_snapshot_gets_all_entries() {
-    let limits = Limits {
-        log_segments_kept_max: 1,
-        log_segments_kept_by_followers: 1,
-        log_replay_bytes_max: 16 << 10,
-        ..Limits::default()
-    };
+    let limits = limits_of_a_short_log();
     let (mut cluster, leader) = Cluster::new(limits, AckPolicy::Committed);
     let session = cluster.session(leader);
     let follower = (leader + 1) % 3;

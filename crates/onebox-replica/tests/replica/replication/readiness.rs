@@ -3,7 +3,7 @@
 use onebox_replica::peer::{PeerBody, RaftMessageKind, SnapshotRequired};
 use onebox_replica::{AckPolicy, Input, Limits, PeerMessage, Readiness};
 
-use super::{Cluster, Replay};
+use super::{Cluster, Replay, limits_of_a_short_log};
 use crate::harness::set;
 
 /// A follower with a full disk takes no entries. It once stayed ready, and readers of the newest
@@ -31,13 +31,7 @@ fn a_follower_that_receives_only_heartbeats_is_not_ready() {
 
 /// Returns a cluster, and a follower that needs entries which the log of its leader lacks.
 fn with_a_follower_before_the_log() -> (Cluster, usize) {
-    let limits = Limits {
-        log_segments_kept_max: 1,
-        log_segments_kept_by_followers: 1,
-        log_replay_bytes_max: 16 << 10,
-        ..Limits::default()
-    };
-    let (mut cluster, leader) = Cluster::new(limits, AckPolicy::Committed);
+    let (mut cluster, leader) = Cluster::new(limits_of_a_short_log(), AckPolicy::Committed);
     let (session, follower) = (cluster.session(leader), (leader + 1) % 3);
     (0..5).for_each(|_| cluster.tick(&mut |_, _| true));
     for sequence in 1..=200 {
