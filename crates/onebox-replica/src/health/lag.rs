@@ -15,7 +15,7 @@ pub(crate) struct Lag {
     /// An entry that the leader had applied, and the tick at which this replica noted it.
     goal: Option<(LogIndex, u64)>,
     is_behind: bool,
-    /// The entry that the leader had applied when this replica first heard of one.
+    /// The last applied entry of the leader, at the first tick at which this replica had a leader.
     first_goal: Option<LogIndex>,
 }
 
@@ -26,7 +26,7 @@ impl Lag {
     }
 
     /// Returns true if this replica has caught up with a leader since its start. Until then, it
-    /// may yet learn that it needs a snapshot, which ends with a restart.
+    /// may still need a snapshot, and installing a snapshot restarts the replica.
     pub(crate) fn has_caught_up(&self, own: LogIndex) -> bool {
         self.first_goal.is_some_and(|goal| own >= goal)
     }
