@@ -163,7 +163,20 @@ def compare_pages(node: Node, rows: int) -> list[str]:
     return [header, "|---|---|", f"| first | {first:.2f} |", f"| last | {last:.2f} |"]
 
 
-def measure_writes(port: int, scanners: int) -> str:
+def measure_health_check(node: Node) -> str:
+    """The cheapest request is the lower bound of a query over HTTP."""
+    median = statistics.median(timed(partial(node.call, "/health/ready"))[0] for _ in range(300))
+    return f"| no query: `/health/ready` | {median:.2f} | | |"
+
+
+def measure_writes_beside_loops(port: int) -> str:
+    """Separates the cost of busy cores from the cost of SQL. Queries have the same priority."""
+    loop = f"nice -n 10 timeout {WRITE_SECONDS + 1} sh -c 'while :; do :; done'"
+    with subprocess.Popen(loop, shell=True), subprocess.Popen(loop, shell=True):
+        return measure_writes(port, 0, "0, and two busy loops in other processes")
+
+
+def measure_writes(port: int, scanners: int, label: str) -> str:
     """Writes at a fixed rate. A latency counts from the time at which its write was due."""
     progress(f"writing beside {scanners} scans")
     node, enough, latencies = Node(port), Event(), []
@@ -180,14 +193,14 @@ def measure_writes(port: int, scanners: int) -> str:
             for number in range(WRITES_PER_SECOND * WRITE_SECONDS):
                 due = began + number / WRITES_PER_SECOND
                 time.sleep(max(0, due - time.perf_counter()))
-                node.call("/v1/products", {"skus": [f"new-{scanners}-{number}"]})
+                node.call("/v1/products", {"skus": [f"new-{label}-{number}"]})
                 latencies.append(1_000 * (time.perf_counter() - due))
         finally:
             enough.set()
         for finished in scans:
             finished.result()
     percentiles = statistics.quantiles(latencies, n=100)
-    return f"| {scanners} | {percentiles[49]:.2f} | {percentiles[98]:.2f} |"
+    return f"| {label} | {percentiles[49]:.2f} | {percentiles[98]:.2f} |"
 
 
 def run(binary: str, rows: int, folder: Path) -> None:
@@ -200,9 +213,11 @@ def run(binary: str, rows: int, folder: Path) -> None:
         [ours], [theirs] = (query("select sqlite_version()") for query in (node.query, sqlite))
         load(node, sqlite, rows)
         lines = [f"{rows:,} rows. SQLite {ours} over HTTP, and sqlite3 {theirs} over a pipe.", ""]
-        lines += [*compare_queries(node, sqlite, rows), "", *compare_pages(node, rows), ""]
+        lines += [*compare_queries(node, sqlite, rows), measure_health_check(node), ""]
+        lines += [*compare_pages(node, rows), ""]
         lines.append(f"| grouped scans beside {WRITES_PER_SECOND} writes/s | p50, ms | p99, ms |")
-        lines += ["|---|---|---|", *(measure_writes(port, scanners) for scanners in range(3))]
+        lines += ["|---|---|---|", *(measure_writes(port, count, str(count)) for count in range(3))]
+        lines.append(measure_writes_beside_loops(port))
     print("\n".join(lines))
 
 
