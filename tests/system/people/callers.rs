@@ -187,8 +187,8 @@ fn check_public_method(folder: &TestFolder, user: &User<'_>) {
 
     let paths = &visitor.get("/openapi.json").json()["paths"];
     assert_eq!(
-        [PUBLIC, MINE].map(|path| &paths[path]["get"]["security"]),
-        [&json!([{ "token": [] }, {}]), &Value::Null]
+        [PUBLIC, MINE].map(|path| &paths[path]["get"]["x-public"]),
+        [&json!(true), &json!(false)]
     );
     assert_eq!(visitor.send(Request::post("/v1/lockers", &json!({}))).status, 401);
     for (caller, path, method) in [

@@ -134,6 +134,24 @@ fn a_package_replaces_only_a_generated_one() {
 }
 
 #[test]
+fn openapi_allows_null_only_for_optional_fields_of_requests() {
+    let folder = TestFolder::new("clients-null");
+    let server = Server::start(&folder.join("data"), &[]);
+    let document = server.connect().succeed(&Request::get("/openapi.json"));
+    let schemas = document["components"]["schemas"].as_object().unwrap();
+    let parent = &schemas["AddLocationsRequest"]["properties"]["parent"];
+    assert_eq!(parent["type"][1], "null");
+    for (name, schema) in schemas {
+        let is_sent = schema["additionalProperties"] == false;
+        for (field, value) in schema["properties"].as_object().into_iter().flatten() {
+            let is_optional = !schema["required"].as_array().unwrap().contains(&json!(field));
+            let allows_null = value.to_string().contains("\"null\"");
+            assert_eq!(allows_null, is_sent && is_optional, "{name}.{field}");
+        }
+    }
+}
+
+#[test]
 fn openapi_links_a_page_to_the_next_one() {
     let folder = TestFolder::new("clients-openapi");
     let server = Server::start(&folder.join("data"), &[]);

@@ -114,7 +114,7 @@ impl Describer<'_> {
                 "headers": response_headers(),
                 "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
             },
-            // Nodes on loopback need no token.
+            // Public methods and nodes on loopback need no token.
             "security": [{ "token": [] }, {}],
         })
     }
@@ -176,9 +176,6 @@ impl Describer<'_> {
             operation["requestBody"] = json!({
                 "content": { "application/json": { "schema": schema, "examples": examples } },
             });
-        }
-        if method.is_public {
-            operation["security"] = json!([{ "token": [] }, {}]);
         }
         if let Some(paging) = Paging::of(self.catalogue, method) {
             describe_paging(&mut operation, &paging, route);
@@ -349,6 +346,9 @@ impl Describer<'_> {
         let (mut properties, mut required) = (Map::new(), Vec::new());
         for field in message.fields().filter(|field| !omit(field)) {
             let mut schema = self.field(&field, is_sent);
+            if is_sent && !Rules::of(&field).required {
+                schema = or_null(schema);
+            }
             let about = comment(&message.parent_file(), field.path());
             if !about.is_empty() {
                 schema["description"] = json!(about);
@@ -464,6 +464,16 @@ impl Describer<'_> {
         }
         schema
     }
+}
+
+/// Also allows `null`, which stands for an absent field in a request.
+fn or_null(mut schema: Value) -> Value {
+    match schema.get_mut("type") {
+        Some(Value::Array(types)) => types.push(json!("null")),
+        Some(single) => *single = json!([single.take(), "null"]),
+        None => return json!({ "anyOf": [schema, { "type": "null" }] }),
+    }
+    schema
 }
 
 fn enum_schema(enumeration: &EnumDescriptor) -> Value {
