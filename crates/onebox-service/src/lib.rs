@@ -45,7 +45,7 @@ pub use author::service::{
     TableInfo, Verb,
 };
 pub use author::spec::{EncodedEvent, Request, Spec, spec};
-pub use author::table::{Key, Page, Row, Scan, Table};
+pub use author::table::{Key, Page, PageTokens, Row, Scan, Table};
 pub use author::tx::{Read, Reader, Rows, Tx};
 pub use author::{added_index, compaction, feature, prepare, service, spec, table, tx};
 pub use interfaces::{attempt, usage};

@@ -20,7 +20,7 @@ pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
 pub use onebox_service::{
     Address, Apply, BadRequest, Caller, Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Code,
     Convert, Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Method, MethodId,
-    Missed, NewRows, Outcome, Page, Prepare, Protection, Query, Read, Reader, Refusal,
+    Missed, NewRows, Outcome, Page, PageTokens, Prepare, Protection, Query, Read, Reader, Refusal,
     RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service, Signer,
     Spec, Table, TenantId, Time, Timestamp, To, Tx, refuse, spec,
 };

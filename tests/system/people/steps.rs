@@ -40,3 +40,23 @@ fn a_move_above_the_budget_ends_after_a_crash() {
     assert_eq!(number(&get("/v1/reports/boxes")["lines"][0]["onHand"]) as u64, PRODUCTS);
     assert_eq!(number(&get(&pallet)["locations"][0]["parent"]) as u64, LEVELS);
 }
+
+#[test]
+fn a_page_token_with_any_changed_or_missing_character_is_refused() {
+    let folder = TestFolder::new("damaged-tokens");
+    let server = Server::start(&folder.join("data"), &[]);
+    let mut connection = server.connect();
+    let locations = json!({ "locations": [{ "name": "A" }, { "name": "B" }] });
+    connection.succeed(&Request::post("/v1/locations", &locations));
+    let page =
+        |token: &str| Request::get(&format!("/v1/locations/0?page_size=1&page_token={token}"));
+    let first = connection.succeed(&page(""));
+    let token = first["nextPageToken"].as_str().unwrap();
+    assert_eq!(connection.succeed(&page(token))["locations"][0]["name"], "B");
+    for (at, old) in token.char_indices() {
+        for new in ["", if old == '2' { "3" } else { "2" }] {
+            let damaged = [&token[..at], new, &token[at + 1..]].concat();
+            assert_eq!(connection.send(&page(&damaged)).unwrap().status, 400, "{damaged}");
+        }
+    }
+}

@@ -16,7 +16,7 @@ use std::ops::{Bound, ControlFlow, RangeBounds};
 use foundationdb_tuple::TuplePack;
 use prost::Message;
 
-pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page};
+pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
 use crate::storage::keyspace::{self, Bytes, Direction};
 use crate::{AddedIndex, Lifetime, Read, Rows};
 

@@ -1,11 +1,16 @@
 //! Returns the stock in a subtree, by product.
 
-use onebox::{Outcome, Query, Reader, Spec, refuse};
+use onebox::{Outcome, PageTokens, Query, Reader, Spec, refuse};
 
 use crate::{
     Balance, GetStock, GetStockRequest, GetStockResponse, StockItem, UnknownLocation, balance,
     page, tree,
 };
+
+/// A position is a product. Unlike a key, it stays valid when a migration replaces the table.
+pub(super) fn tokens(location: u64) -> PageTokens {
+    PageTokens::new(format!("GetStock {location}"))
+}
 
 impl Query for GetStock {
     fn run(reader: &Reader<'_>, request: GetStockRequest) -> Outcome<GetStockResponse> {
@@ -23,11 +28,11 @@ impl Query for GetStock {
             let items = balance::after(reader, location, 0).map(item).collect();
             return Ok(GetStockResponse { items, next_page_token: None });
         };
-        let list = format!("s{location}");
-        let last = page::position(&list, &page_token)?.pop().unwrap_or(0);
+        let tokens = tokens(location);
+        let last = tokens.decode(&page_token)?.pop().unwrap_or(0);
         let mut rest = balance::after(reader, location, last).map(item);
         let items: Vec<StockItem> = rest.by_ref().take(size).collect();
-        let token = rest.next().map(|_| page::token(&list, &[items[size - 1].product]));
+        let token = rest.next().map(|_| tokens.encode(&[items[size - 1].product]));
         Ok(GetStockResponse { items, next_page_token: Some(token.unwrap_or_default()) })
     }
 

@@ -2,6 +2,7 @@
 
 use onebox::{Code, Spec, spec};
 
+use super::get_stock::tokens;
 use crate::given::{
     cancelled, fulfilled, location, moved, product, reserve, reserved, stock, warehouse,
 };
@@ -244,15 +245,15 @@ fn pages() -> Vec<Spec> {
         spec("stock is listed in pages")
             .given(warehouse())
             .when(ask(""))
-            .returns(page((4, 7, 7), "s1-4")),
+            .returns(page((4, 7, 7), &tokens(1).encode(&[4]))),
         spec("a page of stock can follow a product that is sold out")
             .given(warehouse())
             .given([stock(2, 4, -7, 0)])
-            .when(ask("s1-4"))
+            .when(ask(&tokens(1).encode(&[4])))
             .returns(page((5, 3, 3), "")),
         spec("a page token belongs to its location")
             .given(warehouse())
-            .when(ask("s3-4"))
+            .when(ask(&tokens(3).encode(&[4])))
             .refused(Code::InvalidArgument),
     ]
 }

@@ -1,6 +1,6 @@
 //! Returns a subtree of locations.
 
-use onebox::{Outcome, Query, Reader, Spec, refuse};
+use onebox::{Outcome, PageTokens, Query, Reader, Spec, refuse};
 
 use crate::{
     ListLocations, ListLocationsRequest, ListLocationsResponse, ListingTooDeep, Location,
@@ -35,6 +35,10 @@ impl Query for ListLocations {
     }
 }
 
+pub(super) fn tokens(location: u64) -> PageTokens {
+    PageTokens::new(format!("ListLocations {location}"))
+}
+
 /// Builds one response.
 struct Listing<'r, 'a> {
     reader: &'r Reader<'a>,
@@ -50,15 +54,15 @@ impl Listing<'_, '_> {
         size: usize,
         token: &str,
     ) -> Outcome<ListLocationsResponse> {
-        let list = format!("l{}", self.requested);
-        let (mut path, mut rows) = (page::position(&list, token)?, Vec::new());
+        let tokens = tokens(self.requested);
+        let (mut path, mut rows) = (tokens.decode(token)?, Vec::new());
         if path.is_empty() {
             path.push(self.requested);
             rows.extend(top);
         }
         let room = size - rows.len();
         rows.extend(std::iter::from_fn(|| self.advance(&mut path)).take(room));
-        let token = self.advance(&mut path.clone()).map(|_| page::token(&list, &path));
+        let token = self.advance(&mut path.clone()).map(|_| tokens.encode(&path));
         let flat =
             |Location { id, name, parent }| LocationNode { id, name, parent, children: vec![] };
         Ok(ListLocationsResponse {

@@ -1,7 +1,8 @@
 //! Specs of ListLocations.
 
-use onebox::{EncodedEvent, Spec, spec};
+use onebox::{Code, EncodedEvent, Spec, spec};
 
+use super::list_locations::tokens;
 use crate::given::{location, moved, node, warehouse};
 use crate::{
     ListLocationsRequest, ListLocationsResponse, ListingTooDeep, LocationNode, UnknownLocation,
@@ -194,12 +195,16 @@ fn pages() -> Vec<Spec> {
     vec![
         spec("a page of locations is flat").given(warehouse()).when(ask("")).returns(page(
             vec![node(1, "Hall", 0, vec![]), node(2, "Shelf", 1, vec![])],
-            "l0-0-1-2",
+            &tokens(0).encode(&[0, 1, 2]),
         )),
+        spec("a page token belongs to its subtree")
+            .given(warehouse())
+            .when(ask(&tokens(1).encode(&[1, 2])))
+            .refused(Code::InvalidArgument),
         spec("a move between two pages hides no other location")
             .given(warehouse())
             .given([moved(2, 1, 3)])
-            .when(ask("l0-0-1-2"))
+            .when(ask(&tokens(0).encode(&[0, 1, 2])))
             .returns(page(vec![node(3, "Yard", 0, vec![]), node(2, "Shelf", 3, vec![])], "")),
     ]
 }

@@ -1,5 +1,6 @@
 //! Returns what has moved on an account.
 
+use onebox::PageTokens;
 use onebox::prelude::*;
 
 use super::given;
@@ -68,6 +69,8 @@ impl Query for ListTransfers {
             spec(name).at(now).given(given::accounts()).given(later)
         };
         let token = token_after(&backdated(2, "b", 2));
+        // The end of this token names another line that exists.
+        let damaged = [&token[..11], &token_after(&backdated(4, "c", 1))[11..]].concat();
         vec![
             with_imports("imported lines are listed by their original times")
                 .when(ListTransfersRequest { page_size: 2, ..ask.clone() })
@@ -87,6 +90,9 @@ impl Query for ListTransfers {
                     has_more: false,
                     next_page_token: Some(String::new()),
                 }),
+            with_imports("a damaged page token is refused")
+                .when(ListTransfersRequest { page_token: damaged, ..ask.clone() })
+                .refused(Code::InvalidArgument),
             with_imports("a page token belongs to its account")
                 .when(ListTransfersRequest {
                     account: "bob".into(),
@@ -151,16 +157,18 @@ impl Query for ListTransfers {
     }
 }
 
-/// Encodes the key of a line. The list merges two tables, so a token of `Scan::page` does not fit.
+/// A position is the number of a line. The list merges two tables, so `Scan::page` does not fit.
+fn tokens(account: &str) -> PageTokens {
+    PageTokens::new(format!("ListTransfers {account}"))
+}
+
 fn token_after(line: &Line) -> String {
-    let number = format!("{}-", line.number);
-    line.account.bytes().fold(number, |token, byte| token + &format!("{byte:02x}"))
+    tokens(&line.account).encode(&[line.number])
 }
 
 fn line_of_token(reader: &Reader<'_>, account: &str, token: &str) -> Outcome<Line> {
-    let number = token.split_once('-').and_then(|(number, _)| number.parse().ok());
-    let line = number.and_then(|number| reader.lines().get((account, number)));
-    line.filter(|line| token_after(line) == token).ok_or_else(|| {
+    let number = tokens(account).decode(token)?.pop();
+    number.and_then(|number| reader.lines().get((account, number))).ok_or_else(|| {
         let message = "page_token does not belong to this list; send the next_page_token of the \
                        previous page, with the same account";
         Refusal::platform(Code::InvalidArgument, message)

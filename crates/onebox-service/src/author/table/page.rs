@@ -23,6 +23,10 @@ pub const PAGE_ROWS_MAX: usize = 1_000;
 /// The size at which a page ends early. Its last row may exceed it.
 pub const PAGE_BYTES: usize = 1 << 20;
 
+const FOREIGN_TOKEN: &str = "field page_token: it is no token of this list; send the \
+    next_page_token of the previous page and change no field but page_size, or begin again without \
+    a token";
+
 /// The result of [`Scan::page`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page<R> {
@@ -30,6 +34,45 @@ pub struct Page<R> {
     pub rows: Vec<R>,
     /// The `page_token` of the next page. Empty on the last page.
     pub next_page_token: String,
+}
+
+/// The tokens of a list that is no single scan, such as a tree or two merged tables.
+///
+/// A position consists of numbers. The checksum detects mistakes, but a caller can forge it.
+#[derive(Debug, Clone)]
+pub struct PageTokens {
+    list: String,
+}
+
+impl PageTokens {
+    /// `list` names the method and the values that select its items, like `GetStock 7`.
+    #[must_use]
+    pub fn new(list: impl Into<String>) -> PageTokens {
+        PageTokens { list: list.into() }
+    }
+
+    /// Returns the token of a position.
+    #[must_use]
+    pub fn encode(&self, position: &[u64]) -> String {
+        let position = foundationdb_tuple::pack(&position.to_vec());
+        seal(self.checksum(&position), &position)
+    }
+
+    /// Returns the position of a token. An empty token has an empty position.
+    ///
+    /// # Errors
+    /// INVALID_ARGUMENT for a damaged token, and for a token of another list.
+    pub fn decode(&self, token: &str) -> Outcome<Vec<u64>> {
+        if token.is_empty() {
+            return Ok(Vec::new());
+        }
+        let position = unseal(token, |position| self.checksum(position))?;
+        foundationdb_tuple::unpack(&position).map_err(|_| invalid(FOREIGN_TOKEN))
+    }
+
+    fn checksum(&self, position: &[u8]) -> [u8; 8] {
+        xxh3_64(&foundationdb_tuple::pack(&(self.list.as_str(), position))).to_le_bytes()
+    }
 }
 
 impl<R: Row> Scan<'_, R> {
@@ -77,7 +120,7 @@ impl<R: Row> Scan<'_, R> {
     pub fn token_after(&self, row: &R) -> String {
         let key = self.key_of(row);
         let position = key.get(self.prefix_bytes..).unwrap_or_default();
-        URL_SAFE_NO_PAD.encode([&self.checksum(&key), position].concat())
+        seal(self.checksum(&key), position)
     }
 
     /// Also returns whether more rows follow.
@@ -123,23 +166,26 @@ impl<R: Row> Scan<'_, R> {
     }
 
     fn key_of_token(&self, token: &str) -> Outcome<Vec<u8>> {
-        let token = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        if let Some((checksum, position)) = token.split_first_chunk() {
-            let key = [&self.cursor.from[..self.prefix_bytes], position].concat();
-            if *checksum == self.checksum(&key) {
-                return Ok(key);
-            }
-        }
-        Err(invalid(
-            "field page_token: it is no token of this list; send the next_page_token of the previous \
-             page and change no field but page_size, or begin again without a token",
-        ))
+        let key = |position: &[u8]| [&self.cursor.from[..self.prefix_bytes], position].concat();
+        Ok(key(&unseal(token, |position| self.checksum(&key(position)))?))
     }
 
     fn checksum(&self, key: &[u8]) -> [u8; 8] {
         let key = keyspace::split(key).expect("the key has a head");
         let covered = (key.table, key.index, self.cursor.direction as u32, key.fields);
         xxh3_64(&foundationdb_tuple::pack(&covered)).to_le_bytes()
+    }
+}
+
+fn seal(checksum: [u8; 8], position: &[u8]) -> String {
+    URL_SAFE_NO_PAD.encode([&checksum, position].concat())
+}
+
+/// Returns the position of a token whose checksum is right.
+fn unseal(token: &str, checksum: impl Fn(&[u8]) -> [u8; 8]) -> Outcome<Vec<u8>> {
+    match URL_SAFE_NO_PAD.decode(token).unwrap_or_default().split_first_chunk() {
+        Some((found, position)) if *found == checksum(position) => Ok(position.to_vec()),
+        Some(_) | None => Err(invalid(FOREIGN_TOKEN)),
     }
 }
 
