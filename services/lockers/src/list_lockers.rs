@@ -4,8 +4,11 @@ use onebox::prelude::*;
 
 use crate::{
     Deposited, ListLockers, ListLockersRequest, ListLockersResponse, ListedLocker, Locker,
-    LockerAdded, Tables,
+    LockerAdded, ReserveRequest, Tables,
 };
+
+/// Replaces the id of another user's parcel. An empty id would mean a free locker.
+const HIDDEN: &str = "(hidden)";
 
 impl Query for ListLockers {
     fn run(reader: &Reader<'_>, request: ListLockersRequest) -> Outcome<ListLockersResponse> {
@@ -19,7 +22,10 @@ impl Query for ListLockers {
         let now = Some(reader.now().into());
         let lockers = rows.into_iter().map(|Locker { id: locker, free_from, parcel }| {
             let parcel = if free_from > now { parcel } else { String::new() };
-            ListedLocker { locker, parcel }
+            let is_hidden = reader.parcels().get(&parcel).is_some_and(|row| {
+                row.recipient != reader.caller().name && !reader.caller().has_role("courier")
+            });
+            ListedLocker { locker, parcel: if is_hidden { HIDDEN.into() } else { parcel } }
         });
         Ok(ListLockersResponse { lockers: lockers.collect(), next_page_token })
     }
@@ -27,6 +33,17 @@ impl Query for ListLockers {
     fn specs() -> Vec<Spec> {
         let noon = Timestamp::of("2026-01-01T12:00:00Z");
         let until = Some(noon + Duration::from_days(7));
+        let seen_by = |name: &'static str, user, parcel: &str| {
+            spec(name)
+                .given([LockerAdded { locker: 1 }])
+                .given_requests([ReserveRequest { parcel: "P1".into(), recipient: "ann".into() }])
+                .as_user(user)
+                .when(ListLockersRequest::default())
+                .returns(ListLockersResponse {
+                    lockers: vec![ListedLocker { locker: 1, parcel: parcel.into() }],
+                    next_page_token: None,
+                })
+        };
         vec![
             spec("a locker is listed with its parcel")
                 .at(noon)
@@ -43,6 +60,9 @@ impl Query for ListLockers {
                     ],
                     next_page_token: None,
                 }),
+            seen_by("the recipient sees the id of a parcel", "ann", "P1"),
+            seen_by("a courier sees the id of a parcel", "carl [courier]", "P1"),
+            seen_by("another user sees only that the locker is in use", "bob", HIDDEN),
             spec("the last page of lockers has an empty token")
                 .given([LockerAdded { locker: 1 }])
                 .when(ListLockersRequest { page_size: 1, ..Default::default() })
