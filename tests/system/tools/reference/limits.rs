@@ -8,7 +8,7 @@ use super::{check, header, repository, row, wrapped};
 
 /// The heading of each table, with crates and their limits. A limit is a constant or a field of
 /// `Limits`. `file:NAME` selects one of several constants with the same name.
-const SECTIONS: [(&str, &[(&str, &str)]); 7] = [
+const SECTIONS: [(&str, &[(&str, &str)]); 8] = [
     (
         "Requests",
         &[
@@ -19,6 +19,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 7] = [
             ("service", "TENANT_CHARS_MAX"),
         ],
     ),
+    ("Pages of lists", &[("service", "PAGE_ROWS_DEFAULT PAGE_ROWS_MAX page:PAGE_BYTES")]),
     (
         "Tenants and sessions",
         &[
