@@ -13,7 +13,7 @@ pub(crate) fn are_needed<T>(
     step_size: Option<u32>,
     at_once: impl FnOnce(&mut Tx<'_>) -> T,
 ) -> bool {
-    tx.version() >= SINCE_VERSION && (step_size.is_some() || tx.dry_run(at_once).is_none())
+    tx.version() >= SINCE_VERSION && (step_size.is_some() || tx.run_and_discard(at_once).is_none())
 }
 
 /// Returns the largest number of products in a step.

@@ -16,7 +16,7 @@ impl Tx<'_> {
     /// Runs `work`, and discards its events and rows. Returns its result, or `None` if it exceeds
     /// the remaining budget of this request. The dry run itself uses none of that budget, but it
     /// counts towards the tenant's share of the partition.
-    pub fn dry_run<T>(&mut self, work: impl FnOnce(&mut Tx<'_>) -> T) -> Option<T> {
+    pub fn run_and_discard<T>(&mut self, work: impl FnOnce(&mut Tx<'_>) -> T) -> Option<T> {
         let (mut rows, mut recorded) = (Overlay::new(self.keyspace()), RecordedEvents::default());
         let mut trial = self.fork(&mut rows, &mut recorded);
         let run = || {
@@ -40,9 +40,13 @@ impl Tx<'_> {
     /// Runs `work` for a number of items that fits the budget: `items_max`, or a half, a quarter
     /// and so on of it. Dry runs find that number, so `work` must change nothing but its `Tx`. The
     /// request fails with RESOURCE_EXHAUSTED if one item does not fit.
-    pub fn step<T>(&mut self, items_max: usize, work: impl Fn(&mut Tx<'_>, usize) -> T) -> T {
+    pub fn run_within_budget<T>(
+        &mut self,
+        items_max: usize,
+        work: impl Fn(&mut Tx<'_>, usize) -> T,
+    ) -> T {
         let mut items = items_max.max(1);
-        while items > 1 && self.dry_run(|tx| work(tx, items)).is_none() {
+        while items > 1 && self.run_and_discard(|tx| work(tx, items)).is_none() {
             items /= 2;
         }
         work(self, items)

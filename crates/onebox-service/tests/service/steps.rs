@@ -1,6 +1,6 @@
 //! Dry runs, and steps that fit the budget.
 
-use onebox_service::{Budget, Failure};
+use onebox_service::{Budget, Failure, Tx};
 
 use crate::fixture::{TestKeyspace, UNLIMITED, context, item, items, put, run, run_ok};
 
@@ -8,7 +8,7 @@ use crate::fixture::{TestKeyspace, UNLIMITED, context, item, items, put, run, ru
 fn a_dry_run_sees_all_writes_and_leaves_none() {
     run_ok(&mut TestKeyspace::default(), |tx| {
         tx.record(put([item(1, "one", "a", 0)]));
-        let tried = tx.dry_run(|tx| {
+        let tried = tx.run_and_discard(|tx| {
             tx.record(put([item(2, "two", "a", 0)]));
             tx.new_id();
             (items(tx).all().count(), tx.random())
@@ -23,7 +23,7 @@ fn a_step_halves_its_size_until_it_fits_the_remaining_budget() {
     let budget = Budget { rows_read_max: 20, ..UNLIMITED };
     let ran = run(&mut TestKeyspace::default(), &context(budget), |tx| {
         let mut step = || {
-            tx.step(100, |tx, count| {
+            tx.run_within_budget(100, |tx, count| {
                 (0..count as u64).filter(|id| items(tx).get(id).is_none()).count()
             })
         };
@@ -35,7 +35,22 @@ fn a_step_halves_its_size_until_it_fits_the_remaining_budget() {
 #[test]
 fn a_panic_in_a_dry_run_fails_the_request() {
     let ran = run(&mut TestKeyspace::default(), &context(UNLIMITED), |tx| {
-        Ok(tx.dry_run(|_| panic!("wrong")).unwrap_or_default())
+        Ok(tx.run_and_discard(|_| panic!("wrong")).unwrap_or_default())
     });
     assert_eq!(ran.outcome, Err(Failure::Bug("wrong".to_owned())));
+}
+
+#[test]
+fn tables_can_be_named_step_and_dry_run() {
+    /// Like the generated accessors, which an inherent method of `Tx` would hide.
+    trait Tables {
+        fn step(&self) -> u8 {
+            1
+        }
+        fn dry_run(&self) -> u8 {
+            2
+        }
+    }
+    impl Tables for Tx<'_> {}
+    run_ok(&mut TestKeyspace::default(), |tx| assert_eq!((tx.step(), tx.dry_run()), (1, 2)));
 }

@@ -19,22 +19,25 @@ impl Feature for ContinueMove {
         let Some(progress) = moving::running(tx) else { return Ok(ContinueMoveResponse {}) };
         let (lost, gained) = tree::changed_ancestors(tx, progress.old_parent, progress.new_parent);
         let products_max = BALANCES_MAX / (lost.len() + gained.len());
-        tx.step(products_max.min(steps::products_max(progress.step_size)), |tx, products| {
-            let next = if progress.state() == MoveState::Returning {
-                return_products(tx, progress.clone(), products)?
-            } else {
-                move_products(tx, progress.clone(), products).unwrap_or_else(|refusal| {
-                    let (state, reason) = (MoveState::Returning.into(), refusal.message);
-                    LocationMove { state, reason, ..progress.clone() }
-                })
-            };
-            let is_running = next.is_running();
-            tx.record(MoveAdvanced { progress: Some(next) });
-            if is_running {
-                tx.continue_with(&request);
-            }
-            Ok(ContinueMoveResponse {})
-        })
+        tx.run_within_budget(
+            products_max.min(steps::products_max(progress.step_size)),
+            |tx, products| {
+                let next = if progress.state() == MoveState::Returning {
+                    return_products(tx, progress.clone(), products)?
+                } else {
+                    move_products(tx, progress.clone(), products).unwrap_or_else(|refusal| {
+                        let (state, reason) = (MoveState::Returning.into(), refusal.message);
+                        LocationMove { state, reason, ..progress.clone() }
+                    })
+                };
+                let is_running = next.is_running();
+                tx.record(MoveAdvanced { progress: Some(next) });
+                if is_running {
+                    tx.continue_with(&request);
+                }
+                Ok(ContinueMoveResponse {})
+            },
+        )
     }
 
     fn specs() -> Vec<Spec> {

@@ -37,7 +37,7 @@ impl Feature for ContinueRelease {
     fn run(tx: &mut Tx<'_>, request: ContinueReleaseRequest) -> Outcome<ContinueReleaseResponse> {
         let ContinueReleaseRequest { reservation, step_size } = request;
         if let Some(PendingRelease { items, .. }) = tx.pending_releases().get(reservation) {
-            tx.step(steps::products_max(step_size).min(items.len()), |tx, count| {
+            tx.run_within_budget(steps::products_max(step_size).min(items.len()), |tx, count| {
                 tx.record(ItemsReleased { reservation, count: count as u32 });
                 if count < items.len() {
                     tx.continue_with(&request);

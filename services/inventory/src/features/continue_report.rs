@@ -15,7 +15,7 @@ impl Feature for ContinueReport {
             return Ok(ContinueReportResponse {});
         };
         let location = total.location;
-        tx.step(steps::products_max(request.step_size), |tx, products| {
+        tx.run_within_budget(steps::products_max(request.step_size), |tx, products| {
             let last = balance::after(tx, location, total.counted_through()).nth(products - 1);
             let counted_through = last.map(|row| row.product);
             tx.record(ReportCounted { name: name.clone(), location, counted_through });

@@ -37,7 +37,7 @@ impl Feature for MoveLocation {
         {
             // The search ends with the budget, so that a subtree of any size can move. A deep
             // location that it misses can always move up again with this subtree.
-            tx.dry_run(|tx| require_levels(tx, location, new_path.len())).transpose()?;
+            tx.run_and_discard(|tx| require_levels(tx, location, new_path.len())).transpose()?;
         }
         let at_once = |tx: &mut Tx<'_>| {
             let stock = balance::after(tx, location, 0);
