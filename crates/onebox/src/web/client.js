@@ -142,7 +142,8 @@ export class SERVICE_CLASSClient {
       return await this.#dispatch(name, request, { ...options, token });
     } catch (error) {
       const fresh = error?.code === "UNAUTHENTICATED" && !error.refusal ? await supply() : token;
-      if (fresh === token) throw error;
+      const [, , , isRead] = METHODS[name];
+      if (fresh === token || !(isRead || isSameUser(token, fresh))) throw error;
       return this.#dispatch(name, request, { ...options, token: fresh });
     }
   }
@@ -318,6 +319,17 @@ function checkMethod(name, column, kind) {
 
 function bearer(token) {
   return header("token", token || "").replace(/^bearer +/i, "");
+}
+
+// Only a JWT shows its user.
+function isSameUser(token, other) {
+  try {
+    const [before, after] = [token, other].map((it) => JSON.parse(atob(it.split(".")[1].replace(/-/g, "+").replace(/_/g, "/"))));
+    const isEqual = (claim) => JSON.stringify(before[claim]) === JSON.stringify(after[claim]);
+    return Boolean(before.sub) && ["iss", "sub", "tenant", "tenants"].every(isEqual);
+  } catch {
+    return false;
+  }
 }
 
 // A proxy may serve the node, and with it this module, under a path.

@@ -69,3 +69,16 @@ test("an empty page is not the end, and a repeated page is an error", async () =
   assert.deepEqual((await check([page([], "a"), page([1])], items)).results, [1]);
   await assert.rejects(check([page([1], "a"), page([1], "a")], items), /same page/);
 });
+
+test("a write is repeated with a new token only for the same user", async () => {
+  const jwt = (claims) => `e30.${Buffer.from(JSON.stringify({ sub: "ann???>>>", ...claims })).toString("base64url")}.x`;
+  const write = (...tokens) => {
+    const responses = [Response.json({ code: "UNAUTHENTICATED", detail: "expired" }, { status: 401 }), Response.json({ products: ["1"] })];
+    return new InventoryClient({ token: () => tokens.shift(), fetch: async () => responses.shift() }).addProducts({ skus: ["a"] });
+  };
+  assert.deepEqual(await write(jwt({}), jwt({ exp: 2 })), { products: ["1"] });
+  for (const other of [jwt({ sub: "bob" }), jwt({ iss: "other" }), jwt({ tenant: "other" }), "ob_1_2", null]) {
+    await assert.rejects(write(jwt({}), other), { code: "UNAUTHENTICATED" });
+  }
+  await assert.rejects(write("ob_1_2", "ob_3_4"), { code: "UNAUTHENTICATED" });
+});

@@ -1,6 +1,7 @@
 """Gives the Python clients responses that a healthy node does not send."""
 
 import asyncio
+import base64
 import faulthandler
 import json
 import threading
@@ -8,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from unittest import TestCase
 
-from inventory_client import AsyncInventoryClient, InventoryClient, Unavailable
+from inventory_client import AsyncInventoryClient, InventoryClient, Refused, Unavailable
 from inventory_client._event_stream import EventStreamParser
 
 faulthandler.dump_traceback_later(180, exit=True)
@@ -72,3 +73,25 @@ async def main() -> None:
 
 
 asyncio.run(main())
+
+
+def jwt(**claims: str) -> str:
+    return f"e30.{base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip('=')}.x"
+
+
+async def write_with_new_token(fresh: str, is_async: bool) -> list[int]:
+    expired = json.dumps({"code": "UNAUTHENTICATED", "detail": "expired"})
+    responses[:] = [(401, "application/problem+json", expired), (200, "application/json", '{"products": ["1"]}')]
+    tokens = [fresh, jwt(sub="ann")]
+    if not is_async:
+        return InventoryClient(urls, token=tokens.pop).add_products(skus=["a"]).products
+    async with AsyncInventoryClient(urls, token=tokens.pop) as client:
+        return (await client.add_products(skus=["a"])).products
+
+
+# A write is repeated with a new token only for the same user.
+for is_async in [False, True]:
+    assert asyncio.run(write_with_new_token(jwt(sub="ann", jti="2"), is_async)) == [1]
+    for other in [jwt(sub="bob"), jwt(sub="ann", iss="other"), jwt(sub="ann", tenant="other"), "ob_1_2", ""]:
+        with raises(Refused, "expired"):
+            asyncio.run(write_with_new_token(other, is_async))

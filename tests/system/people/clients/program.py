@@ -30,8 +30,8 @@ async def async_token() -> str:
 
 
 def with_threads(client: InventoryClient) -> None:
-    next_tokens.append(EXPIRED)
     client.add_products(skus=skus)
+    next_tokens.append(EXPIRED)
     assert [product.sku for product in client.items().list_products()] == skus
     assert [len(page.products) for page in client.pages().list_products(page_size=50)] == [50, 50, 20]
 
@@ -61,7 +61,9 @@ async def with_asyncio(client: AsyncInventoryClient) -> None:
     next_tokens.extend([ann, bob, ann, EXPIRED])
     calls = [client.add_products(skus=[sku]) for sku in ["a", "of bob", "during", "b"]]
     outcomes = await asyncio.gather(*calls, return_exceptions=True)
-    assert [isinstance(outcome, Refused) for outcome in outcomes] == [False, False, True, False]
+    assert [isinstance(outcome, Refused) for outcome in outcomes] == [False, False, True, True]
+    await client.add_products(skus=["b"])
+    next_tokens.append(EXPIRED)
     assert [product.sku async for product in client.items().list_products()] == [*skus, "during", "a", "b"]
     assert await client.add_products(skus=[".."], key="once") == await client.add_products(skus=[".."], key="once")
     found = await asyncio.gather(*(client.get_product(sku=sku) for sku in ["..", *skus[:40]]))

@@ -17,6 +17,7 @@ async function next<T>(results: AsyncIterator<T>, holds: (value: T) => boolean =
 // A rejected token is replaced, and a batch contains the calls of one user.
 const skus = Array.from({ length: 1100 }, (_, number) => `sku-${number}`);
 nextTokens.push("ob_1_2");
+await client.listReports();
 const { products } = await client.addProducts({ skus });
 nextTokens.push(ann, ann, bob, bob);
 await Promise.all(["a", "b", "c", "d"].map((name) => client.addLocations({ locations: [{ name }] })));

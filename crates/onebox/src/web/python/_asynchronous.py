@@ -100,6 +100,8 @@ class Client:
         except Refused as error:
             if error.code != "UNAUTHENTICATED" or error.refusal or (fresh := await self._current_token()) == call.token:
                 raise
+            if not (call.method.is_read or _requests.is_same_user(call.token, fresh)):
+                raise
         call.token = fresh
         return await self._call_alone(call)
 

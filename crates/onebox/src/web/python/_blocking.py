@@ -7,7 +7,7 @@ from typing import Any, Literal
 import httpx
 
 from ._calls import Refused, _Client
-from ._requests import Method, Pager, bearer, transport_options
+from ._requests import Method, Pager, bearer, is_same_user, transport_options
 from ._watch import Watch
 
 
@@ -47,7 +47,7 @@ class Client(_Client):
         except Refused as error:
             if error.code == "UNAUTHENTICATED" and not error.refusal:
                 self._local.token = self._current_token()
-            if self._local.token == token:
+            if self._local.token == token or not (Method(*method).is_read or is_same_user(token, self._local.token)):
                 raise
         return super()._call_alone(method, request, key, timeout, end)
 

@@ -1,5 +1,6 @@
 """Builds requests and interprets responses, for both clients. Sends nothing itself."""
 
+import base64
 import functools
 import json
 import re
@@ -72,6 +73,15 @@ class Pager:
         if token and token == self.values.get("page_token"):
             raise RuntimeError("the service returned the same page again; its query must use page_token")
         self.values = {**self.values, "page_token": token} if token else {}
+
+
+def is_same_user(token: str, other: str) -> bool:
+    """Only a JWT shows its user."""
+    try:
+        before, after = (dict(json.loads(base64.urlsafe_b64decode(it.split(".")[1] + "=="))) for it in (token, other))
+    except (IndexError, TypeError, ValueError):
+        return False
+    return bool(before.get("sub")) and all(before.get(claim) == after.get(claim) for claim in ("iss", "sub", "tenant", "tenants"))
 
 
 def bearer(token: str | None) -> str:
