@@ -110,6 +110,7 @@ impl Table {
         let mapping = Mapping::new(rows.columns(), fields, options)?;
         let survey = survey::run(&mut rows, &mapping, &conventions)?;
         survey.settle(&mut conventions, ask, &mut notes)?;
+        notes.extend(survey.note_on_key);
         mapping.check_constants(&conventions)?;
         let (row_count, import, identities) = (survey.rows, survey.import, Identities::default());
         Ok(Table { row_count, notes, import, rows, mapping, conventions, identities })

@@ -205,3 +205,40 @@ fn a_mended_row_does_not_share_the_identity_of_an_equal_row() {
         assert_eq!(occurrences, expected, "{formers:?}");
     }
 }
+
+#[test]
+fn rows_above_a_value_that_names_a_field_are_not_dropped() {
+    let file = "Artikel\nH1\nH2\nTAG\nH3\n";
+    check(file, "--map 1=tags", "error: the header is unclear: line 4");
+    check(file, "", "error: the header is unclear: line 4");
+    check("Artikel\nTAG\nH3\n", "--map 1=tags", "error: the header is unclear: line 2");
+    assert_eq!(read(file, "--map Artikel=tags").matches("tags").count(), 4);
+    check("Title\ntag,Menge\na,1\n", "--map 2=count", r#"{"count":1,"tags":["a"]}"#);
+}
+
+#[test]
+fn a_key_survives_the_loss_of_its_leading_zeros() {
+    for column in ["id", "tag", "count"] {
+        for (written, key) in [("001", "1"), ("1", "1"), ("00", "0"), ("100", "100")] {
+            let mut table =
+                open(format!("{column}\n{written}"), &format!("--key {column}")).unwrap();
+            let row = table.next_row().unwrap().unwrap();
+            assert_eq!(table.identify(&row, "M", b"").unwrap(), Ok(format!("{column}:{key}")));
+            assert_eq!(table.notes.concat().contains("are one key"), written != key);
+        }
+    }
+    check("id,count\n001,5\n1,5", "--key id", "<3: an earlier row of this file has the key");
+    check("id,count\n0a,5\na,6", "--key id", r#"{"count":5}{"count":6}"#);
+    check("id,count\n1.23457E+15,5", "--key id", "has lost digits");
+}
+
+#[test]
+fn a_file_of_damaged_rows_keeps_its_import() {
+    for file in ["count,tag\n1,a,b\n", "count,tag\n1\n", "{\"count\":1,\n"] {
+        let mut table = open(file, "").unwrap();
+        let (rejected, row) = (table.rejected_rows("a.csv"), table.next_row().unwrap().unwrap());
+        let reason = table.write_request(&row, &mut String::new()).unwrap_err();
+        let bytes = [rejected.header(), rejected.encode(&row, "", &reason)].concat();
+        assert_eq!(open(bytes, "").unwrap().import.as_deref(), Some("a.csv"), "{file}");
+    }
+}

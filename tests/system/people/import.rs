@@ -210,3 +210,39 @@ fn a_changed_secret_is_not_skipped_silently() {
     assert!(warns("call --stream", &line("second-password")));
     assert!(warns("import CreateUser a", "name,password\na,second-password\n"));
 }
+
+#[test]
+fn a_mended_row_without_a_key_warns_about_its_original() {
+    let folder = TestFolder::new("import-warning");
+    let server = Server::start(&folder.join("data"), &[]);
+    let (user, (_, import)) = (User::at(&server, &folder), stock_import(&server));
+    user.write("a.csv", "change\n-5\n");
+    user.check(&format!("{import} a.csv"), 1, "1 rejected");
+    let rejected = fs::read_to_string(folder.join("a.rejected.csv")).unwrap();
+    user.write("a.rejected.csv", &rejected.replace(",-5", ",5"));
+    user.check(&format!("{import} a.rejected.csv"), 0, "make the same changes in the original");
+}
+
+#[test]
+fn only_calls_with_the_name_of_an_import_need_a_role() {
+    let folder = TestFolder::new("import-role");
+    let server =
+        Server::start(&folder.join("data"), &[("ONEBOX_GATEWAY_AUTHENTICATION", "required")]);
+    let user = User::at(&server, &folder);
+    let denied = "requires the role import or admin";
+    for (role, code, expected) in
+        [("clerk", 1, denied), ("import", 0, "1 imported,"), ("admin", 0, "1 imported,")]
+    {
+        let create = format!("keys create {role} --role {role} --tenant default --at ./data");
+        let token = format!("--token {}", user.check(&create, 0, "").trim());
+        let mut read = user.command(&format!("call ListReports {{}} {token}"));
+        await_condition("the key is valid", || read.output().unwrap().status.success());
+        user.write(role, &format!("sku\n{role}\n"));
+        user.check(&format!("import AddProducts {role} {token}"), code, expected);
+        for (form, code) in [("--file calls", 0), ("--stream", 0), ("--stream --name a", code)] {
+            let request = json!({"skus": [format!("{role}-{}", form.len())]});
+            user.write("calls", &format!("AddProducts {request}\n"));
+            user.check(&format!("call {form} {token} < calls"), code, "");
+        }
+    }
+}

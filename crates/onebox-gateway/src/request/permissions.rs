@@ -7,6 +7,8 @@ use crate::request::problem::Problem;
 
 /// The role that may create tenants and read metrics.
 const ADMIN_ROLE: &str = "admin";
+/// The role that may send the rows of an import.
+const IMPORT_ROLE: &str = "import";
 
 /// Checks that a caller may use the routes for administrators. The token of a tenant does not
 /// suffice, whatever its roles.
@@ -24,4 +26,13 @@ pub(crate) fn check_role(caller: &Caller, role: &str, route: &str) -> Result<(),
         return Ok(());
     }
     Err(Problem::new(Code::PermissionDenied, format!("{route} requires the role {role}")))
+}
+
+/// Checks that a caller may import. Marks never expire, and all callers of a tenant share their limit.
+pub(crate) fn check_import(caller: &Caller) -> Result<(), Box<Problem>> {
+    if caller.has_role(IMPORT_ROLE) || caller.has_role(ADMIN_ROLE) {
+        return Ok(());
+    }
+    let message = format!("an import requires the role {IMPORT_ROLE} or {ADMIN_ROLE}");
+    Err(Problem::new(Code::PermissionDenied, message))
 }

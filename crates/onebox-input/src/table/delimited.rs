@@ -57,10 +57,10 @@ impl Delimited {
             }
         };
         let header = match &options.columns[..] {
-            [] => find_header(head, separators, is_known)?,
+            [] => find_header(head, separators, options, is_known)?,
             // A file of rejected rows has a header, also if its original had none.
             _ if head.lines().next().is_some_and(|line| line.contains(IMPORT_COLUMN)) => {
-                find_header(head, separators, is_known)?
+                find_header(head, separators, options, is_known)?
             }
             columns => given_header(head, separators, columns),
         };
@@ -174,6 +174,7 @@ fn record_at(head: &str, (start, lines): (usize, usize), separator: u8) -> Heade
 fn find_header(
     head: &str,
     separators: &[u8],
+    options: &Options,
     is_known: &dyn Fn(&str) -> bool,
 ) -> Result<Header, String> {
     let mut lines_above = 0;
@@ -204,7 +205,30 @@ fn find_header(
             best.lines.max(lines_above as u64 + 1)
         ));
     }
+    let is_numbered = options.map.iter().any(|(column, _)| column.parse::<usize>().is_ok());
+    let above = values_per_line(head, lines_above, best.separator);
+    let (known, width) = best_score.unwrap_or_default();
+    let may_skip_rows = match is_numbered {
+        // The true header then needs no known name.
+        true => above.iter().any(|values| *values >= width.min(2)),
+        // One known word can be a value, below a header and a row.
+        false => known == 1 && above.ends_with(&[width, width]),
+    };
+    if may_skip_rows {
+        return Err(format!(
+            "the header is unclear: line {} has a known name, but the lines above it could be \
+             rows; give the columns by their names in --map COLUMN=FIELD, or remove the lines \
+             above the header",
+            lines_above + 1
+        ));
+    }
     Ok(best)
+}
+
+/// Counts the cells with a value in each of the first `lines` lines.
+fn values_per_line(head: &str, lines: usize, separator: u8) -> Vec<usize> {
+    let records = head.lines().take(lines).map(|line| record_at(line, (0, 0), separator).cells);
+    records.map(|cells| cells.iter().filter(|cell| !cell.trim().is_empty()).count()).collect()
 }
 
 fn given_header(head: &str, separators: &[u8], columns: &[String]) -> Header {

@@ -69,11 +69,34 @@ impl Identities {
         if key.is_empty() {
             return Ok(Err(format!("the key {column} is empty")));
         }
+        if is_rounded(key) {
+            return Ok(Err(format!(
+                "the key {} has lost digits in a spreadsheet; load its column as text",
+                shown(key)
+            )));
+        }
+        let key = without_leading_zeros(key);
         if self.0.count(xxh3_128(key.as_bytes()) >> 32).map_err(temporary_file_error)? > 1 {
             return Ok(Err(format!("an earlier row of this file has the key {}", shown(key))));
         }
         Ok(Ok([&plain(column), ":", &plain(key)].concat()))
     }
+}
+
+/// A spreadsheet saves `001` as `1`, so both are one key.
+pub(super) fn without_leading_zeros(key: &str) -> &str {
+    if !key.starts_with('0') || !key.bytes().all(|byte| byte.is_ascii_digit()) {
+        return key;
+    }
+    match key.trim_start_matches('0') {
+        "" => "0",
+        digits => digits,
+    }
+}
+
+/// Recognizes a long number as a spreadsheet saves it, like `1.23457E+15`.
+fn is_rounded(key: &str) -> bool {
+    key.contains("E+") && key.replace(',', ".").parse::<f64>().is_ok()
 }
 
 fn content_hash(method: &str, request: &[u8]) -> u128 {

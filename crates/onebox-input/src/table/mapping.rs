@@ -4,6 +4,7 @@
 
 use super::cells::{self, Conventions, Target};
 use super::fields::{self, Field, Kind, Path, dotted, folded};
+use super::identity::without_leading_zeros;
 use super::rejected::{self, IMPORT_COLUMN, ROW_COLUMN};
 use super::rows::{Cell, Row};
 use super::{Options, shown};
@@ -221,6 +222,22 @@ impl Mapping {
         Some((name, value))
     }
 
+    /// Returns a note for the user if the key of a row has leading zeros.
+    pub(super) fn note_on_key(&self, row: &Row) -> Option<String> {
+        let cell = row.cell(self.key.as_ref()?.1)?;
+        let written = cell.text().trim();
+        let key = without_leading_zeros(written);
+        (key != written).then(|| {
+            format!(
+                "line {}: {} and {} are one key, because spreadsheets drop leading zeros; if such \
+                 keys belong to different rows, put a letter before one of them",
+                row.line,
+                shown(written),
+                shown(key)
+            )
+        })
+    }
+
     /// Returns the identity that a rejected row had; empty for other rows.
     pub(super) fn former_identity(&self, row: &Row) -> String {
         text_in(row, self.row_column)
@@ -228,8 +245,13 @@ impl Mapping {
 
     /// Returns the import of a rejected row; empty for other rows.
     pub(super) fn former_import(&self, row: &Row) -> String {
-        let name = text_in(row, self.import_column);
-        name.strip_prefix(rejected::IMPORT_PREFIX).unwrap_or(&name).to_owned()
+        let name = match row.damage.is_some() && row.is_json {
+            true => rejected::import_in_damaged_json(row.cells.as_slice()).unwrap_or_default(),
+            false => text_in(row, self.import_column),
+        };
+        // In a damaged row, another cell may have moved into the column.
+        let without_prefix = if row.damage.is_some() { "" } else { &name };
+        name.strip_prefix(rejected::IMPORT_PREFIX).unwrap_or(without_prefix).to_owned()
     }
 }
 

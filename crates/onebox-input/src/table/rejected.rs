@@ -16,6 +16,12 @@ pub(super) fn is_own_column(name: &str) -> bool {
     OWN_COLUMNS.contains(&name)
 }
 
+/// Reads the member [`IMPORT_COLUMN`], which precedes the damaged part of a line.
+pub(super) fn import_in_damaged_json(line: &str) -> Option<String> {
+    let (_, rest) = line.split_once(&format!("\"{IMPORT_COLUMN}\":"))?;
+    serde_json::Deserializer::from_str(rest).into_iter::<String>().next()?.ok()
+}
+
 /// Encodes the file of rejected rows.
 pub struct RejectedRows {
     columns: Vec<String>,

@@ -19,6 +19,7 @@ const DECIMALS_ONE_IN: u64 = 10;
 pub(super) struct Survey {
     pub(super) rows: u64,
     pub(super) import: Option<String>,
+    pub(super) note_on_key: Option<String>,
     marks: Evidence<Mark>,
     orders: Evidence<Order>,
     /// The first time without a zone.
@@ -63,11 +64,14 @@ pub(super) fn run(
     let mut decimals = vec![Decimals::default(); mapping.inputs.len()];
     while let Some(row) = rows.advance()? {
         survey.rows += 1;
+        survey.add_import(mapping.former_import(row))?;
         if row.damage.is_some() {
             continue;
         }
         mapping.check_unnamed(row)?;
-        survey.add_import(mapping.former_import(row))?;
+        if survey.note_on_key.is_none() {
+            survey.note_on_key = mapping.note_on_key(row);
+        }
         for (input, decimals) in mapping.inputs.iter().zip(&mut decimals) {
             if !matches!(input.target.kind, Kind::Integer | Kind::Float | Kind::Time) {
                 continue;

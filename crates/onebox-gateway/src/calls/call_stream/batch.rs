@@ -16,6 +16,7 @@ use crate::bounds::limits::{
 };
 use crate::request::headers::{RequestHeaders, shown};
 use crate::request::longest_text;
+use crate::request::permissions::check_import;
 use crate::request::problem::Problem;
 use crate::state::call_traces::reject_streamed;
 use crate::state::gateway::{Gateway, Protocol, forbidden_tenant};
@@ -227,6 +228,7 @@ fn call_of(
     let key = if import.is_empty() && row.is_empty() {
         key
     } else {
+        check_import(&headers.caller)?;
         ImportRow::check_part("the name of an import", &import).map_err(Problem::invalid)?;
         ImportRow::check_part("the `row` of an import", &row).map_err(Problem::invalid)?;
         ImportRow { import: &import, row: &row, former_key: &key }.encode().into()

@@ -25,12 +25,18 @@ const EXAMPLES_MAX: usize = 10;
 /// Only the original file tells how many equal rows there are.
 const EQUAL_ROW: &str = "this row or an equal one took effect earlier; if this is a further one, \
                          mend it in the original file, and import that";
+/// A mended row has a new identity. With its former one, it would take effect again from an original
+/// that is mended, too.
+const MENDED_ROWS: &str = "warning: without --key, a mended row is a new row; make the same changes \
+                           in the original before you import it again, or both versions can take \
+                           effect";
 
 pub(super) struct Report {
     name: String,
     is_dry_run: bool,
     /// The rows were rejected earlier, and their content identifies them.
     may_equal_other_rows: bool,
+    has_imported_mended_rows: bool,
     has_skipped_secrets: bool,
     total: u64,
     /// In a dry run, the valid rows.
@@ -64,6 +70,7 @@ impl Report {
             name: name.to_owned(),
             is_dry_run: arguments.dry_run,
             may_equal_other_rows: table.import.is_some() && arguments.key.is_none(),
+            has_imported_mended_rows: false,
             has_skipped_secrets: false,
             total: table.row_count,
             imported: 0,
@@ -86,7 +93,10 @@ impl Report {
             (Err(reason), _) => self.reject(row, &row.identity, reason)?,
             (Ok(_), Some(Err(failure))) => self.reject(row, &row.identity, failure.reason())?,
             (Ok(_), Some(Ok(success))) if success.is_repeated() => self.add_repeated(row)?,
-            (Ok(_), Some(Ok(_))) => self.imported += 1,
+            (Ok(_), Some(Ok(_))) => {
+                self.imported += 1;
+                self.has_imported_mended_rows |= row.is_mended;
+            }
             (Ok(call), None) => {
                 self.imported += 1;
                 if self.requests.len() < EXAMPLES_MAX {
@@ -145,6 +155,9 @@ impl Report {
     pub(super) fn finish(self, form: Form) -> Result<ExitCode, String> {
         drop(self.progress);
         self.warnings.iter().for_each(|warning| print_error(warning));
+        if self.may_equal_other_rows && self.has_imported_mended_rows {
+            print_error(MENDED_ROWS);
+        }
         if self.has_skipped_secrets {
             print_error(&format!("note: rows imported earlier were skipped; {SECRETS_WARNING}"));
         }
