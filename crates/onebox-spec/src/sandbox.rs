@@ -298,6 +298,9 @@ impl Sandbox {
             match &spec.given[at] {
                 Given::Event(_) => {}
                 Given::Request(method, body) => {
+                    self.check_token(*method, spec.given_caller(at)).map_err(|refusal| {
+                        InvalidSpec(format!("given[{at}]: {}", refusal.message))
+                    })?;
                     self.given_request((tenant, spec.sender_at(at)), *method, body, at)?;
                     at += 1;
                     continue;
@@ -352,6 +355,21 @@ impl Sandbox {
             }
         }
         Err(InvalidSpec(format!("more than {GIVEN_MAX} timers fire before the request")))
+    }
+
+    fn check_access(&self, spec: &Spec) -> Result<(), Refusal> {
+        self.check_token(spec.method, spec.request_caller())?;
+        self.service.schema().info(spec.method).check_caller(&spec.sender())
+    }
+
+    /// Refuses a line of [`Spec::caller`] like a node that requires tokens.
+    fn check_token(&self, method: MethodId, caller: &str) -> Result<(), Refusal> {
+        let info = self.service.schema().info(method);
+        if info.is_public || caller != Spec::NO_TOKEN {
+            return Ok(());
+        }
+        let message = format!("{} is not public, and requires a token", info.name);
+        Err(Refusal::platform(Code::Unauthenticated, message))
     }
 
     fn given_request(
@@ -458,6 +476,9 @@ impl Sandbox {
         tenant: &SpecTenant,
         view: &View,
     ) -> Result<Then, InvalidSpec> {
+        if let Err(refusal) = self.check_access(spec) {
+            return Ok(Then::Refused(refusal));
+        }
         Ok(match self.query(spec, tenant, view)? {
             RequestResult::Refused(refusal) => Then::Refused(refusal),
             RequestResult::Done { response, .. } => Then::Returns { response, events: Vec::new() },
@@ -470,7 +491,7 @@ impl Sandbox {
         tenant: &SpecTenant,
     ) -> Result<RequestResult, InvalidSpec> {
         let info = self.service.schema().info(spec.method);
-        if let Err(refusal) = info.check_caller(&spec.sender()) {
+        if let Err(refusal) = self.check_access(spec) {
             return Ok(RequestResult::Refused(refusal));
         }
         if info.read_only {

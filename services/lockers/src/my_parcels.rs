@@ -57,6 +57,10 @@ pub(crate) fn specs() -> Vec<Spec> {
                 parcels: vec![of_ann("P1", 3, 1), deposited],
                 next_page_token: String::new(),
             }),
+        with_parcels("a visitor without a token has no list")
+            .as_user("")
+            .when(ListMyParcelsRequest::default())
+            .refused(Code::Unauthenticated),
         with_parcels("a parcel leaves the list when it is picked up")
             .given_requests_by("ann", [PickUpRequest { parcel: "P2".into() }])
             .as_user("ann")

@@ -78,4 +78,7 @@ fn the_caller_of_a_given_request_needs_its_role() {
     };
     assert_eq!(run("ann [clerk]"), None);
     assert_eq!(run("ann").unwrap(), "given[0]: Book requires the role clerk");
+    assert_eq!(run("").unwrap(), "given[0]: Book is not public, and requires a token");
+    // Released specs can have this caller.
+    assert_eq!(run("[]"), run("ann"));
 }

@@ -42,7 +42,8 @@ fn only_the_owner_gets_a_row() {
     let get = |user, id| call(2, user, GetMyThingRequest { id }).map(|it| it.place.unwrap().shelf);
     assert_eq!(get("ann", 3), Ok(7));
     assert_eq!([get("ann", 1), get("ann [admin]", 1), get("ann", 9)], [Err(Code::NotFound); 3]);
-    assert_eq!(get("", 3), Err(Code::PermissionDenied));
+    assert_eq!(get("[]", 3), Err(Code::PermissionDenied));
+    assert_eq!(get("", 3), Err(Code::Unauthenticated));
 }
 
 #[test]

@@ -149,6 +149,10 @@ impl Spec {
         self.time_at(self.given.len())
     }
 
+    /// The line of [`Spec::caller`] for a request without a token. `[]` is a token without a name.
+    #[doc(hidden)]
+    pub const NO_TOKEN: &'static str = "(no token)";
+
     /// Formats a caller for [`Spec::caller`]. The role `*` stands for all roles.
     #[must_use]
     pub fn caller_text(caller: &Caller) -> String {
@@ -209,6 +213,7 @@ impl Spec {
         }
         match text {
             "" => ANONYMOUS.clone(),
+            Spec::NO_TOKEN => Caller::default(),
             name if let Some(address) = Address::of_caller(name) => address.caller(),
             role => {
                 Caller { name: role.to_owned(), roles: vec![role.to_owned()], has_all_roles: false }
@@ -317,8 +322,8 @@ impl SpecGiven {
         self
     }
 
-    /// Sends the request as a user: `"ann"` has no roles, and `"ann [clerk]"` has one. `""` is the
-    /// caller of a public method without a token.
+    /// Sends the request as a user: `"ann"` has no roles, and `"ann [clerk]"` has one. `""` has no
+    /// token, and gets UNAUTHENTICATED unless the method is public.
     pub fn as_user(mut self, user: &str) -> SpecGiven {
         self.0.set_request_caller(&with_roles(user));
         self
@@ -347,6 +352,9 @@ impl SpecGiven {
 
 /// Without a list of roles, [`Spec::caller`] would take the name for a role.
 fn with_roles(user: &str) -> String {
+    if user.is_empty() {
+        return Spec::NO_TOKEN.to_owned();
+    }
     if user.ends_with(']') { user.to_owned() } else { format!("{user} []").trim_start().to_owned() }
 }
 
