@@ -11,6 +11,7 @@ mod cluster;
 mod copies;
 mod drills;
 mod node;
+mod outside;
 mod people;
 mod setup;
 mod tools;

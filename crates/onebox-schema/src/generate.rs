@@ -28,6 +28,7 @@ mod sendable;
 mod service;
 mod tables;
 mod times;
+mod workflows;
 
 /// Path of prost in the generated module, which depends only on the `onebox` crate.
 const PROST_PATH: &str = "::onebox::private::prost";
@@ -53,6 +54,7 @@ pub(crate) fn module(
     text.push_str(&sendable::replies_text(model));
     text.push_str(&tables::text(model));
     text.push_str(&declared::text(model));
+    text.push_str(&workflows::text(model));
     text.push_str(&functions::text(model));
     text.push_str(&service::text(model, public, draft));
     text.push_str("}\n#[allow(unused_imports)]\npub use schema::*;\n");

@@ -28,6 +28,7 @@ mod routes;
 mod rules;
 mod secrets;
 mod tables;
+pub(crate) mod workflows;
 
 pub(crate) use messages::{
     DURATION, TIMESTAMP, is_optional, is_scalar, is_singular, is_time, map_value_field,

@@ -200,6 +200,10 @@ pub(crate) struct MethodOptions {
     pub(crate) get: Option<ReadOptions>,
     #[prost(message, optional, tag = "8")]
     pub(crate) list: Option<ReadOptions>,
+    #[prost(bool, tag = "9")]
+    pub(crate) workflow: bool,
+    #[prost(string, tag = "10")]
+    pub(crate) get_run: String,
 }
 
 /// `get` and `list` in `(onebox.method)`.
@@ -249,7 +253,8 @@ pub(crate) struct LimitOptions {
 
 pub(crate) fn method(method: &MethodDescriptor) -> MethodOptions {
     let mut options: MethodOptions = option(&method.options(), "onebox.method").unwrap_or_default();
-    options.read_only |= options.get.is_some() || options.list.is_some();
+    options.read_only |=
+        options.get.is_some() || options.list.is_some() || !options.get_run.is_empty();
     options
 }
 

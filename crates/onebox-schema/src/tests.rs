@@ -22,6 +22,7 @@ mod migrations;
 mod open_version;
 mod public_names;
 mod released;
+mod workflows;
 
 /// Files in memory.
 struct Files(BTreeMap<String, String>);

@@ -4,7 +4,7 @@
 //! A feature validates a request and records events. `apply` writes the rows of those events.
 //!
 //! The result of every function depends only on its arguments. This crate uses no clocks, threads,
-//! sockets, files or async code. Callers pass the time, the random seed and the rows as arguments:
+//! sockets, files or async runtime. Callers pass the time, the random seed and the rows as arguments:
 //! see [`Context`] and [`Keyspace`].
 //!
 //! Reading order for authors: [`feature`] (the traits to implement), [`tx`] (access to tables,
@@ -19,7 +19,7 @@
 //! 4. `interfaces`: types between other crates, for example the [`attempt`] of a client.
 //! 5. `author`: features, transactions, tables, specs, and the trait [`Service`].
 //! 6. `platform`: timers, messages, subscriptions, scripts and canvases.
-//! 7. `runtime`: migrations, functions, and [`execute`], which runs one request.
+//! 7. `runtime`: migrations, functions, workflows, and [`execute`], which runs one request.
 //! 8. `stand_ins`: services that imitate an older build or a pushed module.
 //!
 //! The folders are private. Other crates use the modules and items that this file exports.
@@ -53,8 +53,8 @@ pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, 
 pub use platform::message::{ReplyRequest, Sendable, To};
 pub use platform::script::{Hook, ScriptInstalled};
 pub use platform::timer::Missed;
-pub use platform::{canvas, delivery, delivery_rows, message, script, timer};
-pub use runtime::{execute, expected_keys, function, migration, prefetch};
+pub use platform::{canvas, delivery, delivery_rows, journal, message, script, timer};
+pub use runtime::{execute, expected_keys, function, migration, prefetch, workflow};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;

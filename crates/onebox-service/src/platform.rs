@@ -8,6 +8,7 @@ pub mod canvas;
 pub mod delivery;
 pub mod delivery_rows;
 pub(crate) mod events;
+pub mod journal;
 pub mod message;
 pub mod script;
 pub mod timer;

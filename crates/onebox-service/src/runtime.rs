@@ -3,12 +3,15 @@
 //! From the bottom up: `migration` selects the tables of a tenant, `read_access` opens them for
 //! reading, and `function` runs a pushed module instead of a feature. `execute` runs one request
 //! with these parts, and `prefetch` runs a request only to load its rows. `expected_keys`
-//! announces the rows that a request will use.
+//! announces the rows that a request will use. `workflow` replays a function over its journal, in a
+//! `nested` transaction.
 
 pub mod execute;
 pub mod expected_keys;
 pub mod function;
 pub mod migration;
+mod nested;
 pub mod prefetch;
 pub(crate) mod read_access;
 mod steps;
+pub mod workflow;

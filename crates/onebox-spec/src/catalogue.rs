@@ -2,6 +2,7 @@
 //! `google.protobuf.Any`.
 
 use onebox_service::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
+use onebox_service::journal::{WorkflowAdvanced, WorkflowExpired};
 use onebox_service::message::{DeliveryRefused, MessageSent};
 use onebox_service::script::ScriptInstalled;
 use onebox_service::service::RefusalInfo;
@@ -18,7 +19,9 @@ static PLATFORM_EVENTS_FILE: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/onebox.platform_events.descriptors"));
 
 /// The ids and names of these events.
-const PLATFORM_EVENTS: [(EventId, &str); 11] = [
+const PLATFORM_EVENTS: [(EventId, &str); 13] = [
+    (WorkflowAdvanced::ID, WorkflowAdvanced::NAME),
+    (WorkflowExpired::ID, WorkflowExpired::NAME),
     (CanvasWritten::ID, CanvasWritten::NAME),
     (CanvasWiped::ID, CanvasWiped::NAME),
     (CanvasProtected::ID, CanvasProtected::NAME),

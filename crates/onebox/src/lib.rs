@@ -48,6 +48,13 @@ pub mod prelude {
     pub use crate::{ScriptError, Scripts};
 }
 
+/// Everything else that a workflow needs: `use onebox::workflow::*;`
+pub mod workflow {
+    pub use onebox_service::workflow::{
+        Callable, Either, Flow, FlowError, FlowResult, Step, Workflow, first,
+    };
+}
+
 /// Encodes events of different types as an array, for example
 /// `events![LocationAdded { .. }, StockUpdated { .. }]`.
 #[macro_export]

@@ -17,6 +17,8 @@ pub use onebox_service::function::{
 };
 pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
+pub use onebox_service::workflow;
+use onebox_service::workflow::{Wake, Workflow};
 pub use onebox_service::{
     Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
     IndexInfo, Method, MethodId, MethodInfo, MethodLimits, Outcome, Query, Read, Reader, Refusal,
@@ -94,9 +96,22 @@ pub fn fill(sentence: &mut String, value: &impl Display) {
 /// # Errors
 /// Returns the refusal, or INVALID_ARGUMENT if the bytes cannot be decoded.
 pub fn run_feature<F: Feature>(tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+    if let Some(wake) = Wake::of(request) {
+        return workflow::resume_without_code(tx, &wake).map(|()| Vec::new());
+    }
     let ask = decode_request::<F>(request)?;
     expected_keys::of_request::<F>(tx, &ask);
     Ok(F::run(tx, ask)?.encode_to_vec())
+}
+
+/// Starts or resumes a run of the workflow `W`.
+///
+/// # Errors
+/// Returns the refusal of a start.
+pub fn run_workflow<W: Workflow + Feature>(tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+    let Some(wake) = Wake::of(request) else { return run_feature::<W>(tx, request) };
+    workflow::resume::<W>(tx, wake);
+    Ok(Vec::new())
 }
 
 /// Runs the query `Q` on an encoded request.

@@ -57,6 +57,9 @@ fn arms(model: &Model, arm: impl Fn(&Method, &str) -> String) -> String {
 
 fn service_text(model: &Model) -> String {
     let execute = arms(model, |method, name| match method.read_only {
+        false if method.is_workflow() => {
+            format!("onebox_private::run_workflow::<{name}>(tx, request)")
+        }
         false => format!("onebox_private::run_feature::<{name}>(tx, request)"),
         true => format!("onebox_private::only_reads({name:?})"),
     });

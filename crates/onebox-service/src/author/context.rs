@@ -104,6 +104,15 @@ impl RecordedEvents {
         self.events.push((id, start..self.bytes.len()));
     }
 
+    /// Adds the events and costs of a nested transaction.
+    pub(crate) fn append(&mut self, nested: &RecordedEvents) {
+        nested.iter().for_each(|(id, event)| self.push_encoded(id, event));
+        self.script_steps += nested.script_steps;
+        self.fuel += nested.fuel;
+        self.dry_run_cost += nested.dry_run_cost;
+        self.has_run_script |= nested.has_run_script;
+    }
+
     pub(crate) fn push(&mut self, id: EventId, event: &impl Message) -> usize {
         let start = self.bytes.len();
         // Encoding into a Vec cannot fail.

@@ -295,6 +295,13 @@ pub struct Tx<'a> {
     pub(crate) recorded: &'a mut RecordedEvents,
 }
 
+/// The budget, ids and random numbers that a [fork](Tx::fork) has used.
+pub(crate) struct ForkProgress {
+    access: Access,
+    ids: Ids,
+    random_calls: u64,
+}
+
 impl<'a> Tx<'a> {
     pub(crate) fn new(
         service: &'static str,
@@ -332,6 +339,22 @@ impl<'a> Tx<'a> {
         let Tx { service, caller, seed, random_calls, .. } = *self;
         let ids = self.ids.clone();
         Tx { service, caller, keyspace, access, ids, seed, random_calls, recorded }
+    }
+
+    pub(crate) fn with_caller(self, caller: &'a Caller) -> Tx<'a> {
+        Tx { caller, ..self }
+    }
+
+    pub(crate) fn into_progress(self) -> ForkProgress {
+        ForkProgress { access: self.access, ids: self.ids, random_calls: self.random_calls }
+    }
+
+    /// Continues where a fork has ended. The caller copies its rows and events.
+    pub(crate) fn adopt(&mut self, ForkProgress { access, ids, random_calls }: ForkProgress) {
+        if access.newest_event().0 > self.access.newest_event().0 {
+            self.access.newest_event = access.newest_event;
+        }
+        (self.access.meter, self.ids, self.random_calls) = (access.meter, ids, random_calls);
     }
 
     /// Records an event and applies it immediately. Later reads of this request see the new rows.
@@ -378,6 +401,10 @@ impl<'a> Tx<'a> {
     /// Returns true if `new_id()` has returned this id, and no event contains it yet.
     pub(crate) fn is_unrecorded_id(&self, id: u64) -> bool {
         self.ids.unrecorded.contains(&id)
+    }
+
+    pub(crate) fn unrecorded_ids(&self) -> Vec<u64> {
+        self.ids.unrecorded.iter().copied().collect()
     }
 
     /// Returns a random number, derived from a seed that the log stores. Do not use it for secrets:

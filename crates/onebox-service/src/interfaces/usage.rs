@@ -5,7 +5,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::storage::keyspace::PLATFORM_TABLE;
-use crate::storage::row_numbers::{SCRIPT, TIMER};
+use crate::storage::row_numbers::{SCRIPT, TIMER, WORKFLOW_ENTRY, WORKFLOW_RUN};
 
 /// Tenants in one [`UsageReport`].
 pub const REPORTED_TENANTS_MAX: usize = 100;
@@ -125,14 +125,16 @@ pub struct TenantUsage {
 }
 
 /// Returns true if a row counts towards [`Quota::bytes`]: the rows and index entries of a service's
-/// tables, timers, and scripts. The other rows have their own limits.
+/// tables, timers, workflows and scripts. The other rows have their own limits.
 #[must_use]
 pub fn is_counted(key: &[u8]) -> bool {
     // An integer is encoded as 0x14 plus the number of its bytes, and these bytes.
     const PLATFORM: u8 = 0x14 + PLATFORM_TABLE as u8;
     let Some((tenant @ 0x15..=0x1c, rest)) = key.split_first() else { return false };
     match rest.get(usize::from(tenant - 0x14)..).unwrap_or_default() {
-        [PLATFORM, 0x15, index, ..] => [TIMER, SCRIPT].contains(&u32::from(*index)),
+        [PLATFORM, 0x15, index, ..] => {
+            [TIMER, SCRIPT, WORKFLOW_RUN, WORKFLOW_ENTRY].contains(&u32::from(*index))
+        }
         [PLATFORM, ..] | [] => false,
         [_, ..] => true,
     }

@@ -1,6 +1,7 @@
 //! The list of the platform's own events: their ids, and the `apply` for each id.
 
 use crate::platform::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
+use crate::platform::journal::{WorkflowAdvanced, WorkflowExpired};
 use crate::platform::message::{DeliveryRefused, MessageSent};
 use crate::platform::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
 use crate::{Apply, Event, EventId, Rows, ScriptInstalled};
@@ -30,6 +31,8 @@ events! {
     CanvasWritten = 12;
     CanvasWiped = 13;
     CanvasProtected = 14;
+    // `WorkflowAdvanced` has 15, and its own implementation.
+    WorkflowExpired = 16;
 }
 
 /// Applies an event of the platform. Returns false if the event belongs to the service.
@@ -55,6 +58,8 @@ pub(crate) fn apply(event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result
         CanvasWritten::ID => decoded::<CanvasWritten>(bytes, rows),
         CanvasWiped::ID => decoded::<CanvasWiped>(bytes, rows),
         CanvasProtected::ID => decoded::<CanvasProtected>(bytes, rows),
+        WorkflowAdvanced::ID => decoded::<WorkflowAdvanced>(bytes, rows),
+        WorkflowExpired::ID => decoded::<WorkflowExpired>(bytes, rows),
         EventId(id) if id >= PLATFORM_EVENT_ID_MIN => {
             Err(format!("event {id} of onebox is unknown to this build"))
         }

@@ -28,6 +28,9 @@ pub const OUTBOX_MESSAGES_MAX: u64 = 10_000_000;
 /// Destinations of one tenant.
 pub const OUTBOXES_MAX: usize = 10_000;
 
+/// The reason in the reply to a message that its destination may have executed.
+pub const RETURNED: &str = "an operator has returned the message";
+
 /// A request that can be a message: one that changes data and has no secret fields. Generated code
 /// implements this trait for the requests of the schema and of imported schemas.
 pub trait Sendable: Message + Sized {
@@ -87,6 +90,14 @@ pub struct ReplyTemplate {
     refusal_field: u32,
     #[prost(uint32, tag = "4")]
     reason_field: u32,
+}
+
+impl ReplyTemplate {
+    /// Takes the numbers as [`ReplyRequest::FIELDS`] has them.
+    pub(crate) fn new(request: AnyRequest, fields: (u32, u32, u32)) -> ReplyTemplate {
+        let (response_field, refusal_field, reason_field) = fields;
+        ReplyTemplate { request, response_field, refusal_field, reason_field }
+    }
 }
 
 /// The event of a destination that has refused a message or a followed event.
@@ -206,10 +217,7 @@ impl MessageSent {
     /// Adds the request that receives the result.
     #[must_use]
     pub fn with_reply<Q: ReplyRequest>(self, reply: &Q) -> MessageSent {
-        let (response_field, refusal_field, reason_field) = Q::FIELDS;
-        let request = AnyRequest::of(reply);
-        let reply = ReplyTemplate { request, response_field, refusal_field, reason_field };
-        MessageSent { reply: Some(reply), ..self }
+        MessageSent { reply: Some(ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS)), ..self }
     }
 
     /// Returns the reply to this message: a message from the service `sender` to itself.
@@ -332,7 +340,7 @@ impl Tx<'_> {
         self.record_message(to, MessageSent::new(to, request).with_reply(reply));
     }
 
-    fn record_message(&mut self, to: To<'_>, message: MessageSent) {
+    pub(crate) fn record_message(&mut self, to: To<'_>, message: MessageSent) {
         if let To::Tenant(name) = to
             && let Err(problem) = check_tenant_name(name)
         {

@@ -102,6 +102,18 @@ impl KeyspaceMut for Overlay<'_> {
     }
 }
 
+/// A keyspace without rows.
+pub(super) struct Empty;
+
+impl Keyspace for Empty {
+    fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Fault> {
+        Ok(None)
+    }
+    fn scan(&self, _: &[u8], _: &[u8], _: &mut EachRow<'_>) -> Result<(), Fault> {
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -131,16 +143,5 @@ mod tests {
             .unwrap();
         assert_eq!(seen, "a=new b=old d=new g=new ");
         assert_eq!(overlay.get(b"f"), Ok(None));
-    }
-
-    struct Empty;
-
-    impl Keyspace for Empty {
-        fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Fault> {
-            Ok(None)
-        }
-        fn scan(&self, _: &[u8], _: &[u8], _: &mut EachRow<'_>) -> Result<(), Fault> {
-            Ok(())
-        }
     }
 }

@@ -68,6 +68,12 @@ row_numbers! {
     IMPORT_MARK = 58;
     /// The number of marks that the tenant's imports have reserved.
     IMPORT_RESERVATION = 59;
+    /// The runs of workflows, by id.
+    WORKFLOW_RUN = 60;
+    /// The journals of the runs, by run and number.
+    WORKFLOW_ENTRY = 61;
+    /// The runs that have not ended, the parked ones last.
+    OPEN_WORKFLOW_RUN = 62;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

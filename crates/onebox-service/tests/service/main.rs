@@ -13,3 +13,4 @@ mod properties;
 mod property_checks;
 mod steps;
 mod tables;
+mod workflows;

@@ -15,6 +15,7 @@ use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::message::{DeliveryRefused, MESSAGE_BYTES_MAX, OUTBOXES_MAX, Outbox, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::timer::TimerId;
+use onebox_service::workflow::Wake;
 use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
 use prost::Message;
 
@@ -41,6 +42,15 @@ struct Incoming<'i> {
     body: &'i [u8],
     has_reply: bool,
     is_skipped: bool,
+}
+
+impl Incoming<'_> {
+    /// Returns true for a reply to a workflow. It is no request of the schema, so neither the roles
+    /// nor the rules of the method apply.
+    fn is_wake(&self, service: &str) -> bool {
+        (&self.from.service[..], &self.from.tenant[..]) == (service, self.tenant_name)
+            && Wake::of(self.body).is_some()
+    }
 }
 
 /// Executes an encoded [`DeliveryCommand`] of a tenant.
@@ -303,7 +313,9 @@ fn method_of(
         return refuse(Code::Unimplemented, message);
     };
     let info = schema.info(method);
-    info.check_caller(caller).map_err(CommandError::Refused)?;
+    if !incoming.is_wake(schema.name) {
+        info.check_caller(caller).map_err(CommandError::Refused)?;
+    }
     match entry.writer.slow_requests.reply_to(tenant_name, info.name, body) {
         None => Ok(method),
         Some(Reply::Refused(refusal)) => {
@@ -330,7 +342,10 @@ fn run_incoming(
         return Err(refused(Code::InvalidArgument, message));
     }
     // No gateway has checked the rules of the fields.
-    let body = entry.writer.service.request_from_binary(method, incoming.body);
+    let body = match incoming.is_wake(entry.writer.service.schema().name) {
+        true => Ok(incoming.body.to_vec()),
+        false => entry.writer.service.request_from_binary(method, incoming.body),
+    };
     let body = body.map_err(|bad| refused(Code::InvalidArgument, bad.to_string()))?;
     let now = entry.writer.open.time;
     // The size of the entry so far distinguishes the requests in it.

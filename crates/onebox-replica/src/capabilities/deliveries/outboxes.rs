@@ -6,7 +6,7 @@
 
 use onebox_service::delivery::{Delivered, DeliveryResponse, is_parked};
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
-use onebox_service::message::{MessageSent, Outbox, Receipt};
+use onebox_service::message::{MessageSent, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal};
 
@@ -99,7 +99,7 @@ pub(crate) fn give_back(
         return refuse(Code::FailedPrecondition, message);
     }
     let last = number.min(outbox.delivered + RETURNED_MESSAGES_MAX);
-    let refusal = Refusal::platform(Code::Aborted, "an operator has returned the message");
+    let refusal = Refusal::platform(Code::Aborted, RETURNED);
     let receipts = (outbox.delivered + 1..=last).map(|it| Receipt::of(it, Err(refusal.clone())));
     let receipts = Vec::from_iter(receipts);
     // In a new epoch, the destination continues after the returned messages.

@@ -1,0 +1,63 @@
+//! A transaction inside the transaction of a request, which can fail alone.
+//!
+//! Invariant: a commit repeats every write in its order. The row hash of the request is then the
+//! one that a follower computes from the events.
+
+use crate::author::context::RecordedEvents;
+use crate::runtime::prefetch::Overlay;
+use crate::storage::keyspace::EachRow;
+use crate::{Bytes, Caller, Fault, Keyspace, KeyspaceMut, Tx};
+
+struct Buffered<'a> {
+    rows: Overlay<'a>,
+    writes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+/// Runs `work` with a transaction of this caller. Its events and rows become part of `tx` only if
+/// `work` returns the transaction.
+pub(super) fn run<T, E>(
+    tx: &mut Tx<'_>,
+    caller: &Caller,
+    work: impl for<'n> FnOnce(Tx<'n>) -> Result<(Tx<'n>, T), E>,
+) -> Result<T, E> {
+    let mut rows = Buffered { rows: Overlay::new(tx.keyspace()), writes: Vec::new() };
+    let mut recorded = RecordedEvents::default();
+    let (nested, result) = work(tx.fork(&mut rows, &mut recorded).with_caller(caller))?;
+    let progress = nested.into_progress();
+    let writes = rows.writes;
+    tx.adopt(progress);
+    tx.recorded.append(&recorded);
+    tx.rows().write_directly(0, |space| {
+        writes.iter().try_for_each(|(key, value)| match value {
+            Some(value) => space.put(key, value),
+            None => space.delete(key),
+        })
+    });
+    Ok(result)
+}
+
+impl Keyspace for Buffered<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.rows.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.rows.scan(from, to, each)
+    }
+
+    fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.rows.scan_backward(from, to, each)
+    }
+}
+
+impl KeyspaceMut for Buffered<'_> {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+        self.writes.push((key.to_vec(), Some(value.to_vec())));
+        self.rows.put(key, value)
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
+        self.writes.push((key.to_vec(), None));
+        self.rows.delete(key)
+    }
+}

@@ -1,0 +1,53 @@
+//! Workflows: functions that wait for calls, time and signals, and survive every failure.
+//!
+//! A future cannot be stored. Each input therefore runs the function from its beginning, and the
+//! [journal](crate::journal) supplies the results of its earlier steps. One request does this, and
+//! polls the future itself: there is no runtime, and no memory outlives the request.
+//!
+//! Reading order: `flow` and `step` are the author's API, `replay` compares steps with the journal,
+//! `driver` polls the function and its compensations, `requests` starts and resumes runs, and `wake`
+//! is the request that resumes one.
+
+mod driver;
+mod error;
+mod flow;
+mod replay;
+mod requests;
+mod step;
+mod wake;
+
+use prost::Message;
+
+pub use self::error::{FlowError, FlowResult};
+pub use self::flow::{Callable, Flow};
+pub use self::requests::{check, get_run, resume, resume_without_code, start};
+pub use self::step::{Either, Step, first};
+pub use self::wake::{Wake, WakeAction};
+use crate::{Duration, Method, Request, Spec};
+
+/// A method with the option `workflow`. Generated code implements this trait.
+pub trait WorkflowMethod: Method<Request: Request> {
+    /// The type of the field `response` of the method's response.
+    type Output: Message + Default;
+    /// The numbers of the fields `run`, `done`, `response`, `refusal` and `reason`. The last is 0 if
+    /// there is no such field.
+    const FIELDS: [u32; 5];
+}
+
+/// The implementation of a method with the option `workflow`. See `docs/build/workflows.md`.
+pub trait Workflow: WorkflowMethod {
+    /// The time for which an ended run and its journal are kept.
+    const RETENTION: Duration = Duration::from_days(7);
+
+    /// Runs the workflow. Implement it as an `async fn`. The function must depend only on the
+    /// request and on `flow`, and must await only futures that `flow` has returned.
+    ///
+    /// After an error, onebox runs the compensations in reverse order.
+    fn run(
+        flow: &Flow<'_>,
+        request: Self::Request,
+    ) -> impl Future<Output = FlowResult<Self::Output>>;
+
+    /// Returns the specs of this method. Return `Vec::new()` if there are none yet.
+    fn specs() -> Vec<Spec>;
+}

@@ -1,0 +1,170 @@
+//! Executes the function of a workflow and its compensations over all inputs of a journal.
+//!
+//! Invariant: the state of a run follows from its inputs alone, so each execution computes it anew.
+
+use std::cell::RefMut;
+use std::pin::{Pin, pin};
+use std::task::{Context, Waker};
+
+use prost::Message;
+
+use super::Workflow;
+use super::error::FlowError;
+use super::flow::Flow;
+use super::replay::{Replay, stop};
+use super::step::{Either, Received, data_of, first};
+use super::wake::{Wake, WakeAction};
+use crate::platform::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
+use crate::platform::timer::TimerCancelled;
+use crate::simulation_hooks::mutant::mutant;
+use crate::{Code, Read, Time, Tx};
+
+/// Passes all inputs to the function, and records its new steps. `event` has the run and its new
+/// inputs. Unwinds if the run cannot continue.
+pub(super) fn advance<W: Workflow>(tx: Tx<'_>, event: WorkflowAdvanced) -> (Tx<'_>, Run) {
+    let stored_next = event.run.next - event.entries.len() as u64;
+    let flow = open(tx, event);
+    feed(&flow, pin!(drive::<W>(&flow)));
+    let (mut tx, received) = (flow.tx.into_inner(), flow.received.into_inner());
+    let Replay { mut event, inputs, received: consumed, .. } = flow.replay.into_inner();
+    let continuation = flow.continuation.into_inner().filter(|_| !event.run.has_ended());
+    let is_unchanged = journal::find_run(&tx, event.run.id).is_none_or(|it| it.next == stored_next);
+    assert!(is_unchanged, "a run cannot signal itself");
+    event.run.consumed = consumed;
+    if event.run.has_ended() || continuation.is_some() {
+        let sleeps = flow.sleeps.into_inner().into_iter();
+        for step in sleeps.filter(|step| !received.results.contains_key(step)) {
+            let request = Some(Wake::request(&event.run, WakeAction::Result, step));
+            tx.record(TimerCancelled { request });
+        }
+    }
+    if let Some(request) = continuation {
+        event = continued(event.run, tx.now(), request, received.untaken.into_iter().chain(inputs));
+        tx.record(Wake::timer(&event.run, WakeAction::Continue, tx.now()));
+    }
+    let run = event.run.clone();
+    store::<W>(&mut tx, event);
+    (tx, run)
+}
+
+/// Repeats the earlier executions of a run. Unwinds if this build takes other steps.
+pub(super) fn compare<W: Workflow>(tx: Tx<'_>, run: Run) {
+    let consumed = run.consumed as usize;
+    let flow = open(tx, WorkflowAdvanced::of(run));
+    flow.replay.borrow_mut().inputs.truncate(consumed);
+    feed(&flow, pin!(drive::<W>(&flow)));
+}
+
+/// Records the event, and the expiry of a run that has ended.
+pub(super) fn store<W: Workflow>(tx: &mut Tx<'_>, event: WorkflowAdvanced) {
+    if event.run.has_ended() {
+        let expiry = Time(tx.now().0.saturating_add(W::RETENTION.to_micros()));
+        tx.record(Wake::timer(&event.run, WakeAction::Expire, expiry));
+    }
+    tx.record(WorkflowAdvanced { new_ids: tx.unrecorded_ids(), ..event });
+}
+
+fn open(tx: Tx<'_>, mut event: WorkflowAdvanced) -> Flow<'_> {
+    let run = &mut event.run;
+    let numbers = run.first..run.next - event.entries.len() as u64;
+    let stored = journal::find_entries(&tx, run.id, numbers);
+    (run.refusal, run.reason) = Default::default();
+    unpark(run, RunState::Running);
+    Flow::new(tx, Replay::new(event, stored))
+}
+
+pub(super) fn unpark(run: &mut Run, state: RunState) {
+    (run.state, run.problem, run.has_failed_compensation) = (state.into(), String::new(), false);
+}
+
+/// Polls the future once after each input.
+fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
+    let context = &mut Context::from_waker(Waker::noop());
+    loop {
+        let Some(input) = flow.replay.borrow_mut().next_input() else { return };
+        flow.received.borrow_mut().add(input);
+        if future.as_mut().poll(context).is_ready() || continues(flow) {
+            break;
+        }
+    }
+    let replay = flow.replay.borrow();
+    if replay.is_replaying() {
+        replay.mismatch("ends the run");
+    }
+}
+
+/// Returns true if the run continues as a new one. A waiting cancellation prevents that, because a
+/// function without a wait would otherwise never receive it.
+fn continues(flow: &Flow<'_>) -> bool {
+    let mut continuation = flow.continuation.borrow_mut();
+    let inputs = &flow.replay.borrow().inputs;
+    continuation.take_if(|_| inputs.iter().any(|input| input.kind() == EntryKind::Cancel));
+    continuation.is_some()
+}
+
+async fn drive<W: Workflow>(flow: &Flow<'_>) {
+    let request = data_of(&input(flow, &[EntryKind::Start]).await);
+    let error = match first(input(flow, &[EntryKind::Cancel]), W::run(flow, request)).await {
+        Either::Left(_) => FlowError::new(Code::Aborted.name(), "the run was cancelled"),
+        Either::Right(Err(error)) => error,
+        Either::Right(Ok(response)) => {
+            run_of(flow).response = response.encode_to_vec();
+            return run_of(flow).set_state(RunState::Completed);
+        }
+    };
+    fail(&mut run_of(flow), error);
+    compensate(flow).await;
+    run_of(flow).set_state(RunState::Failed);
+}
+
+fn fail(run: &mut Run, error: FlowError) {
+    // Nothing of a run is stored before its first wait, so its request can still be refused.
+    if let (0, 0, Some(refusal)) = (run.first, run.consumed, error.original) {
+        stop(*refusal);
+    }
+    (run.refusal, run.reason) = (error.refusal, error.reason);
+    run.set_state(RunState::Compensating);
+}
+
+async fn compensate(flow: &Flow<'_>) {
+    while let Some((number, undo)) = flow.compensations.pop() {
+        if number == 1 && mutant("compensation skipped") {
+            continue;
+        }
+        loop {
+            flow.mark(Entry::new(EntryKind::Compensation, &number.to_string()));
+            let Err(error) = undo(flow).await else { break };
+            run_of(flow).problem = format!("compensation {number} has failed with {error}");
+            run_of(flow).has_failed_compensation = true;
+            run_of(flow).set_state(RunState::Parked);
+            let decision = input(flow, &[EntryKind::Retry, EntryKind::Skip]).await;
+            unpark(&mut run_of(flow), RunState::Compensating);
+            if decision.kind() == EntryKind::Skip {
+                break;
+            }
+        }
+    }
+}
+
+/// Returns the event that replaces a journal by a new request and the unread signals.
+fn continued(
+    run: Run,
+    now: Time,
+    request: Vec<u8>,
+    unread: impl Iterator<Item = Entry>,
+) -> WorkflowAdvanced {
+    let mut event = WorkflowAdvanced::of(Run { first: run.next, bytes: 0, consumed: 0, ..run });
+    event.append(now, Entry { data: request, ..Entry::new(EntryKind::Start, "") });
+    for input in unread.filter(|it| it.kind() == EntryKind::Signal) {
+        event.append(Time(input.time), input);
+    }
+    event
+}
+
+async fn input(flow: &Flow<'_>, kinds: &[EntryKind]) -> Entry {
+    Received::take(&flow.received, |input| kinds.contains(&input.kind())).await
+}
+
+fn run_of<'f>(flow: &'f Flow<'_>) -> RefMut<'f, Run> {
+    RefMut::map(flow.replay.borrow_mut(), |replay| &mut replay.event.run)
+}

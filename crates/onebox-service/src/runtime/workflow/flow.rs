@@ -1,0 +1,302 @@
+//! The steps that a workflow can take.
+//!
+//! Invariant: a step takes effect when the function creates it for the first time, and never in a
+//! replay. The function sees a result only as the journal stores it.
+
+use std::cell::RefCell;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::rc::Rc;
+
+use prost::Message;
+
+use super::error::{FlowError, FlowResult};
+use super::replay::{Replay, stop};
+use super::step::{Either, Received, Step, data_of, first, result_of};
+use super::wake::{Wake, WakeAction};
+use crate::platform::journal::{Entry, EntryKind, Run, RunState};
+use crate::platform::message::{MessageSent, ReplyTemplate};
+use crate::platform::timer::TimerSet;
+use crate::runtime::nested;
+use crate::{
+    Apply, Caller, Code, Duration, Event, Outcome, Read, Refusal, Request, Sendable, Time,
+    Timestamp, To, Tx,
+};
+
+/// A request that [`Flow::call`] accepts. The compiler infers `Via`.
+pub trait Callable<Via>: Message + Sized {
+    /// The response.
+    type Response: Message + Default + 'static;
+    /// The full name of the request.
+    const CALL_NAME: &'static str;
+    /// Sends the request.
+    #[doc(hidden)]
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate);
+}
+
+impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> for R {
+    type Response = R::Response;
+    const CALL_NAME: &'static str = R::FULL_NAME;
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate) {
+        send_message(tx, To::SameTenant, self, reply);
+    }
+}
+
+fn send_message(tx: &mut Tx<'_>, to: To<'_>, request: &impl Sendable, reply: ReplyTemplate) {
+    tx.record_message(to, MessageSent { reply: Some(reply), ..MessageSent::new(to, request) });
+}
+
+type Compensation =
+    Box<dyn for<'f> Fn(&'f Flow<'_>) -> Pin<Box<dyn Future<Output = FlowResult<()>> + 'f>>>;
+
+/// The compensations that have not run, in the order of their registration.
+#[derive(Default)]
+pub(super) struct Compensations(RefCell<Vec<Compensation>>);
+
+impl Compensations {
+    pub(super) fn add(&self, undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static) {
+        let undo = Rc::new(undo);
+        self.0.borrow_mut().push(Box::new(move |flow| {
+            let undo = Rc::clone(&undo);
+            Box::pin(async move { undo(flow).await })
+        }));
+    }
+
+    /// Removes the newest compensation, and returns it with its number.
+    pub(super) fn pop(&self) -> Option<(usize, Compensation)> {
+        let mut all = self.0.borrow_mut();
+        Some((all.len(), all.pop()?))
+    }
+}
+
+/// The access of a workflow to everything outside of its function.
+pub struct Flow<'a> {
+    id: u64,
+    caller: &'a Caller,
+    pub(super) tx: RefCell<Tx<'a>>,
+    pub(super) replay: RefCell<Replay>,
+    pub(super) received: RefCell<Received>,
+    pub(super) compensations: Compensations,
+    /// The entries of all sleeps.
+    pub(super) sleeps: RefCell<Vec<u64>>,
+    /// The encoded request with which the run continues as a new one.
+    pub(super) continuation: RefCell<Option<Vec<u8>>>,
+}
+
+impl<'a> Flow<'a> {
+    pub(super) fn new(tx: Tx<'a>, replay: Replay) -> Flow<'a> {
+        Flow {
+            id: replay.event.run.id,
+            caller: tx.caller(),
+            tx: RefCell::new(tx),
+            replay: RefCell::new(replay),
+            received: RefCell::default(),
+            compensations: Compensations::default(),
+            sleeps: RefCell::default(),
+            continuation: RefCell::default(),
+        }
+    }
+
+    /// Returns the id of the run. It is an id of the tenant, so it can also identify a row.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Returns the caller that started the run.
+    pub fn caller(&self) -> &Caller {
+        self.caller
+    }
+
+    /// Calls a method of this service, of an imported one, or of an outside endpoint. The call
+    /// begins at once, so several can be under way before the first `await`.
+    pub fn call<R: Callable<V>, V>(&self, request: &R) -> Step<'_, R::Response> {
+        let step = call_entry(R::CALL_NAME, request);
+        self.step(self.take_step(step, |tx, run, _| request.send(tx, Wake::reply(run))).number)
+    }
+
+    /// Like [`Flow::call`], for the tenant with this name.
+    pub fn call_tenant<R: Sendable>(&self, tenant: &str, request: &R) -> Step<'_, R::Response> {
+        let step = Entry { tenant: tenant.to_owned(), ..call_entry(R::FULL_NAME, request) };
+        let entry = self.take_step(step, |tx, run, _| {
+            send_message(tx, To::Tenant(tenant), request, Wake::reply(run));
+        });
+        self.step(entry.number)
+    }
+
+    /// Runs `work` once, like a feature: it can read rows and record events. The journal stores its
+    /// result, which is a message, a number, a `bool`, a `String` or `()`.
+    ///
+    /// # Errors
+    /// The refusal of `work`, whose events are then undone.
+    pub fn transact<T: Message + Default>(
+        &self,
+        name: &str,
+        // A closure that could change a variable would not do so in a replay.
+        work: impl Fn(&mut Tx<'_>) -> Outcome<T>,
+    ) -> FlowResult<T> {
+        let mut original = None;
+        let entry =
+            self.take_step(
+                Entry::new(EntryKind::Transaction, name),
+                |tx, _, step| match nested::run(tx, self.caller, |mut tx| {
+                    work(&mut tx).map(|result| (tx, result))
+                }) {
+                    Ok(result) => step.data = result.encode_to_vec(),
+                    Err(refusal) if refusal.is_temporary() => stop(refusal),
+                    Err(refusal) => {
+                        let error = FlowError::from(refusal);
+                        (step.refusal, step.reason) = (error.refusal, error.reason);
+                        original = error.original;
+                    }
+                },
+            );
+        result_of(&entry).map_err(|error| FlowError { original, ..error })
+    }
+
+    /// Records an event once.
+    pub fn record<E: Apply>(&self, event: E) {
+        let step = Entry::new(EntryKind::Transaction, E::NAME);
+        self.take_step(step, |tx, _, _| tx.record(event));
+    }
+
+    /// Returns the log time at which the run first reached this step.
+    pub fn now(&self) -> Time {
+        Time(self.number("now", |tx| tx.now().0))
+    }
+
+    /// Returns a new id, as [`Tx::new_id`] does.
+    pub fn new_id(&self) -> u64 {
+        self.number("new_id", Tx::new_id)
+    }
+
+    /// Returns a random number, as [`Tx::random`] does.
+    pub fn random(&self) -> u64 {
+        self.number("random", Tx::random)
+    }
+
+    /// Waits for a duration, from this call on.
+    pub fn sleep(&self, duration: Duration) -> impl Future<Output = ()> {
+        self.sleep_to(move |now| Time(now.0.saturating_add(duration.to_micros())))
+    }
+
+    /// Waits until a time.
+    pub fn sleep_until(&self, at: impl Into<Timestamp>) -> impl Future<Output = ()> {
+        self.sleep_to(|_| at.into().to_log_time().unwrap_or_default())
+    }
+
+    /// Waits for the next event of this type that a feature passes to [`Tx::signal_workflow`].
+    /// Signals that arrive earlier are kept in their order.
+    pub fn signal<E: Event>(&self) -> impl Future<Output = E> {
+        self.mark(Entry { event: E::ID.0, ..Entry::new(EntryKind::Wait, E::NAME) });
+        async { data_of(&Received::take(&self.received, |input| input.event == E::ID.0).await) }
+    }
+
+    /// Waits for `work`, but not longer than `duration`. Calls that `work` has begun continue.
+    ///
+    /// # Errors
+    /// DEADLINE_EXCEEDED.
+    pub fn within<F: Future>(
+        &self,
+        duration: Duration,
+        work: F,
+    ) -> impl Future<Output = FlowResult<F::Output>> {
+        let race = first(work, self.sleep(duration));
+        async {
+            match race.await {
+                Either::Left(result) => Ok(result),
+                Either::Right(()) => {
+                    let reason = "a deadline of the workflow has passed";
+                    Err(Refusal::platform(Code::DeadlineExceeded, reason).into())
+                }
+            }
+        }
+    }
+
+    /// Registers a compensation. If the run fails or is cancelled, its compensations run one after
+    /// the other, the newest first. An error of a compensation parks the run.
+    pub fn compensate(&self, undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static) {
+        self.compensations.add(undo);
+    }
+
+    /// Returns the error with which the function has failed. Only a compensation sees one.
+    pub fn failure(&self) -> Option<FlowError> {
+        let run = &self.replay.borrow().event.run;
+        (!run.refusal.is_empty()).then(|| FlowError::new(&run.refusal, &run.reason))
+    }
+
+    /// Returns false if the run has passed this place with a build that did not have this call.
+    /// Such a run must take its old steps.
+    pub fn has_change(&self, name: &str) -> bool {
+        let (step, replay) = (Entry::new(EntryKind::Change, name), self.replay.borrow());
+        let has_change = !replay.is_replaying() || replay.has_next(&step);
+        drop(replay);
+        if has_change {
+            self.mark(step);
+        }
+        has_change
+    }
+
+    /// Begins the function again with this request and an empty journal. The run keeps its id and
+    /// its unread signals. It drops its compensations, and the results of unfinished calls.
+    ///
+    /// # Errors
+    /// None, because the future never completes.
+    ///
+    /// # Panics
+    /// If the request belongs to another method, or in a compensation.
+    pub async fn continue_as<R: Request, T>(&self, request: &R) -> FlowResult<T> {
+        {
+            let run = &self.replay.borrow().event.run;
+            assert_eq!(R::NAME, run.workflow, "`continue_as` needs a request of its own workflow");
+            assert!(run.state() == RunState::Running, "a compensation cannot use `continue_as`");
+        }
+        self.continuation.replace(Some(request.encode_to_vec()));
+        std::future::pending().await
+    }
+
+    pub(super) fn step<T>(&self, number: u64) -> Step<'_, T> {
+        let Flow { received, compensations, .. } = self;
+        Step { received, compensations, number, response: PhantomData }
+    }
+
+    /// Takes a step without an effect.
+    pub(super) fn mark(&self, step: Entry) {
+        self.take_step(step, |_, _, _| {});
+    }
+
+    fn number(&self, name: &str, draw: fn(&mut Tx<'a>) -> u64) -> u64 {
+        let step = Entry::new(EntryKind::Transaction, name);
+        data_of(&self.take_step(step, |tx, _, step| step.data = draw(tx).encode_to_vec()))
+    }
+
+    fn sleep_to(&self, until: impl FnOnce(Time) -> Time) -> impl Future<Output = ()> {
+        let entry = self.take_step(Entry::new(EntryKind::Sleep, ""), |tx, run, step| {
+            let at = until(tx.now());
+            step.until = at.0;
+            let request = Some(Wake::request(run, WakeAction::Result, run.next));
+            tx.record(TimerSet { at: Some(at.into()), request, ..TimerSet::default() });
+        });
+        self.sleeps.borrow_mut().push(entry.number);
+        let step = self.step::<()>(entry.number);
+        async { step.await.unwrap_or_default() }
+    }
+
+    /// Returns the entry of a step. Only a new step runs its effect, which can complete the entry.
+    fn take_step(
+        &self,
+        mut step: Entry,
+        effect: impl FnOnce(&mut Tx<'a>, &Run, &mut Entry),
+    ) -> Entry {
+        let tx = self.tx.try_borrow_mut();
+        let mut tx = tx.expect("the closure of `transact` must use its `tx`, and not `flow`");
+        if let Some(stored) = self.replay.borrow_mut().stored(&step) {
+            return stored;
+        }
+        effect(&mut tx, &self.replay.borrow().event.run, &mut step);
+        self.replay.borrow_mut().append(tx.now(), step)
+    }
+}
+
+fn call_entry(name: &str, request: &impl Message) -> Entry {
+    Entry { data: request.encode_to_vec(), ..Entry::new(EntryKind::Call, name) }
+}

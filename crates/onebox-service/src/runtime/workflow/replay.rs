@@ -1,0 +1,116 @@
+//! Compares the steps of a function with its journal, and collects the new ones.
+//!
+//! Invariant: after each input to which an earlier execution has reacted, the function takes exactly
+//! the stored steps. Any difference ends the execution before a step has an effect.
+
+use std::collections::VecDeque;
+use std::panic::resume_unwind;
+
+use crate::platform::journal::{
+    Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, RunState, WorkflowAdvanced,
+};
+use crate::values::failure::Abort;
+use crate::{Code, Refusal, Time};
+
+pub(super) struct Replay {
+    /// The run, and the entries that are not stored yet.
+    pub(super) event: WorkflowAdvanced,
+    /// The inputs that the function has not received yet.
+    pub(super) inputs: VecDeque<Entry>,
+    /// The stored steps that the function has not taken yet.
+    steps: VecDeque<Entry>,
+    /// The number of inputs that the function has received.
+    pub(super) received: u64,
+}
+
+impl Replay {
+    pub(super) fn new(event: WorkflowAdvanced, stored: Vec<Entry>) -> Replay {
+        let entries = stored.into_iter().chain(event.entries.iter().cloned());
+        let (inputs, steps) = entries.partition(Entry::is_input);
+        Replay { event, inputs, steps, received: 0 }
+    }
+
+    /// Returns true while the function repeats an earlier execution.
+    pub(super) fn is_replaying(&self) -> bool {
+        self.received <= self.event.run.consumed
+    }
+
+    /// Returns the next input. Call it when the function waits.
+    pub(super) fn next_input(&mut self) -> Option<Entry> {
+        if self.due_step().is_some() {
+            self.mismatch("waits");
+        }
+        let input = self.inputs.pop_front()?;
+        self.received += 1;
+        Some(input)
+    }
+
+    /// Returns true if this step is the next one of the journal.
+    pub(super) fn has_next(&self, step: &Entry) -> bool {
+        self.due_step().is_some_and(|stored| is_same(stored, step))
+    }
+
+    /// Returns the stored entry of a step, or `None` if the step is new.
+    pub(super) fn stored(&mut self, step: &Entry) -> Option<Entry> {
+        if !self.is_replaying() {
+            return None;
+        }
+        if !self.has_next(step) {
+            let is_similar = self.due_step().map(describe) == Some(describe(step));
+            let detail = if is_similar { " with other values" } else { "" };
+            self.mismatch(&format!("has {}{detail}", describe(step)));
+        }
+        self.steps.pop_front()
+    }
+
+    /// Appends a new step, and returns its entry.
+    pub(super) fn append(&mut self, now: Time, step: Entry) -> Entry {
+        self.event.append(now, Entry { inputs: self.received, ..step });
+        let run = &self.event.run;
+        if run.exceeds_limits(if run.state() == RunState::Compensating { 2 } else { 1 }) {
+            stop(Refusal::platform(Code::FailedPrecondition, journal_is_full(run.id)));
+        }
+        self.event.entries.last().expect("the step was appended").clone()
+    }
+
+    /// Ends the execution, because this build does something that the journal does not have.
+    pub(super) fn mismatch(&self, action: &str) -> ! {
+        let stored = match self.due_step() {
+            Some(step) => format!("entry {} of the journal is {}", step.number, describe(step)),
+            None => format!("the run waited after its input {}", self.received),
+        };
+        let message = format!(
+            "{stored}, but this build {action} there; restore the earlier code, or guard the change \
+             with `flow.has_change`"
+        );
+        stop(Refusal::platform(Code::FailedPrecondition, message))
+    }
+
+    fn due_step(&self) -> Option<&Entry> {
+        self.steps.front().filter(|step| step.inputs == self.received)
+    }
+}
+
+/// Ends the execution. That parks a stored run, and refuses a new one.
+pub(super) fn stop(refusal: Refusal) -> ! {
+    resume_unwind(Box::new(Abort::Refused(refusal)))
+}
+
+pub(super) fn journal_is_full(run: u64) -> String {
+    format!(
+        "the journal of run {run} exceeds {JOURNAL_ENTRIES_MAX} entries or {JOURNAL_BYTES_MAX} \
+         bytes; a long workflow must use `flow.continue_as`"
+    )
+}
+
+/// The length of a sleep may change, and an event may get a new name.
+fn is_same(stored: &Entry, step: &Entry) -> bool {
+    (stored.kind, stored.event, &stored.tenant) == (step.kind, step.event, &step.tenant)
+        && (step.kind() == EntryKind::Wait || stored.name == step.name)
+        && (step.kind() != EntryKind::Call || stored.data == step.data)
+}
+
+fn describe(step: &Entry) -> String {
+    let kind = format!("{:?}", step.kind()).to_lowercase();
+    if step.name.is_empty() { format!("a {kind}") } else { format!("the {kind} `{}`", step.name) }
+}

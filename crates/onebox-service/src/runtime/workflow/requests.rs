@@ -1,0 +1,214 @@
+//! The requests that start, resume, signal and read runs.
+//!
+//! Invariant: a wake succeeds whatever the function does. Its input is then in the journal, and a
+//! run that cannot continue delays no other reply or timer.
+
+use std::panic::resume_unwind;
+
+use prost::Message;
+use prost::encoding::{self, bytes, string, uint64};
+
+use super::replay::{journal_is_full, stop};
+use super::wake::{Wake, WakeAction};
+use super::{Workflow, WorkflowMethod, driver};
+use crate::author::context::{RecordedEvents, unlimited};
+use crate::platform::journal::{
+    Entry, EntryKind, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
+};
+use crate::runtime::prefetch::{Empty, Overlay};
+use crate::runtime::{execute, nested};
+use crate::values::failure::{Abort, guarded, or_abort};
+use crate::{
+    Apply, Code, Failure, Format, Outcome, Read, Reader, Refusal, Request, Service, TenantId, Time,
+    Tx, format,
+};
+
+/// Microseconds until a run that a temporary refusal or a full outbox has parked tries again.
+const RETRY_AFTER: u64 = 30_000_000;
+/// The characters of a panic's message that a parked run keeps.
+const PROBLEM_CHARACTERS_MAX: usize = 1_000;
+
+/// Starts a run, and executes it up to its first wait.
+///
+/// # Errors
+/// The cluster's format has no workflows.
+pub fn start<W: Workflow>(tx: &mut Tx<'_>, request: &W::Request) -> Outcome<W::Response> {
+    let has_format = or_abort(format::active(tx.keyspace())).require(Format::V4, "a workflow");
+    has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
+    let caller = tx.caller();
+    let mut event = WorkflowAdvanced::of(Run {
+        id: tx.new_id(),
+        workflow: W::Request::NAME.to_owned(),
+        caller: caller.name.clone(),
+        roles: caller.roles.clone(),
+        has_all_roles: caller.has_all_roles,
+        started_at: tx.now().0,
+        ..Run::default()
+    });
+    let data = request.encode_to_vec();
+    event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
+    let run: Outcome<Run> = nested::run(tx, caller, |tx| Ok(driver::advance::<W>(tx, event)));
+    response_of::<W>(&run?)
+}
+
+/// Executes a wake.
+pub fn resume<W: Workflow>(tx: &mut Tx<'_>, wake: Wake) {
+    let Some(run) = open_run(tx, &wake) else { return };
+    let kind = match wake.action() {
+        WakeAction::Expire => return,
+        WakeAction::Check => return compare::<W>(tx, run),
+        WakeAction::Abandon => return abandon::<W>(tx, run),
+        // The run has continued as a new one.
+        WakeAction::Result if wake.step < run.first => return,
+        WakeAction::Result => Some(EntryKind::Result),
+        WakeAction::Continue => None,
+        WakeAction::Cancel if !run.refusal.is_empty() || run.exceeds_limits(2) => return,
+        WakeAction::Cancel => Some(EntryKind::Cancel),
+        WakeAction::Retry => run.has_failed_compensation.then_some(EntryKind::Retry),
+        WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
+    };
+    let (caller, mut event) = (run.starter(), WorkflowAdvanced::of(run));
+    if let Some(kind) = kind {
+        let Wake { step, response: data, refusal, reason, .. } = wake;
+        event.append(tx.now(), Entry { step, data, refusal, reason, ..Entry::new(kind, "") });
+    }
+    let advanced =
+        nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance::<W>(tx, event.clone()))));
+    if let Err(failure) = advanced {
+        park(tx, event, failure);
+    }
+}
+
+/// Executes a wake for a method that is no workflow in this build.
+///
+/// # Errors
+/// UNIMPLEMENTED, if the run has not ended.
+pub fn resume_without_code(tx: &mut Tx<'_>, wake: &Wake) -> Outcome<()> {
+    let Some(Run { id, workflow, .. }) = open_run(tx, wake) else { return Ok(()) };
+    let message =
+        format!("{workflow} starts no workflow in this build, but run {id} has not ended");
+    Err(Refusal::platform(Code::Unimplemented, message))
+}
+
+/// Returns the run of a wake unless it has ended. An ended run can only expire.
+fn open_run(tx: &mut Tx<'_>, wake: &Wake) -> Option<Run> {
+    let run = find_run(tx, wake.run)?;
+    if run.has_ended() && wake.action() == WakeAction::Expire {
+        tx.record(WorkflowExpired { run: run.id });
+    }
+    Some(run).filter(|run| !run.has_ended())
+}
+
+/// Stores the input of a run whose function cannot continue.
+fn park(tx: &mut Tx<'_>, mut event: WorkflowAdvanced, failure: Failure) {
+    let problem = match failure {
+        Failure::Fault(fault) => resume_unwind(Box::new(Abort::Fault(fault))),
+        Failure::Bug(bug) => format!("the code has panicked: {bug}"),
+        Failure::Refused(refusal) => {
+            if refusal.is_temporary() || refusal.code == Code::ResourceExhausted {
+                let at = Time(tx.now().0 + RETRY_AFTER);
+                tx.record(Wake::timer(&event.run, WakeAction::Continue, at));
+            }
+            refusal.message
+        }
+    };
+    event.run.set_state(RunState::Parked);
+    event.run.problem = problem.chars().take(PROBLEM_CHARACTERS_MAX).collect();
+    event.run.has_failed_compensation = false;
+    tx.record(event);
+}
+
+fn abandon<W: Workflow>(tx: &mut Tx<'_>, mut run: Run) {
+    driver::unpark(&mut run, RunState::Failed);
+    Code::Aborted.name().clone_into(&mut run.refusal);
+    "an operator has ended the run without its compensations".clone_into(&mut run.reason);
+    driver::store::<W>(tx, WorkflowAdvanced::of(run));
+}
+
+fn compare<W: Workflow>(tx: &Tx<'_>, run: Run) {
+    let (mut rows, mut recorded) = (Overlay::new(tx.keyspace()), RecordedEvents::default());
+    let caller = run.starter();
+    driver::compare::<W>(tx.fork(&mut rows, &mut recorded).with_caller(&caller), run);
+}
+
+/// Checks that a build can continue a run. This needs no other rows than the journal.
+///
+/// # Errors
+/// The first difference between the build and the journal.
+pub fn check(service: &dyn Service, run: &Run, journal: &[Entry]) -> Result<(), String> {
+    let method = service.schema().feature_of_request(&run.workflow);
+    let method = method.ok_or_else(|| format!("this build has no method for {}", run.workflow))?;
+    let (mut rows, context) = (Overlay::new(&Empty), unlimited(TenantId::DEFAULT, Time(0)));
+    let event = WorkflowAdvanced { entries: journal.to_vec(), ..WorkflowAdvanced::of(run.clone()) };
+    event.write(&mut rows, context.tenant).map_err(|fault| fault.to_string())?;
+    let (wake, mut events) = (Wake::request(run, WakeAction::Check, 0), RecordedEvents::default());
+    match execute::execute(service, method, &wake.value, &mut rows, &context, &mut events) {
+        Ok(_) => Ok(()),
+        Err(Failure::Refused(refusal)) => Err(refusal.message),
+        Err(Failure::Bug(bug)) => Err(format!("the code has panicked: {bug}")),
+        Err(Failure::Fault(fault)) => Err(fault.to_string()),
+    }
+}
+
+/// Implements a method with the option `get_run`.
+///
+/// # Errors
+/// NOT_FOUND, also for the run of another caller, unless this caller has the role `admin`.
+pub fn get_run<W: WorkflowMethod>(reader: &Reader<'_>, id: u64) -> Outcome<W::Response> {
+    let caller = reader.caller();
+    let is_visible = |run: &Run| {
+        let is_own = !caller.name.is_empty() && run.caller == caller.name;
+        run.workflow == W::Request::NAME && (is_own || caller.has_role("admin"))
+    };
+    response_of::<W>(&find_run(reader, id).filter(is_visible).ok_or_else(|| {
+        let message = format!("{} has no run {id} of this caller; it may have expired", W::NAME);
+        Refusal::platform(Code::NotFound, message)
+    })?)
+}
+
+fn response_of<W: WorkflowMethod>(run: &Run) -> Outcome<W::Response> {
+    let ([id, done, response, refusal, reason], mut out) = (W::FIELDS, Vec::new());
+    uint64::encode(id, &run.id, &mut out);
+    encoding::bool::encode(done, &run.has_ended(), &mut out);
+    match run.state() {
+        RunState::Completed => bytes::encode(response, &run.response, &mut out),
+        RunState::Failed => {
+            string::encode(refusal, &run.refusal, &mut out);
+            if reason > 0 {
+                string::encode(reason, &run.reason, &mut out);
+            }
+        }
+        RunState::Running | RunState::Compensating | RunState::Parked => {}
+    }
+    W::Response::decode(&out[..]).map_err(|error| {
+        let message = format!("this build cannot read the result of run {}: {error}", run.id);
+        Refusal::platform(Code::Internal, message)
+    })
+}
+
+impl Tx<'_> {
+    /// Records an event, and passes it to a run as a signal. Returns false if the run has ended or
+    /// does not exist; the event is recorded in any case.
+    pub fn signal_workflow<E: Apply>(&mut self, run: u64, event: E) -> bool {
+        let data = event.encode_to_vec();
+        self.record(event);
+        let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };
+        let mut advanced = WorkflowAdvanced::of(run);
+        let signal = Entry { event: E::ID.0, data, ..Entry::new(EntryKind::Signal, E::NAME) };
+        advanced.append(self.now(), signal);
+        if advanced.run.exceeds_limits(1) {
+            stop(Refusal::platform(Code::ResourceExhausted, journal_is_full(advanced.run.id)));
+        }
+        self.record(Wake::timer(&advanced.run, WakeAction::Continue, self.now()));
+        self.record(advanced);
+        true
+    }
+
+    /// Cancels a run soon after this request, unless it ends first. Its compensations then run.
+    /// Returns false if the run has ended or does not exist.
+    pub fn cancel_workflow(&mut self, run: u64) -> bool {
+        let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };
+        self.record(Wake::timer(&run, WakeAction::Cancel, self.now()));
+        true
+    }
+}

@@ -1,0 +1,5 @@
+//! The methods, one per file.
+
+mod count;
+mod remind;
+mod tally;

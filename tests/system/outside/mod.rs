@@ -1,0 +1,1 @@
+//! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
