@@ -5,3 +5,4 @@ pub(crate) mod call_stream;
 pub(crate) mod grpc_call;
 pub(crate) mod json_call;
 pub(crate) mod live;
+mod run_wait;

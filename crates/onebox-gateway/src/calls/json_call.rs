@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::bounds::limiter::Permit;
 use crate::bounds::limits::EMPTY_OBJECT_BYTES_MAX;
+use crate::calls::run_wait::RunWait;
 use crate::protocols::json::{
     Parameters, RoutedRequest, or_empty_object, parse_query, read_json, response_json,
 };
@@ -31,15 +32,20 @@ pub(crate) async fn call(
     let query = parse_query(request.parts.uri.query().unwrap_or_default())?;
     reject_misplaced_parameters(&query, &request.route, has_body)?;
     let deadline = request.started + headers.timeout;
-    let (body, _bytes_permit) = if has_body {
+    let (body, bytes_permit) = if has_body {
         read_json(gateway, &mut request, deadline).await?
     } else {
         read_no_body(gateway, &mut request, deadline).await?
     };
     let encoded = encode(gateway, &request.route, method, &query, &body)?;
     drop(body);
-    let permit = gateway.acquire_call()?;
-    let answer = gateway.call(method, headers, deadline, encoded).await?;
+    let wait = RunWait::of(gateway, method, (&request.parts.headers, &headers), request.started)?;
+    let mut permit = gateway.acquire_call()?;
+    let mut answer = gateway.call(method, headers, deadline, encoded).await?;
+    drop(bytes_permit);
+    if let Some(wait) = wait {
+        Box::pin(wait.finish(gateway, &mut answer, &mut permit)).await;
+    }
     Ok(gateway
         .node_reply(info.name, answer, |response| response_json(gateway, method, &response))
         .with_call_permit(permit, info.read_only))

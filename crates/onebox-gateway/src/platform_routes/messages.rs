@@ -6,6 +6,7 @@ use onebox_service::delivery::{
     BATCH_BYTES, DeliveryCommand, DeliveryResponse, MessageBatch, Operation, ProgressAction,
 };
 use onebox_service::identifiers::check_tenant_name;
+use onebox_service::workflow::Wake;
 use prost::Message;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -92,6 +93,10 @@ async fn receive(request: &TenantRequest<'_>) -> Result<DeliveryResponse, Box<Pr
              `services`",
             shown(&to.to_string())
         )));
+    }
+    // The replica trusts a wake from its own service, whose messages never take this route.
+    if batch.messages.iter().any(|message| Wake::of(&message.request.value).is_some()) {
+        return Err(Problem::invalid("a message has fields that are reserved for workflows"));
     }
     request.execute(DeliveryCommand::new("", Operation::Receive(batch))).await
 }

@@ -204,6 +204,11 @@ fn invalid(header: &RequestHeader, problem: &str) -> Box<Problem> {
     Problem::invalid(format!("header {}: {problem}", header.display_name))
 }
 
+/// Returns true if a request sets its own timeout.
+pub(crate) fn has_timeout(headers: &HeaderMap) -> bool {
+    headers.contains_key(&TIMEOUT.name) || headers.contains_key(&GRPC_TIMEOUT.name)
+}
+
 /// Returns the timeout of a request. `Onebox-Timeout` beyond the maximum is an error.
 /// `grpc-timeout` is reduced to the maximum, because gRPC clients often send long default timeouts.
 fn parse_timeout(

@@ -106,12 +106,13 @@ fn service_text(model: &Model) -> String {
     let followed = followed_events_text(model);
     let preparation = preparation_text(model);
     let versions = versions_text(model.versions);
+    let runs = super::workflows::query_of_runs_text(model);
     let rules = compaction_rules_text(model);
     format!(
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
          impl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
-         {versions}{followed}{preparation}{rules}\
+         {versions}{followed}{preparation}{rules}{runs}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
          request: &[u8]) \
          -> onebox_private::Outcome<::std::vec::Vec<u8>> {{\nmatch method.0 {{\n{execute}}}\n}}\n\

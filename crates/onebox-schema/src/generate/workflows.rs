@@ -8,6 +8,24 @@ pub(crate) fn text(model: &Model) -> String {
     model.methods.iter().flat_map(texts).flatten().collect()
 }
 
+/// Generates `Service::query_of_runs`, if a method has the option `get_run`.
+pub(super) fn query_of_runs_text(model: &Model) -> String {
+    let mut arms = String::new();
+    for (query, method) in model.methods.iter().enumerate() {
+        let name = crate::options::method(&method.descriptor).get_run;
+        if let Some(workflow) = model.methods.iter().position(|it| it.descriptor.name() == name) {
+            arms += &format!("{workflow} | {query} => Some(onebox_private::MethodId({query})),\n");
+        }
+    }
+    if arms.is_empty() {
+        return arms;
+    }
+    format!(
+        "fn query_of_runs(&self, method: onebox_private::MethodId) -> \
+         Option<onebox_private::MethodId> {{\nmatch method.0 {{\n{arms}_ => None,\n}}\n}}\n"
+    )
+}
+
 fn workflow_text(model: &Model, method: &Method) -> Option<String> {
     let response = method.is_workflow().then(|| method.descriptor.output())?;
     let RunFields { output, numbers } = RunFields::of(&response)?;

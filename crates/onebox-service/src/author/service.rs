@@ -38,6 +38,11 @@ pub trait Service: Send + Sync + 'static {
         &[]
     }
 
+    /// Returns the method with the option `get_run` that reads the run in a response of `method`.
+    fn query_of_runs(&self, _method: MethodId) -> Option<MethodId> {
+        None
+    }
+
     /// Returns the steps around the feature of `method`, if its request has a `prepared` field.
     fn preparation(&self, _method: MethodId) -> Option<Preparation> {
         None
@@ -130,6 +135,9 @@ macro_rules! forward_to_service {
         }
         fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
             self.service.followed_events()
+        }
+        fn query_of_runs(&self, method: $crate::MethodId) -> Option<$crate::MethodId> {
+            self.service.query_of_runs(method)
         }
         fn compaction_rule(&self, event: $crate::EventId) -> Option<$crate::CompactionRule> {
             self.service.compaction_rule(event)

@@ -1,0 +1,117 @@
+//! Delays the response of a workflow until its run has ended (`Prefer: wait`, RFC 7240).
+//!
+//! A wait reads the run like a live query, and shares the limits of live queries.
+//!
+//! Invariant: a wait never turns a response into an error, because the run has started. Only an
+//! ended run replaces the response. That state is final, so a stale read suffices.
+
+use std::time::Duration;
+
+use http::HeaderMap;
+use onebox_service::{ANONYMOUS, MethodId};
+use serde::Deserialize;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::backend::{Answer, Call, Consistency};
+use crate::bounds::limiter::Permit;
+use crate::request::headers::{RequestHeaders, has_timeout, shown};
+use crate::request::problem::Problem;
+use crate::state::gateway::Gateway;
+
+/// The pause between two reads is a quarter of the wait so far, within these bounds.
+const READ_PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(500));
+/// The time limit of a read, and of a wait for an event.
+const STEP_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The wish of a caller to wait for a run.
+pub(crate) struct RunWait {
+    /// The method with the option `get_run`.
+    query: MethodId,
+    tenant: String,
+    until: Instant,
+}
+
+/// The fields of a workflow's response that a wait needs.
+#[derive(Deserialize)]
+struct Progress {
+    run: String,
+    done: bool,
+}
+
+impl RunWait {
+    /// Returns the wait that a request prefers, if its method supports one.
+    pub(crate) fn of(
+        gateway: &Gateway,
+        method: MethodId,
+        (headers, parsed): (&HeaderMap, &RequestHeaders),
+        started: Instant,
+    ) -> Result<Option<RunWait>, Box<Problem>> {
+        let Some(query) = gateway.service.query_of_runs(method) else { return Ok(None) };
+        let max = match has_timeout(headers) {
+            // The response must arrive before the client gives up.
+            true => parsed.timeout * 9 / 10,
+            false => gateway.settings.timeout_max(),
+        };
+        let until = preferred_wait(headers)?.map(|wait| started + wait.min(max));
+        Ok(until.map(|until| RunWait { query, tenant: parsed.tenant.clone(), until }))
+    }
+
+    /// Replaces the answer if the run ends in time. The request counts as a stream from now on, so
+    /// that waiting callers cannot block calls.
+    pub(crate) async fn finish(self, gateway: &Gateway, answer: &mut Answer, permit: &mut Permit) {
+        let Some(Progress { run, done: false }) = self.progress(gateway, answer) else { return };
+        let Some(stream) = gateway.streams.try_acquire(1) else { return };
+        *permit = stream;
+        if let Ok(Some(ended)) = timeout_at(self.until, self.await_end(gateway, &run)).await {
+            (answer.outcome, answer.position) = (ended.outcome, ended.position);
+        }
+    }
+
+    /// Returns `None` if the node stops.
+    async fn await_end(&self, gateway: &Gateway, run: &str) -> Option<Answer> {
+        let call = Call {
+            method: self.query,
+            tenant: self.tenant.clone(),
+            key: None,
+            // The first response proves that the caller may see this run, even without a name.
+            caller: ANONYMOUS.clone(),
+            consistency: Consistency::Rerun,
+            deadline: STEP_TIME_MAX,
+            body: gateway.service.request_from_json(self.query, b"{}", &[("run", run)]).ok()?,
+            trace: None,
+        };
+        let began = Instant::now();
+        while gateway.backend.accepts_streams() {
+            let running = gateway.live_queries.running.acquire().await;
+            let answer = gateway.backend.call(call.clone()).await;
+            drop(running);
+            if self.progress(gateway, &answer).is_some_and(|progress| progress.done) {
+                return Some(answer);
+            }
+            sleep((began.elapsed() / 4).clamp(READ_PAUSE.0, READ_PAUSE.1)).await;
+            gateway.backend.changed(self.tenant.clone(), answer.position, STEP_TIME_MAX).await?;
+        }
+        None
+    }
+
+    fn progress(&self, gateway: &Gateway, answer: &Answer) -> Option<Progress> {
+        let json = gateway.service.response_to_json(self.query, answer.outcome.as_ref().ok()?);
+        serde_json::from_slice(&json.ok()?).ok()
+    }
+}
+
+/// Returns the first preference `wait`. Ignores other preferences, and all parameters.
+fn preferred_wait(headers: &HeaderMap) -> Result<Option<Duration>, Box<Problem>> {
+    let lines = headers.get_all("prefer").iter().filter_map(|line| line.to_str().ok());
+    let mut preferences = lines.flat_map(|line| line.split(',')).map(|preference| {
+        let preference = preference.split(';').next().unwrap_or_default();
+        preference.split_once('=').unwrap_or((preference, ""))
+    });
+    let wait = preferences.find(|(name, _)| name.trim().eq_ignore_ascii_case("wait"));
+    let Some((_, value)) = wait else { return Ok(None) };
+    let seconds = value.trim().trim_matches('"').parse().map_err(|_| {
+        let value = shown(value);
+        Problem::invalid(format!("header Prefer: {value:?} is not whole seconds, as in wait=30"))
+    })?;
+    Ok(Some(Duration::from_secs(seconds)))
+}
