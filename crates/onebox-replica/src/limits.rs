@@ -190,6 +190,12 @@ pub const TIME_RESET_KEYS_MAX: usize = 1_024;
 pub const SUBSCRIPTIONS_MAX: usize = 100;
 /// Parked events of one subscription. The next rejected event blocks the subscription.
 pub const PARKED_EVENTS_MAX: usize = 1_000;
+/// Values of a parallel subscription that have unfinished events. Further values wait.
+pub const OPEN_VALUES_MAX: usize = 1_000;
+/// Bytes of events in the memory of a parallel webhook, beyond which a value keeps only one event.
+pub const QUEUED_EVENT_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Requests, reads and commands that all parallel webhooks of a partition have in progress.
+pub const PARALLEL_ACTIONS_MAX: usize = 512;
 /// The longest `Retry-After` of a webhook that delays the next attempt, in microseconds.
 pub const RETRY_AFTER_MAX: u64 = 3_600 * SECOND;
 /// Bytes of an error in the row of a subscription, an outbox or a receipt.

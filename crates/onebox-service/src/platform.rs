@@ -10,5 +10,6 @@ pub mod delivery_rows;
 pub(crate) mod events;
 pub mod journal;
 pub mod message;
+pub mod ordering;
 pub mod script;
 pub mod timer;

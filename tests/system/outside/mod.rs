@@ -1,1 +1,2 @@
 //! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
+mod parallel_subscriptions;

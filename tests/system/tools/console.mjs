@@ -175,6 +175,12 @@ async function testSubscriptions(send) {
   await click("link", "4");
   await see("h2", "Parked events of search");
   await inspect("subscriptions");
+  const ordered = { ...parking, parkAfter: 0, orderBy: "sku" };
+  await send("/onebox/v1/subscriptions/sync", ordered, "PUT");
+  await click("link", "4 failing");
+  await see("h2", "Failing values of sync");
+  await see("tr", /sync.*by sku, 16 at once/);
+  await send("/onebox/v1/subscriptions/sync:pause", {});
   await send("/onebox/v1/subscriptions/search:pause", {});
   await open("Cluster");
   await see(".problem", "The webhook mails of the tenant default fails");

@@ -3,16 +3,19 @@
 //! A webhook makes the node send requests into its own network. Only an administrator of all
 //! tenants may therefore create one.
 
+mod parallel_pull;
+
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Uri;
-use onebox_service::Code;
 use onebox_service::delivery::{
     Acquire, DeliveryCommand, DeliveryResponse, EventsPage, Operation, Subscription,
     SubscriptionAction, WebhookUpdate, is_idle_store_due,
 };
 use onebox_service::identifiers::check_tenant_name;
+use onebox_service::ordering::{OrderingField, PARALLEL_REQUESTS_MAX, Parallel};
+use onebox_service::{Code, Schema};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -33,6 +36,8 @@ use crate::state::gateway::{Gateway, Reply};
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The default time for which a replaced secret still signs.
 const OVERLAP_SECONDS: u32 = 24 * 3_600;
+/// The default number of requests that a parallel webhook has in progress.
+const PARALLEL_REQUESTS: u32 = 16;
 
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields, default, rename_all = "camelCase")]
@@ -43,6 +48,8 @@ struct NewSubscription {
     park_after: u32,
     park_after_seconds: u32,
     pause_if_gone: bool,
+    order_by: Option<String>,
+    parallel: Option<u32>,
 }
 
 #[derive(Deserialize)]
@@ -54,6 +61,7 @@ struct Update {
     park_after: Option<u32>,
     park_after_seconds: Option<u32>,
     pause_if_gone: Option<bool>,
+    parallel: Option<u32>,
 }
 
 /// The body of a request that sets a position.
@@ -96,7 +104,8 @@ pub(crate) async fn handle(
     let action = match route {
         SubscriptionRoute::List => {
             let all = request.execute(DeliveryCommand::new("", Operation::List(()))).await?;
-            let all: Vec<Value> = all.subscriptions.iter().map(describe).collect();
+            let all: Vec<Value> =
+                all.subscriptions.iter().map(|row| describe(gateway.schema, row)).collect();
             return Ok(request.reply(json!({ "subscriptions": all }).to_string()));
         }
         SubscriptionRoute::Pull => {
@@ -120,13 +129,19 @@ pub(crate) async fn handle(
     };
     let has_new_options = |it: &Subscription| it.park_after_seconds > 0 || it.pauses_if_gone;
     let needs_options = matches!(&action, SubscriptionAction::Create(new) if has_new_options(new));
+    let needs_field = matches!(&action, SubscriptionAction::Create(new) if new.order_by.is_some());
     let (row, response) = execute(&request, action).await?;
+    if needs_field && row.order_by.is_none() {
+        let message = "the leader runs an older release, and has created the subscription without \
+                       orderBy; delete it, and create it again after the upgrade";
+        return Err(Problem::new(Code::FailedPrecondition, message));
+    }
     if needs_options && !has_new_options(&row) {
         let message = "the leader runs an older release, and has created the subscription without \
                        parkAfterSeconds and pauseIfGone; update it after the upgrade";
         return Err(Problem::new(Code::FailedPrecondition, message));
     }
-    let mut described = describe(&row);
+    let mut described = describe(gateway.schema, &row);
     if route == SubscriptionRoute::Create && !row.secret.is_empty() {
         described["secret"] = json!(row.secret);
     }
@@ -135,6 +150,12 @@ pub(crate) async fn handle(
             json!({ "id": event.id, "sequence": event.sequence.to_string(), "error": event.error })
         });
         described["parkedEvents"] = parked.collect();
+    }
+    if route == SubscriptionRoute::Get && row.parallel.is_some() {
+        let failing = response.open_values.iter().map(|open| {
+            json!({ "value": open.value, "position": open.finished.position, "error": open.error })
+        });
+        described["failingValues"] = failing.collect();
     }
     Ok(request.reply(described.to_string()))
 }
@@ -151,8 +172,8 @@ async fn execute(
     Ok((response.subscriptions.pop().unwrap_or_default(), response))
 }
 
-fn describe(row: &Subscription) -> Value {
-    json!({
+fn describe(schema: &Schema, row: &Subscription) -> Value {
+    let mut described = json!({
         "name": row.name,
         "types": row.types,
         "url": row.url,
@@ -163,23 +184,54 @@ fn describe(row: &Subscription) -> Value {
         "isPaused": row.is_paused,
         "error": row.error,
         "parked": row.parked,
-    })
+    });
+    if let Some(field) = &row.order_by {
+        described["orderBy"] = json!(field.name);
+        described["typesWithoutField"] = json!(field.events_without_it(schema, &row.types));
+    }
+    if let Some(parallel) = &row.parallel {
+        described["parallel"] = json!(parallel.requests_max);
+        described["open"] = json!(parallel.open_values);
+        described["failing"] = json!(parallel.failing_values);
+    }
+    described
 }
 
 async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, Box<Problem>> {
-    let NewSubscription { types, start, url, park_after, park_after_seconds, pause_if_gone } =
-        request.json()?;
+    let NewSubscription {
+        order_by,
+        parallel,
+        types,
+        start,
+        url,
+        park_after,
+        park_after_seconds,
+        pause_if_gone,
+    } = request.json()?;
     let types = events::full_names(request.gateway, &types)?;
     url.as_deref().map_or(Ok(()), check_url)?;
     let options = [
         ("parkAfter", park_after > 0),
         ("parkAfterSeconds", park_after_seconds > 0),
         ("pauseIfGone", pause_if_gone),
+        ("parallel", parallel.is_some()),
     ];
     if let Some((field, _)) = options.iter().find(|(_, is_set)| *is_set && url.is_none()) {
         return Err(Problem::invalid(format!("field {field}: only webhooks have it; add a url")));
     }
+    if parallel.is_some() && order_by.is_none() {
+        let message = "field parallel: add orderBy, the field whose values keep their order";
+        return Err(Problem::invalid(message));
+    }
+    check_parallel(parallel)?;
+    let requests_max = if url.is_some() { parallel.unwrap_or(PARALLEL_REQUESTS) } else { 0 };
+    let order_by = order_by
+        .map(|name| OrderingField::find(request.gateway.schema, &types, &name))
+        .transpose()
+        .map_err(|problem| Problem::invalid(format!("field orderBy: {problem}")))?;
     Ok(Subscription {
+        parallel: order_by.is_some().then(|| Parallel { requests_max, ..Parallel::default() }),
+        order_by,
         types,
         url: url.unwrap_or_default(),
         park_after,
@@ -191,15 +243,24 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
 }
 
 fn update(request: &TenantRequest<'_>) -> Result<WebhookUpdate, Box<Problem>> {
-    let Update { url, secret, overlap_seconds, park_after, park_after_seconds, pause_if_gone } =
-        request.json()?;
+    let Update {
+        parallel,
+        url,
+        secret,
+        overlap_seconds,
+        park_after,
+        park_after_seconds,
+        pause_if_gone,
+    } = request.json()?;
     url.as_deref().map_or(Ok(()), check_url)?;
     let key = |secret: &str| BASE64_STANDARD.decode(secret.strip_prefix("whsec_")?).ok();
     let is_valid = |secret: &str| key(secret).is_some_and(|key| (24..=64).contains(&key.len()));
     if !secret.as_deref().map_or(overlap_seconds.is_none(), is_valid) {
         return Err(Problem::invalid("field secret: send whsec_ and 24 to 64 bytes in base64"));
     }
+    check_parallel(parallel)?;
     Ok(WebhookUpdate {
+        requests_max: parallel,
         url,
         secret,
         overlap_seconds: overlap_seconds.unwrap_or(OVERLAP_SECONDS),
@@ -221,6 +282,10 @@ fn check_url(url: &str) -> Result<(), Box<Problem>> {
         "field url: use a URL like https://example.com/hook, with at most \
          {WEBHOOK_URL_BYTES_MAX} bytes and without a user or a password"
     )))
+}
+
+fn check_parallel(requests: Option<u32>) -> Result<(), Box<Problem>> {
+    check_range("parallel", requests.unwrap_or(1).into(), 1, PARALLEL_REQUESTS_MAX.into())
 }
 
 fn check_range(what: &str, number: u64, min: u64, max: u64) -> Result<(), Box<Problem>> {
@@ -264,6 +329,9 @@ async fn lease_events(
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
     if row.is_paused || row.leased_until > now {
         return Ok(None);
+    }
+    if row.parallel.is_some() {
+        return parallel_pull::lease_events(request, pull, until, now).await;
     }
     let query = EventsQuery {
         after: Some(row.position.clone()),

@@ -8,8 +8,10 @@ pub mod census;
 pub mod dispatcher;
 pub(crate) mod execution;
 pub(crate) mod inboxes;
+mod open_values;
 pub(crate) mod outboxes;
 pub(crate) mod subscriptions;
+mod value_leases;
 
 use onebox_service::{TenantId, Time};
 

@@ -6,6 +6,7 @@ mod event_search;
 mod formats;
 mod imports;
 mod migration_failures;
+mod parallel_subscriptions;
 pub(crate) mod quotas;
 mod tenant_moves;
 pub(crate) mod tenants;

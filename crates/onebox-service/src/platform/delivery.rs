@@ -9,6 +9,9 @@ use prost::{Message, Oneof};
 
 use crate::Address;
 use crate::platform::message::{Outbox, Receipt};
+use crate::platform::ordering::{
+    OpenValue, OrderingField, Parallel, PullValues, PulledValues, ValueProgress,
+};
 use crate::platform::timer::AnyRequest;
 
 /// Bytes of an encoded command.
@@ -113,6 +116,12 @@ pub struct DeliveryResponse {
     /// Followed services.
     #[prost(message, repeated, tag = "5")]
     pub sources: Vec<Source>,
+    /// Values of a parallel subscription: all for a new lease, the failing ones for `Get`.
+    #[prost(message, repeated, tag = "6")]
+    pub open_values: Vec<OpenValue>,
+    /// The result of [`SubscriptionAction::Pull`].
+    #[prost(message, optional, tag = "7")]
+    pub pulled: Option<PulledValues>,
 }
 
 // ---- events ----
@@ -249,6 +258,12 @@ pub struct Subscription {
     /// The log time until which `old_secret` signs.
     #[prost(uint64, tag = "18")]
     pub old_secret_until: u64,
+    /// The field for each of whose values the events keep their order.
+    #[prost(message, optional, tag = "19")]
+    pub order_by: Option<OrderingField>,
+    /// Present if the webhook or the workers receive different values at the same time.
+    #[prost(message, optional, tag = "20")]
+    pub parallel: Option<Parallel>,
 }
 
 /// A change of a webhook. Absent fields keep their values.
@@ -272,6 +287,9 @@ pub struct WebhookUpdate {
     /// See [`Subscription::pauses_if_gone`].
     #[prost(bool, optional, tag = "6")]
     pub pauses_if_gone: Option<bool>,
+    /// See [`Parallel::requests_max`].
+    #[prost(uint32, optional, tag = "7")]
+    pub requests_max: Option<u32>,
 }
 
 /// The row of an event that the receiver of a webhook has rejected too often.
@@ -295,7 +313,7 @@ pub struct ParkedEvent {
 #[derive(Clone, PartialEq, Message)]
 pub struct SubscriptionCommand {
     /// The action.
-    #[prost(oneof = "SubscriptionAction", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "SubscriptionAction", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub action: Option<SubscriptionAction>,
 }
 
@@ -332,6 +350,9 @@ pub enum SubscriptionAction {
     /// Changes a webhook, and keeps its position. Needs format 4.
     #[prost(message, tag = "10")]
     Update(WebhookUpdate),
+    /// Leases values of a parallel subscription to a worker. `Acknowledge` takes the id of the pull.
+    #[prost(message, tag = "11")]
+    Pull(PullValues),
 }
 
 /// A request for the lease of a subscription. It fails if the subscription has changed since the
@@ -376,6 +397,9 @@ pub struct Advance {
     /// Pauses the subscription, because its receiver is gone.
     #[prost(bool, tag = "7")]
     pub pauses: bool,
+    /// The progress of a parallel webhook. It determines the position.
+    #[prost(message, optional, tag = "8")]
+    pub progress: Option<ValueProgress>,
 }
 
 // ---- messages and followed services ----

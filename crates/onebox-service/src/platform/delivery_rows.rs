@@ -9,6 +9,7 @@ use prost::Message;
 
 use crate::platform::delivery::{Inbox, ParkedEvent, Source, Subscription};
 use crate::platform::message::{MessageSent, Outbox, OutboxCount, Receipt};
+use crate::platform::ordering::OpenValue;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers;
 pub use crate::storage::row_numbers::ACTIVE;
@@ -80,6 +81,7 @@ rows! {
     Source = row_numbers::SOURCE;
     Subscription = row_numbers::SUBSCRIPTION;
     ParkedEvent = row_numbers::PARKED_EVENT;
+    OpenValue = row_numbers::OPEN_VALUE;
 }
 
 /// Adds a row to the index of active rows.

@@ -74,6 +74,8 @@ row_numbers! {
     WORKFLOW_ENTRY = 61;
     /// The runs that have not ended, the parked ones last.
     OPEN_WORKFLOW_RUN = 62;
+    /// The values of a parallel subscription that have unfinished events.
+    OPEN_VALUE = 68;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

@@ -13,6 +13,7 @@ pub(crate) mod moves;
 pub(crate) mod releases;
 pub(crate) mod second_service;
 pub(crate) mod tenant_creation;
+pub(crate) mod workers;
 
 use std::collections::BTreeMap;
 

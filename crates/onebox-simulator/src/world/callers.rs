@@ -4,6 +4,7 @@
 use onebox_replica::capabilities::deliveries::dispatcher::TaskId;
 use onebox_service::Time;
 use onebox_service::attempt::{Reply, RequestId};
+use onebox_service::ordering::Mark;
 use onebox_store::LogIndex;
 
 use crate::world::machine::ReplicaId;
@@ -55,6 +56,16 @@ pub(crate) struct Origin {
     pub(crate) task: TaskId,
     /// The task has received a timeout, and gets no further result.
     pub(crate) has_timed_out: bool,
+    /// Present if a worker that pulls has begun the action, instead of the dispatcher.
+    pub(crate) worker: Option<Box<Worker>>,
+}
+
+/// The state of a worker between two actions.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Worker {
+    pub(crate) tenant: usize,
+    /// The epoch and the mark with which the last read began.
+    pub(crate) read: (u64, Mark),
 }
 
 #[derive(Clone)]

@@ -37,6 +37,10 @@ pub struct Stuck {
     pub timers: Counted<Timer>,
     /// The messages in all outboxes, also in those that work.
     pub waiting_messages: u64,
+    /// The values with unfinished events, in the parallel subscriptions that are not paused.
+    pub open_values: u64,
+    /// The open values whose last delivery failed.
+    pub failing_values: u64,
 }
 
 /// The number of some rows, and the first ones with the names of their tenants.
@@ -122,11 +126,12 @@ impl Stuck {
                 let is_stuck = |it: &Subscription| {
                     !it.is_paused && !it.url.is_empty() && (!it.error.is_empty() || it.parked > 0)
                 };
-                self.webhooks.add_if(
-                    tenant,
-                    Subscription::decode(row).unwrap_or_default(),
-                    is_stuck,
-                );
+                let row = Subscription::decode(row).unwrap_or_default();
+                if let Some(parallel) = row.parallel.as_ref().filter(|_| !row.is_paused) {
+                    self.open_values += u64::from(parallel.open_values);
+                    self.failing_values += u64::from(parallel.failing_values);
+                }
+                self.webhooks.add_if(tenant, row, is_stuck);
             }
             _ => {
                 let timer = Timer::decode(row).unwrap_or_default();

@@ -2,14 +2,17 @@
 //!
 //! The dispatcher is a pure state machine beside the replica. It finds its work in the published
 //! state, and returns [`Action`]s, which its host performs. Each outbox, webhook and followed
-//! service of a tenant is one task, with at most one action in progress.
+//! service of a tenant is one task. Only a parallel webhook has several actions in progress.
 //!
 //! A host polls the dispatcher while its replica leads. That only avoids duplicate work: several
 //! dispatchers may run at once, and any may stop at any time, because all progress is in the log.
 
 mod follow;
 mod outbox;
+mod parallel_webhook;
+mod resend;
 mod slots;
+mod value_queues;
 mod webhook;
 
 use std::collections::BTreeMap;
@@ -28,7 +31,7 @@ use self::slots::Slots;
 use super::shortened;
 use crate::capabilities::moves::Residence;
 use crate::capabilities::timelines;
-use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX};
+use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX, PARALLEL_ACTIONS_MAX};
 use crate::log::rows;
 use crate::tenants::directory;
 
@@ -71,6 +74,7 @@ pub struct TaskId {
     /// The tenant.
     pub tenant: TenantId,
     /// The name of the outbox, the subscription or the followed service.
+    /// An action of a parallel webhook appends `#` and its number.
     pub name: String,
 }
 
@@ -83,6 +87,19 @@ pub enum TaskKind {
     Webhook,
     /// Reads and executes the events of another service.
     Follow,
+    /// Delivers the events of a parallel subscription.
+    ParallelWebhook,
+}
+
+impl TaskKind {
+    /// Returns the number of slots that the tasks of this kind share.
+    fn actions_max(self) -> usize {
+        if self == TaskKind::ParallelWebhook {
+            PARALLEL_ACTIONS_MAX
+        } else {
+            ACTIONS_IN_PROGRESS_MAX
+        }
+    }
 }
 
 /// Work for the host. The host must complete each action once, if necessary after a timeout.
@@ -155,6 +172,23 @@ pub struct Dispatcher {
 struct Queue {
     tasks: BTreeMap<TaskId, Box<dyn Task>>,
     slots: Slots,
+    /// The end of the last sleep of each parallel webhook. A completion ends the sleep earlier.
+    alarms: BTreeMap<TaskId, u64>,
+}
+
+impl Queue {
+    fn complete_started(&mut self, now: u64, action: &TaskId, completion: Completion) {
+        let (name, number) = action.name.rsplit_once('#').expect("the action has a number");
+        let id = TaskId { name: name.to_owned(), ..*action };
+        self.slots.release(id.tenant);
+        // The task of a removed tenant ends before its actions.
+        if let Some(task) = self.tasks.get_mut(&id) {
+            task.complete_started(now, number.parse().expect("the number is valid"), completion);
+        }
+        if let Some(due) = self.alarms.remove(&id) {
+            self.slots.wake(now, due, id);
+        }
+    }
 }
 
 trait Task: Send {
@@ -162,10 +196,16 @@ trait Task: Send {
     fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault>;
     /// Receives the result of the last action.
     fn complete(&mut self, now: u64, completion: Completion);
+    /// Receives the result of an action of [`Step::Start`].
+    fn complete_started(&mut self, _now: u64, _number: u64, _completion: Completion) {}
 }
 
 enum Step {
     Perform(Box<Action>),
+    /// Performs an action with this number. The task takes further steps meanwhile.
+    Start(u64, Box<Action>),
+    /// Replaces the task by one of another kind.
+    Become(TaskKind),
     SleepUntil(u64),
     End,
 }
@@ -251,10 +291,14 @@ impl Dispatcher {
         }
         self.find_tenants(now, state)?;
         self.find_active_rows(now, state)?;
-        for (kind, Queue { tasks, slots }) in &mut self.queues {
+        let mut replacements = Vec::new();
+        for (kind, Queue { tasks, slots, alarms }) in &mut self.queues {
+            let is_parallel = *kind == TaskKind::ParallelWebhook;
             let is_crowded = tasks.len() > ACTIONS_IN_PROGRESS_MAX;
             // The tasks of the other kinds keep their slots while they wait for events.
-            while let Some(id) = slots.take(now, is_crowded || *kind == TaskKind::Outbox) {
+            while let Some(id) =
+                slots.take(now, is_crowded || is_parallel || *kind == TaskKind::Outbox)
+            {
                 let mut step = || {
                     let tenant = &directory::tenant_name(state, id.tenant)?;
                     let context = TaskContext {
@@ -275,13 +319,27 @@ impl Dispatcher {
                     }
                 };
                 let step = step();
-                if !matches!(step, Ok(Step::Perform(_))) {
+                if !matches!(step, Ok(Step::Perform(_) | Step::Start(..))) {
                     slots.release(id.tenant);
                 }
                 match step {
                     Ok(Step::Perform(action)) => perform(id, *action),
-                    Ok(Step::SleepUntil(due)) => slots.sleep_until(due, id),
-                    Ok(Step::End) => drop(tasks.remove(&id)),
+                    Ok(Step::Start(number, action)) => {
+                        perform(TaskId { name: format!("{}#{number}", id.name), ..id }, *action);
+                        slots.sleep_until(now, id);
+                    }
+                    Ok(Step::Become(kind)) => {
+                        tasks.remove(&id);
+                        replacements.push(TaskId { kind, ..id });
+                    }
+                    Ok(Step::SleepUntil(due)) => {
+                        alarms.extend(is_parallel.then(|| (id.clone(), due)));
+                        slots.sleep_until(due, id);
+                    }
+                    Ok(Step::End) => {
+                        tasks.remove(&id);
+                        alarms.remove(&id);
+                    }
                     Err(fault) => {
                         slots.sleep_until(now, id);
                         return Err(fault);
@@ -289,6 +347,7 @@ impl Dispatcher {
                 }
             }
         }
+        replacements.into_iter().for_each(|id| self.add_task(now, id));
         Ok(())
     }
 
@@ -298,6 +357,9 @@ impl Dispatcher {
     /// If this dispatcher does not have the task.
     pub fn complete(&mut self, now: u64, id: TaskId, completion: Completion) {
         let queue = self.queues.entry(id.kind).or_default();
+        if id.kind == TaskKind::ParallelWebhook {
+            return queue.complete_started(now, &id, completion);
+        }
         let task = queue.tasks.get_mut(&id).expect("a task with an action in progress exists");
         let is_idle = matches!(&completion, Completion::Read(page) if page.events.is_empty());
         task.complete(now, completion);
@@ -349,6 +411,12 @@ impl Dispatcher {
     }
 
     fn add_task(&mut self, now: u64, id: TaskId) {
+        if id.kind == TaskKind::Webhook
+            && let Some(queue) = self.queues.get(&TaskKind::ParallelWebhook)
+            && queue.tasks.contains_key(&TaskId { kind: TaskKind::ParallelWebhook, ..id.clone() })
+        {
+            return;
+        }
         let queue = self.queues.entry(id.kind).or_default();
         if queue.tasks.contains_key(&id) {
             return;
@@ -356,6 +424,9 @@ impl Dispatcher {
         let task: Box<dyn Task> = match id.kind {
             TaskKind::Outbox => Box::<outbox::OutboxTask>::default(),
             TaskKind::Webhook => Box::<webhook::WebhookTask>::default(),
+            TaskKind::ParallelWebhook => {
+                Box::new(parallel_webhook::ParallelWebhookTask::new(self.config))
+            }
             TaskKind::Follow => {
                 let events = self.followed.iter().filter(|(source, _)| *source == id.name);
                 let types = events.map(|(_, event)| (*event).to_owned()).collect();

@@ -86,6 +86,8 @@ pub(crate) fn execute_delivery(
     let response = match run_operation(entry, scope, tenant_name, operation, &mut log) {
         Ok(response) => {
             entry.writer.rows_used += (response.outboxes.len() + response.parked.len()) as u64;
+            let parallel = response.subscriptions.first().and_then(|row| row.parallel.as_ref());
+            entry.writer.rows_used += parallel.map_or(0, |it| u64::from(it.open_values));
             response.encode_to_vec()
         }
         Err(CommandError::Fault(fault)) => return Err(fault),

@@ -14,9 +14,11 @@ use onebox_service::delivery::{
 };
 use onebox_service::delivery_rows::{DeliveryRow, activate, deactivate};
 use onebox_service::mutant::mutant;
+use onebox_service::ordering::OpenValue;
 use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, TenantId, format};
 
-use super::{Scope, shortened};
+use super::open_values::{OpenValues, stored_values};
+use super::{Scope, shortened, value_leases};
 use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::{PARKED_EVENTS_MAX, SECOND};
 
@@ -33,20 +35,30 @@ pub(crate) fn execute(
     {
         return refuse(Code::FailedPrecondition, message);
     }
-    let Some(row) = Subscription::get(space, tenant, &name)? else {
+    let Some(mut row) = Subscription::get(space, tenant, &name)? else {
         let SubscriptionAction::Create(new) = action else {
             return refuse(Code::NotFound, format!("the tenant has no subscription {name:?}"));
         };
         return create(space, scope, new, subscriptions_max).map(response);
     };
-    let mut parked = Vec::new();
+    let (mut parked, mut open_values, mut pulled) = (Vec::new(), Vec::new(), None);
     let row = match action {
         SubscriptionAction::Get(()) => {
             parked = parked_events(space, tenant, name, 0, PARKED_EVENTS_MAX)?;
+            if row.parallel.as_ref().is_some_and(|it| it.failing_values > 0) {
+                open_values = stored_values(space, scope)?;
+                open_values.retain(|open| !open.error.is_empty());
+            }
             row
         }
         // A client repeats its request after a lost response.
-        SubscriptionAction::Create(new) if has_same_settings(&row, &new) => row,
+        SubscriptionAction::Create(new) if has_same_settings(&row, &new) => {
+            match row.order_by == new.order_by {
+                true => row,
+                // A new build has added the field to further events, which changes their values.
+                false => restart(space, scope, Subscription { order_by: new.order_by, ..row })?,
+            }
+        }
         SubscriptionAction::Create(_) => {
             let message = format!(
                 "the subscription {name:?} exists with other settings; update or delete it"
@@ -58,8 +70,7 @@ pub(crate) fn execute(
             end_lease(space, scope, Subscription { is_paused, ..row })?
         }
         SubscriptionAction::Seek(position) => {
-            let row = Subscription { position, rejections: 0, error: String::new(), ..row };
-            end_lease(space, scope, row)?
+            restart(space, scope, Subscription { position, ..row })?
         }
         SubscriptionAction::Resend(()) => {
             let resend_from = u64::from(row.parked > 0);
@@ -69,8 +80,31 @@ pub(crate) fn execute(
             let message = format!("workers pull {name:?}; only a webhook can be updated");
             return refuse(Code::FailedPrecondition, message);
         }
+        SubscriptionAction::Update(it) if it.requests_max.is_some() && row.parallel.is_none() => {
+            let message = format!(
+                "{name:?} is not parallel; create a webhook with an ordering field at its position"
+            );
+            return refuse(Code::FailedPrecondition, message);
+        }
         SubscriptionAction::Update(update) => end_lease(space, scope, updated(row, update, scope))?,
-        SubscriptionAction::Acquire(request) => acquire(space, scope, row, &request)?,
+        SubscriptionAction::Acquire(_) if row.parallel.is_some() && row.url.is_empty() => {
+            let message = format!("{name:?} is parallel; pull it at a node of the newest release");
+            return refuse(Code::FailedPrecondition, message);
+        }
+        SubscriptionAction::Acquire(request) => {
+            open_values = stored_values(space, scope)?;
+            acquire(space, scope, row, &request)?
+        }
+        SubscriptionAction::Pull(request) => {
+            pulled = Some(value_leases::pull(space, scope, &mut row, &request)?);
+            row
+        }
+        SubscriptionAction::Acknowledge(pull) if row.parallel.is_some() => {
+            if !value_leases::acknowledge(space, scope, &mut row, pull)? {
+                return lease_has_ended(name);
+            }
+            row
+        }
         SubscriptionAction::Acknowledge(epoch) if epoch != row.epoch || row.pulled.is_empty() => {
             return lease_has_ended(name);
         }
@@ -80,7 +114,7 @@ pub(crate) fn execute(
         }
         SubscriptionAction::Advance(progress) => advance(space, scope, row, progress)?,
     };
-    Ok(DeliveryResponse { parked, ..response(row) })
+    Ok(DeliveryResponse { parked, open_values, pulled, ..response(row) })
 }
 
 /// Returns the parked events of a subscription from a sequence on.
@@ -100,13 +134,19 @@ fn response(row: Subscription) -> DeliveryResponse {
 
 fn has_same_settings(row: &Subscription, new: &Subscription) -> bool {
     let options = |it: &Subscription| (it.park_after, it.park_after_seconds, it.pauses_if_gone);
-    (&row.types, &row.url, options(row)) == (&new.types, &new.url, options(new))
+    let ordering = |it: &Subscription| {
+        let field = it.order_by.as_ref().map(|field| field.name.clone());
+        (field, it.parallel.as_ref().map(|parallel| parallel.requests_max))
+    };
+    ordering(row) == ordering(new)
+        && (&row.types, &row.url, options(row)) == (&new.types, &new.url, options(new))
 }
 
 /// Returns the name of what a leader of format 3 would drop from the row.
 fn feature_of_format_4(action: &SubscriptionAction) -> Option<&'static str> {
     if let SubscriptionAction::Create(new) = action {
-        return (new.park_after_seconds > 0 || new.pauses_if_gone).then_some("this option");
+        return (new.park_after_seconds > 0 || new.pauses_if_gone || new.order_by.is_some())
+            .then_some("this option");
     }
     matches!(action, SubscriptionAction::Update(_)).then_some("updating a subscription")
 }
@@ -116,6 +156,9 @@ fn updated(mut row: Subscription, update: WebhookUpdate, scope: Scope<'_>) -> Su
     if let Some(secret) = update.secret.filter(|secret| *secret != row.secret) {
         row.old_secret = std::mem::replace(&mut row.secret, secret);
         row.old_secret_until = scope.now.plus_micros(u64::from(update.overlap_seconds) * SECOND).0;
+    }
+    if let Some((parallel, requests_max)) = row.parallel.as_mut().zip(update.requests_max) {
+        parallel.requests_max = requests_max;
     }
     Subscription {
         url: update.url.unwrap_or(row.url),
@@ -138,12 +181,29 @@ fn create(
             format!("the tenant has reached its quota of {max} subscriptions; delete one");
         return refuse(Code::ResourceExhausted, message);
     }
-    Ok(end_lease(space, scope, Subscription { name: scope.name.to_owned(), ..new })?)
+    Ok(restart(space, scope, Subscription { name: scope.name.to_owned(), ..new })?)
 }
 
-fn delete(space: &mut dyn KeyspaceMut, Scope { tenant, name, .. }: Scope<'_>) -> Result<(), Fault> {
+/// Lets all values continue at the position of the row.
+fn restart(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    row: Subscription,
+) -> Result<Subscription, Fault> {
+    let mut row = Subscription { rejections: 0, error: String::new(), ..row };
+    OpenValues::at(row.position.clone()).replace(space, scope, &mut row)?;
+    end_lease(space, scope, row)
+}
+
+fn delete(
+    space: &mut dyn KeyspaceMut,
+    scope @ Scope { tenant, name, .. }: Scope<'_>,
+) -> Result<(), Fault> {
     for event in parked_events(space, tenant, name, 0, PARKED_EVENTS_MAX)? {
         ParkedEvent::delete(space, tenant, &(name, event.sequence))?;
+    }
+    for open in stored_values(space, scope)? {
+        OpenValue::delete(space, tenant, &(name, open.value.as_str()))?;
     }
     deactivate::<Subscription>(space, tenant, name)?;
     Subscription::delete(space, tenant, &name)
@@ -191,7 +251,7 @@ fn advance(
     space: &mut dyn KeyspaceMut,
     scope @ Scope { tenant, name, .. }: Scope<'_>,
     mut row: Subscription,
-    Advance { epoch, position, rejections, error, park, resent, pauses }: Advance,
+    Advance { epoch, position, rejections, error, park, resent, pauses, progress }: Advance,
 ) -> Result<Subscription, CommandError> {
     if epoch != row.epoch && !mutant("completion of an old lease accepted") {
         return lease_has_ended(name);
@@ -208,7 +268,10 @@ fn advance(
         row.parked += u32::from(ParkedEvent::get(space, tenant, &key)?.is_none());
         ParkedEvent { error: shortened(&event.error), ..event }.put(space, tenant, &key)?;
     }
-    let row = Subscription { position, rejections, error: shortened(&error), ..row };
+    let mut row = Subscription { position, rejections, error: shortened(&error), ..row };
+    if let Some(progress) = progress {
+        OpenValues::from(progress).replace(space, scope, &mut row)?;
+    }
     if pauses {
         return Ok(end_lease(space, scope, Subscription { is_paused: true, ..row })?);
     }

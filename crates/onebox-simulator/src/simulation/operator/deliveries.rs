@@ -13,9 +13,11 @@ use onebox_service::delivery::{
     ProgressAction, ReadEvents, Subscription, SubscriptionAction, WebhookUpdate,
 };
 use onebox_service::message::Receipt;
+use onebox_service::ordering::Parallel;
 use onebox_service::timer::AnyRequest;
 use prost::Message;
 
+use crate::invariants::tenants::webhooks_get_all_events::ordering_field;
 use crate::invariants::tenants::{Role, Tenant, Told, messages_execute_once};
 use crate::plan::capabilities::Capability;
 use crate::report::verdict::Violation;
@@ -27,7 +29,7 @@ use crate::world::callers::Origin;
 use crate::world::machine::ReplicaId;
 
 /// The name of each webhook.
-const WEBHOOK: &str = "hook";
+pub(crate) const WEBHOOK: &str = "hook";
 /// Microseconds until an action reaches its destination.
 const ACTION_DELAY: u64 = 300;
 /// One of this many actions times out, and takes effect up to `LATE_MAX` microseconds later.
@@ -52,17 +54,21 @@ impl Simulation {
             return self.power_loss(replica.machine);
         }
         for (task, action) in actions {
-            let mut origin = Origin { replica, incarnation, task, has_timed_out: false };
-            let mut delay = ACTION_DELAY;
-            if self.fails_one_in(LATE_ONE_IN) {
-                self.schedule_completion(origin.clone(), Completion::Failed("timeout".to_owned()));
-                (origin.has_timed_out, delay) = (true, self.random.below(LATE_MAX));
-            }
-            self.at(self.now + delay, Event::Action(Box::new((origin, action))));
+            let origin = Origin { replica, incarnation, task, has_timed_out: false, worker: None };
+            self.schedule_action(origin, action);
         }
         if let Err(fault) = polled {
             self.give(replica, Input::StorageFailed(fault));
         }
+    }
+
+    pub(crate) fn schedule_action(&mut self, mut origin: Origin, action: Action) {
+        let mut delay = ACTION_DELAY;
+        if self.fails_one_in(LATE_ONE_IN) {
+            self.schedule_completion(origin.clone(), Completion::Failed("timeout".to_owned()));
+            (origin.has_timed_out, delay) = (true, self.random.below(LATE_MAX));
+        }
+        self.at(self.now + delay, Event::Action(Box::new((origin, action))));
     }
 
     /// Returns true once in `times` calls, while faults are injected.
@@ -112,6 +118,9 @@ impl Simulation {
             && !origin.has_timed_out
             && let Some(running) = machine.running_mut(replica.partition)
         {
+            if origin.worker.is_some() {
+                return self.continue_worker(origin, completion);
+            }
             running.dispatcher.complete(self.now, origin.task, completion);
             self.poll_dispatcher(replica);
         }
@@ -131,9 +140,9 @@ impl Simulation {
         Completion::Read(EventsPage { events, next, is_at_end: last == count, passed: Some(0) })
     }
 
-    fn receive_post(&mut self, tenant: usize, sequence: u64) -> Completion {
+    pub(crate) fn receive_post(&mut self, tenant: usize, sequence: u64) -> Completion {
         let Tenant { history, accepted, .. } = &self.tenants.all[tenant];
-        self.require(history.webhook.check_finished(sequence - 1, accepted));
+        self.require(history.webhook.check_order(sequence, accepted));
         if sequence.is_multiple_of(REJECTED) && self.fails_one_in(1) {
             let error = "the event is invalid".to_owned();
             return match self.random.below(8) {
@@ -194,8 +203,19 @@ impl Simulation {
             return;
         }
         for tenant in [Role::Other, Role::ShortLived].map(|it| self.tenants.serving(it)).concat() {
+            self.start_workers(tenant);
             let (pauses, updates) = (self.fails_one_in(8), self.fails_one_in(8));
             let action = match &self.tenants.all[tenant].history.webhook.row {
+                None if self.random.one_in(2) => {
+                    let requests_max = self.random.choose(&[0, 0, 1, 3, 16]);
+                    SubscriptionAction::Create(Subscription {
+                        url: if requests_max == 0 { "" } else { "receiver" }.to_owned(),
+                        park_after: self.random.choose(&[0, 1, 2]),
+                        order_by: Some(ordering_field()),
+                        parallel: Some(Parallel { requests_max, ..Parallel::default() }),
+                        ..Subscription::default()
+                    })
+                }
                 None => SubscriptionAction::Create(Subscription {
                     url: "receiver".to_owned(),
                     park_after: self.random.choose(&[0, 1, 2, 2]),

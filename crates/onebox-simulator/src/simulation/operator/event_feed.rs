@@ -11,6 +11,7 @@ use onebox_service::delivery::{CommittedEvent, EventsPage, ReadEvents};
 use onebox_service::{Code, Outcome, Refusal};
 use onebox_store::LogIndex;
 
+use crate::invariants::tenants::webhooks_get_all_events::add_ordering_field;
 use crate::register::notes;
 use crate::simulation::Simulation;
 use crate::simulation::event::Event;
@@ -218,7 +219,11 @@ impl Simulation {
                     EventCursor { position, ..cursor }.to_string().into(),
                     notes::FOLLOWED_EVENT.into(),
                 );
-                let (data, json) = (notes::of_hash(hash).into(), "{}".into());
+                let mut data = notes::of_hash(hash);
+                if matches!(search.reader, Reader::Webhook(_)) {
+                    add_ordering_field(sequence, &mut data);
+                }
+                let (data, json) = (data.into(), "{}".into());
                 search.events.push(CommittedEvent { id, sequence, name, data, json });
                 Some(1)
             },

@@ -41,6 +41,13 @@ enum Action {
         types: Vec<String>,
         #[arg(long, value_name = "POSITION", default_value = "now", help = POSITIONS)]
         start: String,
+        /// Delivers in parallel, and keeps the order only for each value of this field of the
+        /// events, like order or customer.id
+        #[arg(long, value_name = "FIELD")]
+        order_by: Option<String>,
+        /// Requests that the webhook receives at the same time, up to 128 [default: 16]
+        #[arg(long, value_name = "N", requires_all = ["order_by", "url"])]
+        parallel: Option<u32>,
         #[command(flatten)]
         failures: Failures,
     },
@@ -57,6 +64,9 @@ enum Action {
         /// Time for which the old secret signs, too [default: 1d]
         #[arg(long, value_name = "D", value_parser = whole_seconds, requires = "new_secret")]
         overlap: Option<u64>,
+        /// Requests that a webhook with --order-by receives at the same time
+        #[arg(long, value_name = "N")]
+        parallel: Option<u32>,
         #[command(flatten)]
         failures: Failures,
     },
@@ -75,6 +85,13 @@ enum Action {
     },
     /// Lists the parked events
     Parked {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        form: Form,
+    },
+    /// Lists the values whose delivery fails, in a subscription with --order-by
+    Failing {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
@@ -144,14 +161,28 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Parked { name, form } => {
             return parked(&api, name, *form).map(|()| ExitCode::SUCCESS);
         }
-        Action::Create { name, url, types, start, failures } => {
-            let body = failures.add_to(json!({ "url": url, "types": types, "start": start }));
+        Action::Failing { name, form } => {
+            return failing(&api, name, *form).map(|()| ExitCode::SUCCESS);
+        }
+        Action::Create { name, url, types, start, order_by, parallel, failures } => {
+            let body = failures.add_to(json!({
+                "url": url,
+                "types": types,
+                "start": start,
+                "orderBy": order_by,
+                "parallel": parallel,
+            }));
             describe(&api.send(Method::PUT, &name.path(), body)?)
         }
-        Action::Update { name, url, new_secret: rotates, overlap, failures } => {
+        Action::Update { name, url, new_secret: rotates, overlap, parallel, failures } => {
             // With a secret from the node, a repeated request would replace the secret again.
             let secret = rotates.then(new_secret).transpose()?;
-            let body = json!({ "url": url, "secret": secret, "overlapSeconds": overlap });
+            let body = json!({
+                "url": url,
+                "secret": secret,
+                "overlapSeconds": overlap,
+                "parallel": parallel,
+            });
             let mut updated = api.send(Method::PATCH, &name.path(), failures.add_to(body))?;
             updated["secret"] = json!(secret);
             describe(&updated)
@@ -188,9 +219,24 @@ fn parked(api: &AdminApi, name: &Name, form: Form) -> Result<(), String> {
     form.print(&json!({ "parkedEvents": events }), || table(["event", "error"], rows))
 }
 
+fn failing(api: &AdminApi, name: &Name, form: Form) -> Result<(), String> {
+    let subscription = api.get(&name.path())?;
+    let values = subscription.get("failingValues").ok_or_else(|| {
+        format!("{:?} is not parallel; `subscription list` shows its error", name.name)
+    })?;
+    let rows = items(values).map(|it| {
+        [it["value"].to_string(), text(&it["position"]).to_owned(), text(&it["error"]).to_owned()]
+    });
+    form.print(&json!({ "failingValues": values }), || table(["value", "position", "error"], rows))
+}
+
 fn types(subscription: &Value) -> String {
     let types = Vec::from_iter(items(&subscription["types"]).map(text));
-    if types.is_empty() { "all events".to_owned() } else { types.join(", ") }
+    let types = if types.is_empty() { "all events".to_owned() } else { types.join(", ") };
+    match text(&subscription["orderBy"]) {
+        "" => types,
+        field => format!("{types} by {field}"),
+    }
 }
 
 fn receiver(subscription: &Value) -> &str {
@@ -209,6 +255,13 @@ fn describe(subscription: &Value) -> String {
         receiver(subscription),
         if subscription["isPaused"] == true { " (paused)" } else { "" },
     );
+    if let Some(requests @ 1..) = subscription["parallel"].as_u64() {
+        lines.push_str(&format!("    parallel requests: {requests}\n"));
+    }
+    let without = Vec::from_iter(items(&subscription["typesWithoutField"]).map(text));
+    if !without.is_empty() {
+        lines.push_str(&format!("    without the field: {}\n", without.join(", ")));
+    }
     for name in ["position", "error", "secret"].into_iter().filter(|name| !field(name).is_empty()) {
         lines.push_str(&format!("    {name}: {}\n", field(name)));
     }

@@ -11,12 +11,13 @@ export const refreshMs = 2_000;
 
 const pathOf = name => `subscriptions/${encodeURIComponent(name)}`;
 
-export async function render({ tenant, from = "", parked }) {
+export async function render({ tenant, from = "", parked, failing }) {
   const { subscriptions } = await get("subscriptions", { tenant });
   const rest = subscriptions.filter(({ name }) => name >= from);
   const rows = await Promise.all(rest.slice(0, PAGE_SIZE).map(async row =>
     ({ ...row, lag: await lag(tenant, row) })));
   const opened = parked && await get(pathOf(parked), { tenant });
+  const stuck = failing && await get(pathOf(failing), { tenant });
   const button = (text, name) =>
     action(text, {}, () => post(`${pathOf(name)}:${text.toLowerCase()}`, { tenant }));
   return [
@@ -24,6 +25,7 @@ export async function render({ tenant, from = "", parked }) {
     card(null, table(rows, {
       Name: ({ name, types }) => [name, note(types.map(shortName).join(", ") || "all events")],
       Receiver: ({ url }) => shown(url || "workers"),
+      Order: row => order(row, from),
       State: row => [state(row), row.error && note(shown(row.error))],
       Lag: row => row.lag,
       Parked: ({ name, parked }) =>
@@ -39,6 +41,21 @@ export async function render({ tenant, from = "", parked }) {
         Id: ({ id }) => id,
         Error: ({ error }) => shown(error),
       }, "No event is parked.")),
+    stuck && card(`Failing values of ${stuck.name}`,
+      table(stuck.failingValues ?? [], {
+        Value: ({ value }) => shown(value || "(empty)"),
+        Position: ({ position }) => position,
+        Error: ({ error }) => shown(error),
+      }, "No value fails.")),
+  ];
+}
+
+function order({ name, orderBy, parallel, open, failing }, from) {
+  if (!orderBy) return "all events";
+  return [
+    `by ${orderBy}${parallel ? `, ${parallel} at once` : ""}`,
+    open > 0 && note(`open values: ${count(open)}`),
+    failing > 0 && link(`${count(failing)} failing`, { page: "subscriptions", from, failing: name }),
   ];
 }
 

@@ -9,7 +9,6 @@ use std::ops::Bound::{Excluded, Unbounded};
 use onebox_service::TenantId;
 
 use super::TaskId;
-use crate::limits::ACTIONS_IN_PROGRESS_MAX;
 
 /// The tasks of one kind. Each task sleeps, is due, or has a slot.
 #[derive(Default)]
@@ -28,13 +27,21 @@ impl Slots {
         self.sleeping.insert((due, id));
     }
 
+    /// Makes a task due now, if it sleeps until `due`.
+    pub(super) fn wake(&mut self, now: u64, due: u64, id: TaskId) {
+        if let Some((_, id)) = self.sleeping.take(&(due, id)) {
+            self.sleep_until(now, id);
+        }
+    }
+
     /// Gives a slot to the next task that is due. Unless `limits_tenants`, one tenant can take all.
     pub(super) fn take(&mut self, now: u64, limits_tenants: bool) -> Option<TaskId> {
         while self.sleeping.first().is_some_and(|(due, _)| *due <= now) {
             let (_, id) = self.sleeping.pop_first()?;
             self.due.entry(id.tenant).or_default().push_back(id);
         }
-        let free = ACTIONS_IN_PROGRESS_MAX.checked_sub(self.taken_total).filter(|it| *it > 0)?;
+        let kind = self.due.values().next()?.front()?.kind;
+        let free = kind.actions_max().checked_sub(self.taken_total).filter(|it| *it > 0)?;
         let later = self.due.range((self.last_tenant.map_or(Unbounded, Excluded), Unbounded));
         let has_room = |tenant: &TenantId| !limits_tenants || self.taken.get(tenant) < Some(&free);
         let tenant = later.chain(&self.due).map(|(tenant, _)| *tenant).find(has_room)?;
@@ -60,6 +67,7 @@ impl Slots {
 mod tests {
     use super::*;
     use crate::capabilities::deliveries::dispatcher::TaskKind;
+    use crate::limits::ACTIONS_IN_PROGRESS_MAX;
 
     fn add(slots: &mut Slots, tenant: u64, tasks: usize) {
         for name in (0..tasks).map(|number| number.to_string()) {

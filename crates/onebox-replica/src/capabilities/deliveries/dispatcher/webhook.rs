@@ -14,15 +14,16 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Time};
 
-use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
+use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext, TaskKind};
 use crate::capabilities::deliveries::subscriptions::parked_events;
 use crate::limits::{PARKED_EVENTS_MAX, RETRY_AFTER_MAX, SECOND};
 
 /// Microseconds after which the position is stored although more events wait. It limits the
 /// duplicates after a failover.
-const STORE_INTERVAL: u64 = 200_000;
+pub(super) const STORE_INTERVAL: u64 = 200_000;
 /// The error of a parked event that the log no longer has.
-const GIVEN_UP: &str = "the original event is given up; another `resend` removes it from this list";
+pub(super) const GIVEN_UP: &str =
+    "the original event is given up; another `resend` removes it from this list";
 
 #[derive(Default)]
 pub(super) struct WebhookTask {
@@ -56,6 +57,9 @@ impl Task for WebhookTask {
         let Some(stored) = stored.filter(|row| !row.is_paused && !row.url.is_empty()) else {
             return Ok(Step::End);
         };
+        if stored.parallel.is_some() {
+            return Ok(Step::Become(TaskKind::ParallelWebhook));
+        }
         if self.lease.take_if(|lease| lease.row.epoch < stored.epoch).is_some() {
             self.backoff = Backoff::default();
         }

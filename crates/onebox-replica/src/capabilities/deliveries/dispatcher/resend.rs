@@ -1,0 +1,100 @@
+//! Sends the parked events of a parallel webhook again, one after the other, while its other events
+//! continue.
+
+use onebox_service::delivery::{CommittedEvent, EventsPage, ParkedEvent};
+use onebox_service::{Code, Fault};
+
+use super::value_queues::Failure;
+use super::webhook::GIVEN_UP;
+use super::{Backoff, TaskContext};
+use crate::capabilities::deliveries::subscriptions::parked_events;
+use crate::limits::RETRY_AFTER_MAX;
+
+#[derive(Default)]
+pub(super) enum Resend {
+    #[default]
+    Idle,
+    Searching(ParkedEvent),
+    Posting(ParkedEvent, Box<CommittedEvent>, Backoff),
+    /// The sequence of the event, and its row if it stays parked.
+    Done(u64, Option<ParkedEvent>),
+}
+
+impl Resend {
+    /// Begins with the next parked event from a sequence on, unless `from` is 0.
+    pub(super) fn begin(&mut self, context: &TaskContext<'_>, from: u64) -> Result<(), Fault> {
+        if matches!(self, Resend::Idle) && from > 0 {
+            let parked = parked_events(context.state, context.tenant, context.name, from, 1)?.pop();
+            *self = parked.map_or(Resend::Idle, Resend::Searching);
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_after(&self) -> Option<&str> {
+        let Resend::Searching(parked) = self else { return None };
+        Some(&parked.after)
+    }
+
+    pub(super) fn add_page(&mut self, page: EventsPage) {
+        let Resend::Searching(parked) = std::mem::take(self) else { return };
+        let sequence = parked.sequence;
+        *self = match page.events.into_iter().find(|event| event.sequence >= sequence) {
+            Some(event) if event.sequence == sequence => {
+                Resend::Posting(parked, Box::new(event), Backoff::default())
+            }
+            None if !page.is_at_end => {
+                Resend::Searching(ParkedEvent { after: page.next, ..parked })
+            }
+            Some(_) | None if parked.error == GIVEN_UP => Resend::Done(sequence, None),
+            Some(_) | None => {
+                Resend::Done(sequence, Some(ParkedEvent { error: GIVEN_UP.to_owned(), ..parked }))
+            }
+        };
+    }
+
+    /// Returns true if the position before the event is given up. The event itself may be left.
+    pub(super) fn search_from_beginning(&mut self, error: &str) -> bool {
+        let Resend::Searching(parked) = self else { return false };
+        error.starts_with(Code::OutOfRange.name()) && !std::mem::take(&mut parked.after).is_empty()
+    }
+
+    pub(super) fn due_event(&self, context: &TaskContext<'_>) -> Option<&CommittedEvent> {
+        let Resend::Posting(_, event, backoff) = self else { return None };
+        backoff
+            .waits_until(context.now, context.config.slow_retry_max)
+            .is_none()
+            .then_some(&**event)
+    }
+
+    pub(super) fn complete_post(&mut self, now: u64, failure: Option<Failure>) {
+        let Resend::Posting(parked, event, mut backoff) = std::mem::take(self) else { return };
+        *self = match failure {
+            None => Resend::Done(parked.sequence, None),
+            Some(Failure { error, is_rejection: true, .. }) => {
+                Resend::Done(parked.sequence, Some(ParkedEvent { error, ..parked }))
+            }
+            Some(Failure { error, delay_min, .. }) => {
+                backoff.fail(now);
+                backoff.delay_min = delay_min.min(RETRY_AFTER_MAX);
+                Resend::Posting(ParkedEvent { error, ..parked }, event, backoff)
+            }
+        };
+    }
+
+    /// Returns the reason why the receiver has not responded to the event, or an empty text.
+    pub(super) fn error(&self) -> &str {
+        let Resend::Posting(parked, _, Backoff { failures: 1.., .. }) = self else { return "" };
+        &parked.error
+    }
+
+    pub(super) fn has_result(&self) -> bool {
+        matches!(self, Resend::Done(..))
+    }
+
+    pub(super) fn take_result(&mut self) -> Option<(u64, Option<ParkedEvent>)> {
+        let Resend::Done(sequence, parked) = self else { return None };
+        let result = (*sequence, parked.take());
+        *self = Resend::Idle;
+        Some(result)
+    }
+}

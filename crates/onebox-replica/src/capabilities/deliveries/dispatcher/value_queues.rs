@@ -1,0 +1,163 @@
+//! Keeps the next events of each open value of a parallel webhook in memory.
+//!
+//! Invariant: a queue has the first unfinished events of its value, without a gap. Events that do
+//! not fit are read again later, so a slow value neither fills the memory nor stops the reading.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use onebox_service::delivery::{CommittedEvent, ParkedEvent, Subscription};
+use onebox_service::ordering::{Mark, PageSummary, ValueProgress};
+
+use super::Backoff;
+use crate::capabilities::deliveries::open_values::OpenValues;
+use crate::capabilities::deliveries::shortened;
+use crate::limits::{QUEUED_EVENT_BYTES_MAX, RETRY_AFTER_MAX, SECOND};
+
+pub(super) struct ValueQueues {
+    open: OpenValues,
+    /// Has the same keys as `open`.
+    queues: BTreeMap<String, Queue>,
+    /// The size of all queued events.
+    bytes: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    /// Each event, with a mark before it.
+    events: VecDeque<(Mark, CommittedEvent)>,
+    /// The events of the value up to this mark are finished or queued.
+    loaded: Mark,
+    backoff: Backoff,
+    /// The time of the first rejection of the next event. Under a new lease, the time begins again.
+    rejected_at: Option<u64>,
+}
+
+/// A request that the receiver has not accepted.
+pub(super) struct Failure {
+    pub(super) error: String,
+    pub(super) is_rejection: bool,
+    /// The pause that the receiver has requested, in microseconds.
+    pub(super) delay_min: u64,
+}
+
+impl ValueQueues {
+    pub(super) fn new(open: OpenValues) -> ValueQueues {
+        let queues = open.values.iter().map(|(value, it)| (value.clone(), Queue::at(&it.finished)));
+        ValueQueues { queues: queues.collect(), open, bytes: 0 }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&String, &Queue)> {
+        self.queues.iter()
+    }
+
+    /// Returns the end of the read events, unless no further value can be opened.
+    pub(super) fn read_after(&self) -> Option<&Mark> {
+        (!self.open.is_full()).then_some(&self.open.read)
+    }
+
+    pub(super) fn progress(&self) -> ValueProgress {
+        let values = self.open.values.values().cloned().collect();
+        ValueProgress { read: self.open.read.clone(), values }
+    }
+
+    /// Queues the events of a page, up to `queue_max` for each value.
+    pub(super) fn add(&mut self, page: &PageSummary, events: &[CommittedEvent], queue_max: usize) {
+        let admitted = self.open.admit(page);
+        for (value, open) in &mut self.open.values {
+            let queue =
+                self.queues.entry(value.clone()).or_insert_with(|| Queue::at(&open.finished));
+            let Some(indexes) = admitted.events_after(value, &queue.loaded) else { continue };
+            let mut end = admitted.count;
+            for &index in indexes {
+                let has_room = self.bytes < QUEUED_EVENT_BYTES_MAX && !queue.is_failing();
+                if queue.events.len() >= if has_room { queue_max } else { 1 } {
+                    end = index;
+                    break;
+                }
+                self.bytes += size(&events[index]);
+                page.advance(&mut queue.loaded, index);
+                queue.events.push_back((queue.loaded.clone(), events[index].clone()));
+            }
+            page.advance(&mut queue.loaded, end);
+            open.finished.clone_from(queue.finished());
+        }
+        self.open.close_finished();
+        self.queues.retain(|value, _| self.open.values.contains_key(value));
+    }
+
+    /// Finishes the first event of a value. Returns the row that would park it.
+    pub(super) fn finish(&mut self, value: &str) -> Option<ParkedEvent> {
+        let (open, queue) = (self.open.values.get_mut(value)?, self.queues.get_mut(value)?);
+        let (before, event) = queue.events.pop_front()?;
+        self.bytes -= size(&event);
+        (queue.backoff, queue.rejected_at) = (Backoff::default(), None);
+        (open.finished, open.rejections) = (queue.finished().clone(), 0);
+        let error = std::mem::take(&mut open.error);
+        if open.finished.sequence >= open.last {
+            self.open.values.remove(value);
+            self.queues.remove(value);
+        }
+        let (sequence, id) = (event.sequence, event.position());
+        Some(ParkedEvent { sequence, id, after: before.position, error })
+    }
+
+    /// Delays the next attempt of a value. Returns true if the options of `row` park its event.
+    pub(super) fn fail(
+        &mut self,
+        now: u64,
+        value: &str,
+        failure: &Failure,
+        row: &Subscription,
+    ) -> bool {
+        let found = self.open.values.get_mut(value).zip(self.queues.get_mut(value));
+        let (open, queue) = found.expect("a value with a request in progress is open");
+        open.error = shortened(&failure.error);
+        queue.backoff.fail(now);
+        queue.backoff.delay_min = failure.delay_min.min(RETRY_AFTER_MAX);
+        if !failure.is_rejection {
+            return false;
+        }
+        open.rejections = open.rejections.saturating_add(1);
+        let rejected_at = *queue.rejected_at.get_or_insert(now);
+        (row.park_after > 0 || row.park_after_seconds > 0)
+            && open.rejections >= row.park_after
+            && now >= rejected_at + u64::from(row.park_after_seconds) * SECOND
+    }
+
+    /// Frees the memory of a failing value for the other values, if it is scarce.
+    pub(super) fn unload(&mut self, value: &str) {
+        if self.bytes >= QUEUED_EVENT_BYTES_MAX / 2
+            && let Some(queue) = self.queues.get_mut(value)
+        {
+            queue.loaded = queue.finished().clone();
+            self.bytes -= queue.events.drain(..).map(|(_, event)| size(&event)).sum::<usize>();
+        }
+    }
+}
+
+impl Queue {
+    fn at(finished: &Mark) -> Queue {
+        Queue { loaded: finished.clone(), ..Queue::default() }
+    }
+
+    /// Returns `None` if the next event must be read again.
+    pub(super) fn next_event(&self) -> Option<&CommittedEvent> {
+        self.events.front().map(|(_, event)| event)
+    }
+
+    pub(super) fn finished(&self) -> &Mark {
+        self.events.front().map_or(&self.loaded, |(before, _)| before)
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.backoff.failures > 0
+    }
+
+    pub(super) fn backoff(&self) -> &Backoff {
+        &self.backoff
+    }
+}
+
+fn size(event: &CommittedEvent) -> usize {
+    event.json.len() + event.data.len()
+}
