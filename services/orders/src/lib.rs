@@ -5,6 +5,7 @@
 
 mod features;
 mod order;
+mod requests;
 mod simulation;
 
 pub use order::{SHOP_ACCOUNT, SLOT_RESOURCE};

@@ -3,13 +3,11 @@
 use onebox::prelude::*;
 
 use super::given;
+use crate::requests::{hold_money, reserve_slot, reserve_stock};
 use crate::{
     Order, OrderPlaced, PlaceOrder, PlaceOrderRequest, PlaceOrderResponse, Purchase,
-    RecordHoldRequest, RecordSlotRequest, RecordStockRequest, capacity, inventory, ledger, order,
+    RecordHoldRequest, RecordSlotRequest, RecordStockRequest, order,
 };
-
-/// The time for which the slot and the money are held without a confirmation.
-const HOLD_MINUTES: i64 = 15;
 
 impl Feature for PlaceOrder {
     fn run(tx: &mut Tx<'_>, request: PlaceOrderRequest) -> Outcome<PlaceOrderResponse> {
@@ -57,33 +55,5 @@ impl Feature for PlaceOrder {
 impl Apply for OrderPlaced {
     fn apply(self, rows: &mut Rows<'_>) {
         order::insert(rows, &Order { id: self.order, purchase: self.purchase, ..Order::default() });
-    }
-}
-
-fn reserve_stock(order: u64, purchase: &Purchase) -> inventory::ReserveRequest {
-    let line = inventory::ReserveLine { sku: purchase.sku.clone(), quantity: purchase.quantity };
-    inventory::ReserveRequest { code: order::code(order), lines: vec![line], ..Default::default() }
-}
-
-fn reserve_slot(purchase: &Purchase) -> capacity::ReserveRequest {
-    let pool = capacity::PoolKey {
-        area: purchase.area.clone(),
-        slot: purchase.slot,
-        resource: order::SLOT_RESOURCE.into(),
-    };
-    capacity::ReserveRequest {
-        lines: vec![capacity::Line { pool: Some(pool), quantity: 1 }],
-        hold: Some(Duration::from_mins(HOLD_MINUTES)),
-    }
-}
-
-fn hold_money(order: u64, purchase: &Purchase) -> ledger::TransferRequest {
-    ledger::TransferRequest {
-        id: order::code(order),
-        from: purchase.customer.clone(),
-        to: order::SHOP_ACCOUNT.into(),
-        amount: purchase.amount,
-        hold: Some(Duration::from_mins(HOLD_MINUTES)),
-        note: String::new(),
     }
 }
