@@ -16,6 +16,12 @@ pub trait Scenario: Send + Sync + 'static {
     /// `GET /status`, and kill the first node with `DELETE /nodes/0`.
     fn page(&self) -> &'static str;
 
+    /// Starts the systems that the services call, before the nodes start. Returns environment
+    /// variables for the nodes, such as `ONEBOX_ENDPOINTS`.
+    fn start_endpoints(&self) -> Result<Vec<(&'static str, String)>, String> {
+        Ok(Vec::new())
+    }
+
     /// Creates the initial data, and sends requests until `is_stopped` is true.
     fn run(&self, services: &ServiceClients, is_stopped: &AtomicBool) -> Result<(), String>;
 

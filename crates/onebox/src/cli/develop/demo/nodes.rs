@@ -51,6 +51,7 @@ pub(super) struct Nodes {
     /// The services of each process. The timeline has the roles in the first service.
     schemas: Vec<&'static Schema>,
     nodes: Vec<LocalNode>,
+    environment: Vec<(&'static str, String)>,
     timeline: Arc<Timeline>,
     /// One item for each node; empty after the cleanup.
     slots: Mutex<Vec<Slot>>,
@@ -84,7 +85,12 @@ impl Nodes {
         let shown = nodes.iter().map(|node| (node.name(), node.listen));
         let timeline = Arc::new(Timeline::new(name, duration, shown));
         let slots = Mutex::new((0..NODES).map(|_| Slot::default()).collect());
-        Ok(Nodes { directory, schemas, nodes, timeline, slots })
+        Ok(Nodes { directory, schemas, nodes, environment: Vec::new(), timeline, slots })
+    }
+
+    /// Gives each process these environment variables.
+    pub(super) fn with_environment(self, environment: Vec<(&'static str, String)>) -> Nodes {
+        Nodes { environment, ..self }
     }
 
     pub(super) fn timeline(&self) -> &Arc<Timeline> {
@@ -108,6 +114,7 @@ impl Nodes {
             remove_settings(command);
             command.env("ONEBOX_CHAOS", "true");
             command.env("ONEBOX_LOG_LEVEL", "error").env("ONEBOX_LOG_FORMAT", "text");
+            command.envs(self.environment.iter().cloned());
         })?;
         process.stop = Signal::KILL;
         slot.process = Some(process);

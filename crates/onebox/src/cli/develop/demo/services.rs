@@ -50,7 +50,8 @@ pub(crate) fn run(
     if duration > DURATION_MAX {
         return Err("--duration must be at most 1h".to_owned());
     }
-    let nodes = Arc::new(Nodes::new(name, schemas.clone(), duration)?);
+    let nodes = Nodes::new(name, schemas.clone(), duration)?;
+    let nodes = Arc::new(nodes.with_environment(scenario.start_endpoints()?));
     let _cleanup = Cleanup(Arc::clone(&nodes));
     let interrupted = Notify::new();
     let demo = async {
