@@ -23,6 +23,7 @@ pub mod simulated;
 pub mod timelines;
 pub mod timers;
 pub mod versions;
+pub mod workflows;
 
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::mutant::mutant;
@@ -73,6 +74,8 @@ pub enum PartitionCommand {
     ListImports(imports::ListImports),
     /// Deletes some marks of an import.
     ForgetImport(imports::ForgetImport),
+    /// Reads or repairs the runs of workflows.
+    Workflows(workflows::WorkflowCommand),
 }
 
 /// A command on its way to another node.
@@ -96,6 +99,7 @@ impl PartitionCommand {
             PauseOutgoing(_) => (1, Vec::new()),
             ListImports(command) => (2, command.encode_to_vec()),
             ForgetImport(command) => (3, command.encode_to_vec()),
+            Workflows(command) => (4, command.encode_to_vec()),
             ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
             | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
             | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
@@ -110,6 +114,7 @@ impl PartitionCommand {
             (1, []) => Some(PartitionCommand::PauseOutgoing(timelines::PauseOutgoing)),
             (2, request) => Message::decode(request).ok().map(PartitionCommand::ListImports),
             (3, request) => Message::decode(request).ok().map(PartitionCommand::ForgetImport),
+            (4, request) => Message::decode(request).ok().map(PartitionCommand::Workflows),
             _ => None,
         }
     }
@@ -134,6 +139,7 @@ impl PartitionCommand {
             PartitionCommand::Erasure(command) => admission.admit(command),
             PartitionCommand::ListImports(command) => admission.admit(command),
             PartitionCommand::ForgetImport(command) => admission.admit(command),
+            PartitionCommand::Workflows(command) => admission.admit(command),
         }
     }
 }

@@ -6,7 +6,10 @@ pub(crate) mod firing;
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::Reply;
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::journal::Run;
 use onebox_service::timer::{self, Timer, TimerCancelled, TimerId, TimerRetried};
+use onebox_service::workflow::Wake;
 use onebox_service::{Code, Event, EventId, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
@@ -140,6 +143,16 @@ impl TimerCommand {
             return Ok(Err(Reply::refused(Code::NotFound, message)));
         };
         let request = timer.request;
+        if self.action == TimerAction::Cancel as i32
+            && let Some(wake) = request.as_ref().and_then(|request| Wake::of(&request.value))
+            && let Some(run) = Run::get(state, tenant, &wake.run)?
+            // The expiry fails for ever in a build without the workflow.
+            && !(run.has_ended() && timer.failures > 0)
+        {
+            let message =
+                format!("run {0} of a workflow needs this timer; see `workflows show {0}`", run.id);
+            return Ok(Err(Reply::refused(Code::FailedPrecondition, message)));
+        }
         Ok(if self.action == TimerAction::Cancel as i32 {
             Ok((TimerCancelled::ID, TimerCancelled { request }.encode_to_vec()))
         } else if timer.failures == 0 {

@@ -1,12 +1,13 @@
 //! Counts the outboxes, followers, webhooks and timers of a partition that are stuck.
 //!
 //! No index lists them, so a census reads all their rows, in small steps. Each step may use a newer
-//! view.
+//! view. Of the runs of workflows, it reads only the index of the parked ones.
 
 use std::ops::ControlFlow;
 
 use onebox_service::delivery::{Source, Subscription};
 use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::journal::OpenRun;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::message::Outbox;
 use onebox_service::timer::{TIMER, Timer};
@@ -20,7 +21,8 @@ use crate::log::rows;
 use crate::tenants::directory;
 
 /// The rows of a tenant that a census reads, in the order of their keys.
-const INDEXES: [u32; 4] = [TIMER, Outbox::INDEX, Source::INDEX, Subscription::INDEX];
+const INDEXES: [u32; 5] =
+    [TIMER, Outbox::INDEX, Source::INDEX, Subscription::INDEX, OpenRun::INDEX];
 /// A scan costs about as much as reading so many rows.
 const SCAN_COST: usize = 8;
 
@@ -35,6 +37,8 @@ pub struct Stuck {
     pub webhooks: Counted<Subscription>,
     /// The timers whose last attempt failed or was refused.
     pub timers: Counted<Timer>,
+    /// The parked runs of workflows.
+    pub workflows: Counted<OpenRun>,
     /// The messages in all outboxes, also in those that work.
     pub waiting_messages: u64,
     /// The values with unfinished events, in the parallel subscriptions that are not paused.
@@ -52,9 +56,21 @@ pub struct Counted<R> {
     pub examples: Vec<(String, R)>,
 }
 
+/// The rows that a census reads. Each sleeping or ended run has a timer, so a node counts the timers
+/// separately. Millions of them then do not delay the other results.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// Only the timers.
+    Timers,
+    /// All rows except the timers.
+    Others,
+}
+
 /// A census in progress.
 #[derive(Debug, Default)]
 pub struct Census {
+    /// `None` for all rows.
+    part: Option<Part>,
     /// The tenants up to this id are counted.
     last_tenant: u64,
     /// The key at which the next tenant continues. Empty for its first row.
@@ -63,6 +79,12 @@ pub struct Census {
 }
 
 impl Census {
+    /// Begins a census of some rows. The default reads all.
+    #[must_use]
+    pub fn of(part: Part) -> Census {
+        Census { part: Some(part), ..Census::default() }
+    }
+
     /// Reads the next rows. After the last ones, returns the result and begins again.
     ///
     /// # Errors
@@ -75,7 +97,8 @@ impl Census {
             }
             (self.last_tenant, self.from) = (self.last_tenant + 1, Vec::new());
         }
-        Ok(Some(std::mem::take(self).found))
+        self.last_tenant = 0;
+        Ok(Some(std::mem::take(&mut self.found)))
     }
 
     /// Counts rows of the next tenant, while `left` allows it. Returns true after its last row.
@@ -87,7 +110,13 @@ impl Census {
         }
         let name = directory::tenant_name(space, tenant)?;
         for index in INDEXES {
-            let head = rows::key(tenant, index, &());
+            if self.part.is_some_and(|part| (part == Part::Timers) != (index == TIMER)) {
+                continue;
+            }
+            let head = match index {
+                OpenRun::INDEX => rows::key(tenant, index, &true),
+                _ => rows::key(tenant, index, &()),
+            };
             let (end, mut rest) = (end_of_prefix(head.clone()), None);
             if self.from >= end {
                 continue;
@@ -117,6 +146,9 @@ impl Stuck {
                 let outbox = Outbox::decode(row).unwrap_or_default();
                 self.waiting_messages += outbox.waiting();
                 self.outboxes.add_if(tenant, outbox, |it| !it.error.is_empty() && it.waiting() > 0);
+            }
+            OpenRun::INDEX => {
+                self.workflows.add_if(tenant, OpenRun::decode(row).unwrap_or_default(), |_| true);
             }
             Source::INDEX => {
                 let source = Source::decode(row).unwrap_or_default();

@@ -8,6 +8,7 @@ use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::message::DeliveryRefused;
 use onebox_service::spec::Then;
 use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId};
+use onebox_service::workflow::Wake;
 use onebox_service::{
     Caller, Code, EncodedEvent, Event, EventId, Fault, KeyspaceMut, MethodId, Outcome, Refusal,
     Schema, Service, TenantId, Time,
@@ -142,6 +143,11 @@ impl<'r> Recorded<'r> {
 
     /// Checks roles and the rules of fields like the gateway, because this build may be stricter.
     fn admit(&self, service: &dyn Service, method: MethodId) -> Outcome<Vec<u8>> {
+        if Wake::of(self.body).is_some()
+            && self.caller.service().is_some_and(|from| from.service == service.schema().name)
+        {
+            return Ok(self.body.to_vec());
+        }
         service.schema().info(method).check_caller(&self.caller)?;
         if service.preparation(method).is_some() {
             // The rules would reject the secret fields, which are empty after `prepare`.

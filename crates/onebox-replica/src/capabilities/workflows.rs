@@ -1,0 +1,109 @@
+//! The commands with which operators read and repair the runs of workflows. `onebox-service` has
+//! their rows, and executes them.
+
+mod decisions;
+mod reads;
+
+use onebox_service::{Code, Format, Keyspace, TenantId};
+use prost::{Message, Oneof};
+
+pub use self::decisions::{Decision, check_decision};
+pub use self::reads::{Journal, JournalCursor, JournalPage, RunFilter, RunList, no_such_run};
+use super::seam::{
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, refuse,
+};
+use crate::tenants::directory;
+
+/// Runs that one command lists or retries.
+const LISTED_RUNS_MAX: usize = 200;
+
+/// A command about runs.
+#[derive(Clone, PartialEq, Message)]
+pub struct WorkflowCommand {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+    /// `None` if only a newer build has the operation.
+    #[prost(oneof = "RunOperation", tags = "2, 3, 4, 5, 6")]
+    pub operation: Option<RunOperation>,
+}
+
+/// The operation of a [`WorkflowCommand`].
+#[derive(Clone, Copy, PartialEq, Oneof)]
+pub enum RunOperation {
+    /// Returns a [`RunList`].
+    #[prost(message, tag = "2")]
+    List(RunFilter),
+    /// Returns the [`Journal`] of the run with this id.
+    #[prost(uint64, tag = "3")]
+    Read(u64),
+    /// Returns a [`JournalPage`]. Ignores the tenant of the command.
+    #[prost(message, tag = "4")]
+    ReadUnfinished(JournalCursor),
+    /// Wakes one run.
+    #[prost(message, tag = "5")]
+    Decide(Decision),
+    /// Retries a page of parked runs, and returns its [`RunList`]. See [`RunFilter::before`].
+    #[prost(uint64, tag = "6")]
+    RetryParked(u64),
+}
+
+impl WorkflowCommand {
+    /// Creates a command.
+    #[must_use]
+    pub fn new(tenant: &str, operation: RunOperation) -> WorkflowCommand {
+        WorkflowCommand { tenant: tenant.to_owned(), operation: Some(operation) }
+    }
+
+    fn find_tenant(&self, space: &dyn Keyspace) -> Result<TenantId, CommandError> {
+        match directory::tenant(space, &self.tenant)? {
+            Some(tenant) => Ok(tenant),
+            None => Err(CommandError::Refused(directory::absent_tenant(space, &self.tenant)?)),
+        }
+    }
+}
+
+impl Command for WorkflowCommand {
+    fn policy(&self) -> Policy {
+        use RunOperation::*;
+        let writes = match self.operation {
+            Some(Decide(_) | RetryParked(_)) => true,
+            Some(List(_) | Read(_) | ReadUnfinished(_)) | None => false,
+        };
+        Policy {
+            runs_on: if writes { RunsOn::Writer } else { RunsOn::Leader },
+            is_refused_if_fenced: writes,
+            needs_format: Some((Format::V4, "`workflows`")),
+            needs_disk_space: writes,
+            needs_room: if writes { Room::InEntry } else { Room::ForResponse },
+            after_fault: AfterFault::Retry,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let state = &leader.entry().writer.state;
+        match self.operation {
+            Some(RunOperation::List(filter)) => Ok(Response::done(&filter.list(
+                state,
+                self.find_tenant(state)?,
+                LISTED_RUNS_MAX,
+            )?)),
+            Some(RunOperation::Read(run)) => {
+                let journal = Journal::read(state, self.find_tenant(state)?, run)?;
+                Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
+            }
+            Some(RunOperation::ReadUnfinished(from)) => Ok(Response::done(&from.page(state)?)),
+            Some(RunOperation::Decide(decision)) => {
+                let tenant = self.find_tenant(state)?;
+                decision.execute(&mut leader.begin_entry()?, tenant)?;
+                Ok(Response::done(&()))
+            }
+            Some(RunOperation::RetryParked(before)) => {
+                let tenant = self.find_tenant(state)?;
+                let retried = decisions::retry_parked(&mut leader.begin_entry()?, tenant, before)?;
+                Ok(Response::done(&retried))
+            }
+            None => refuse(Code::Unimplemented, "the build of the leader lacks this command"),
+        }
+    }
+}

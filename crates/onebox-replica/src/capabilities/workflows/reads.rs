@@ -1,0 +1,206 @@
+//! Reads runs and journals in bounded pages. A list of parked runs reads no other run.
+
+use std::ops::ControlFlow;
+
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::journal::{Entry, OpenRun, Run, RunState};
+use onebox_service::keyspace::{end_of_prefix, pack_onto};
+use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId};
+use prost::Message;
+
+use crate::capabilities::moves::Residence;
+use crate::capabilities::seam::{CommandError, refuse};
+use crate::is_removed;
+use crate::log::rows;
+use crate::tenants::directory;
+
+/// The runs or tenants that one page examines. Other requests wait meanwhile.
+const EXAMINED_MAX: usize = 500;
+/// The stored bytes after which a page ends. Its last run may exceed them.
+const EXAMINED_BYTES_MAX: usize = 256 << 10;
+
+/// Selects runs of a tenant.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct RunFilter {
+    /// A [`RunState`], or `None` for all runs.
+    #[prost(enumeration = "RunState", optional, tag = "1")]
+    pub state: Option<i32>,
+    /// The list has only lower ids. 0 begins at the newest run.
+    #[prost(uint64, tag = "2")]
+    pub before: u64,
+}
+
+/// Runs without their responses, the newest first.
+#[derive(Clone, PartialEq, Message)]
+pub struct RunList {
+    /// The runs. A page before the last one can be empty.
+    #[prost(message, repeated, tag = "1")]
+    pub runs: Vec<Run>,
+    /// The [`RunFilter::before`] of the next page.
+    #[prost(uint64, optional, tag = "2")]
+    pub next: Option<u64>,
+}
+
+/// A run with its entries. Files of `workflows save` contain this message.
+#[derive(Clone, PartialEq, Message)]
+pub struct Journal {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+    /// The run.
+    #[prost(message, required, tag = "2")]
+    pub run: Run,
+    /// All entries.
+    #[prost(message, repeated, tag = "3")]
+    pub entries: Vec<Entry>,
+}
+
+/// A position among the unfinished runs of a partition. The default is the beginning.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct JournalCursor {
+    /// The tenants up to this id are complete.
+    #[prost(uint64, tag = "1")]
+    last_tenant: u64,
+    /// The id at which the runs of the next tenant continue.
+    #[prost(uint64, tag = "2")]
+    run: u64,
+}
+
+/// Unfinished runs of a partition, by tenant and id.
+#[derive(Clone, PartialEq, Message)]
+pub struct JournalPage {
+    /// The runs.
+    #[prost(message, repeated, tag = "1")]
+    pub journals: Vec<Journal>,
+    /// The position after them. At the end, it equals the requested position.
+    #[prost(message, required, tag = "2")]
+    pub next: JournalCursor,
+}
+
+/// Returns the refusal for a missing run.
+#[must_use]
+pub fn no_such_run(id: u64) -> Refusal {
+    let message = format!("the tenant has no run {id}; it may have expired");
+    Refusal::platform(Code::NotFound, message)
+}
+
+impl RunFilter {
+    /// The states, with their names.
+    pub const STATES: [(&str, RunState); 5] = [
+        ("running", RunState::Running),
+        ("compensating", RunState::Compensating),
+        ("parked", RunState::Parked),
+        ("completed", RunState::Completed),
+        ("failed", RunState::Failed),
+    ];
+
+    /// Returns the first page of the state with this name, or of all runs for an empty name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<RunFilter> {
+        let state = RunFilter::STATES.iter().find(|it| it.0 == name).map(|it| it.1.into());
+        (state.is_some() || name.is_empty()).then_some(RunFilter { state, before: 0 })
+    }
+
+    /// Returns at most `max` runs.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn list(
+        self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        max: usize,
+    ) -> Result<RunList, Fault> {
+        let (ids, mut has_more) = self.candidates(space, tenant)?;
+        let (mut runs, mut last, mut bytes) = (Vec::new(), None, 0);
+        for id in ids {
+            if runs.len() == max || bytes >= EXAMINED_BYTES_MAX {
+                has_more = true;
+                break;
+            }
+            let run = Run::get(space, tenant, &id)?.expect("an index entry has its run");
+            (last, bytes) = (Some(id), bytes + run.encoded_len());
+            if self.state.is_none_or(|state| state == run.state) {
+                runs.push(Run { response: Vec::new(), ..run });
+            }
+        }
+        Ok(RunList { runs, next: last.filter(|_| has_more) })
+    }
+
+    /// Returns the next ids that can have the state, and whether there may be more.
+    fn candidates(self, space: &dyn Keyspace, tenant: TenantId) -> Result<(Vec<u64>, bool), Fault> {
+        let head = match self.state.map(|_| self.state()) {
+            Some(RunState::Parked) => rows::key(tenant, OpenRun::INDEX, &true),
+            Some(RunState::Running | RunState::Compensating) => {
+                rows::key(tenant, OpenRun::INDEX, &false)
+            }
+            Some(RunState::Completed | RunState::Failed) | None => {
+                rows::key(tenant, Run::INDEX, &())
+            }
+        };
+        let mut end = head.clone();
+        match self.before {
+            0 => end = end_of_prefix(end),
+            before => pack_onto(&before, &mut end),
+        }
+        let (mut ids, mut bytes, mut is_full) = (Vec::new(), 0, false);
+        space.scan_backward(&head, &end, &mut |key, row| {
+            ids.push(rows::unpack(&key[head.len()..]));
+            bytes += row.len();
+            is_full = ids.len() == EXAMINED_MAX || bytes >= EXAMINED_BYTES_MAX;
+            if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        Ok((ids, is_full))
+    }
+}
+
+impl Journal {
+    /// Reads a run and its entries.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn read(space: &dyn Keyspace, tenant: TenantId, id: u64) -> Result<Option<Journal>, Fault> {
+        let Some(run) = Run::get(space, tenant, &id)? else { return Ok(None) };
+        let entries = run.journal(space, tenant)?;
+        Ok(Some(Journal { tenant: directory::tenant_name(space, tenant)?, run, entries }))
+    }
+}
+
+impl JournalCursor {
+    pub(super) fn page(self, space: &dyn Keyspace) -> Result<JournalPage, CommandError> {
+        let (mut page, mut bytes) = (JournalPage { journals: Vec::new(), next: self }, 0);
+        for last in (self.last_tenant..directory::last_tenant(space)?.0).take(EXAMINED_MAX) {
+            let tenant = TenantId(last + 1);
+            for id in unfinished(space, tenant, page.next.run)? {
+                let journal =
+                    Journal::read(space, tenant, id)?.expect("an index entry has its run");
+                (page.next.run, bytes) = (id + 1, bytes + journal.encoded_len());
+                page.journals.push(journal);
+                if page.journals.len() == EXAMINED_MAX || bytes >= EXAMINED_BYTES_MAX {
+                    return Ok(page);
+                }
+            }
+            page.next = JournalCursor { last_tenant: tenant.0, run: 0 };
+        }
+        Ok(page)
+    }
+}
+
+/// Returns the next unfinished runs. They are sorted by id alone, because a run can be parked or
+/// retried between two pages.
+fn unfinished(space: &dyn Keyspace, tenant: TenantId, from: u64) -> Result<Vec<u64>, CommandError> {
+    let (residence, mut ids) = (Residence::of(space, tenant)?, Vec::new());
+    if is_removed(space, tenant)? || residence.next.is_some() {
+        return Ok(ids);
+    }
+    if residence.is_suspended {
+        return refuse(Code::Unavailable, "a tenant is moving; repeat the command after the move");
+    }
+    for is_parked in [false, true] {
+        let range = (&(is_parked, from), &(is_parked, u64::MAX));
+        ids.extend(OpenRun::range(space, tenant, range, EXAMINED_MAX)?.iter().map(|it| it.id));
+    }
+    ids.sort_unstable();
+    ids.truncate(EXAMINED_MAX);
+    Ok(ids)
+}
