@@ -23,10 +23,12 @@ mod request_details;
 mod rows;
 mod sql;
 mod traffic;
+mod workflows;
 
 use std::sync::{Arc, Mutex};
 
 use onebox_gateway::AdminRequest;
+use onebox_service::journal::{Entry, Run};
 use onebox_service::{Code, Fault, Refusal, Schema, TenantId, version};
 use onebox_store::state::View;
 use serde_json::{Value, json};
@@ -53,6 +55,9 @@ pub type MessageFormat = Arc<dyn Fn(&str, &[u8]) -> Value + Send + Sync>;
 /// field, and its value as text. The error describes the valid values.
 type KeyFormat = Arc<dyn Fn(&str, &str, &str) -> Result<Vec<u8>, String> + Send + Sync>;
 
+/// Returns the JSON of a run with its journal. Without entries, it returns the form for lists.
+type RunFormat = Arc<dyn Fn(&Run, &[Entry]) -> Value + Send + Sync>;
+
 /// Converts the messages of a schema to JSON.
 #[derive(Clone)]
 pub struct Formats {
@@ -64,6 +69,8 @@ pub struct Formats {
     pub body: MessageFormat,
     /// Converts the values of a lookup to the fields of a key.
     pub key: KeyFormat,
+    /// Converts the runs of workflows.
+    pub run: RunFormat,
 }
 
 pub(crate) struct AdminApi {
@@ -138,6 +145,8 @@ impl AdminApi {
             (false, "traffic") => self.traffic(&request).await?,
             (false, "changes") => self.read_tenant(request, data::changes).await?,
             (false, "timers") => self.read_tenant(request, data::timers).await?,
+            (false, "workflows") => self.read_tenant(request, workflows::read).await?,
+            (true, "workflows") => workflows::decide(&self, request).await?,
             (true, "recording") => {
                 for (recorder, handle) in self.recorders.iter().zip(self.partitions.all()) {
                     recorder.start(handle)?;

@@ -8,6 +8,7 @@ pub(crate) mod json_values;
 pub(crate) mod load;
 pub(crate) mod rules;
 pub(crate) mod run_specs;
+pub(crate) mod saved_journals;
 pub(crate) mod scenario;
 pub(crate) mod spec_report;
 pub(crate) mod terminal_text;

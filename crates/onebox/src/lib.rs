@@ -4,6 +4,7 @@
 //! A service needs no other crate of onebox, except `onebox-schema` in its `build.rs`.
 
 pub use api::load::{Load, ServiceClient};
+pub use api::saved_journals::check_workflows;
 pub use api::scenario::{Check, Scenario, ServiceClients};
 #[cfg(feature = "functions")]
 pub use api::testing::check_function;

@@ -7,6 +7,7 @@ pub(crate) mod console;
 pub(crate) mod describe;
 mod openapi;
 pub(crate) mod python;
+mod run_format;
 pub(crate) mod typescript;
 
 use std::sync::Arc;
@@ -56,11 +57,18 @@ pub(crate) fn formats(schema: &'static Schema) -> Formats {
         Arc::new(move |name, bytes| convert(name, bytes).unwrap_or_default())
     };
     let (message, body) = (format(false), format(true));
+    let runs = run_format::RunFormat { catalogue: Arc::clone(&catalogue), body: Arc::clone(&body) };
     let key = Arc::new(move |row: &str, field: &str, text: &str| {
         let field = catalogue.message(row).get_field_by_name(field).ok_or("a field of the row")?;
         admin_formats::pack_key_field(&field.kind(), text)
     });
-    Formats { event: event_format(schema), message, body, key }
+    Formats {
+        event: event_format(schema),
+        message,
+        body,
+        key,
+        run: Arc::new(move |run, entries| runs.describe(run, entries)),
+    }
 }
 
 /// Returns the format of the events that subscribers receive.

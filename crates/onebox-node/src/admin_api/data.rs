@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use onebox_gateway::AdminRequest;
 use onebox_service::service::FieldInfo;
 use onebox_service::timer::{self, TimerId};
+use onebox_service::workflow::Wake;
 use onebox_service::{Bytes, EventId, Refusal, Schema, TableInfo, Time, Timestamp, keyspace};
 use serde_json::{Value, json};
 
@@ -69,12 +70,16 @@ pub(super) fn timers(read: &TenantRead) -> Result<Value, Refusal> {
         let id = TimerId::of(&request).0.to_be_bytes();
         page.admit(&id, request.value.len() + timer.message.len())?;
         if timer.failures > 0 || read.request.get("failed") != "true" {
+            let wake = Wake::of(&request.value);
+            let data = || (read.formats.message)(request.name(), &request.value);
             page.items.push(json!({
                 "id": hex(&id),
                 "due": (timer.due > 0).then(|| timestamp(Time(timer.due))),
                 "everyMicros": timer.every_micros,
                 "type": request.name(),
-                "data": (read.formats.message)(request.name(), &request.value),
+                "data": wake.is_none().then(data),
+                "run": wake.as_ref().map(|wake| wake.run.to_string()),
+                "purpose": wake.as_ref().map(Wake::purpose_of_timer),
                 "failures": timer.failures,
                 "error": timer.message,
             }));

@@ -6,6 +6,7 @@ use onebox_replica::capabilities::deliveries::census::{Counted, Stuck};
 use onebox_service::delivery::{Source, Subscription, is_parked};
 use onebox_service::message::Outbox;
 use onebox_service::timer::{Timer, TimerId};
+use onebox_service::workflow::Wake;
 
 use super::limits::DELIVERY_PROBLEMS_MAX;
 use super::problems::Problem;
@@ -19,8 +20,9 @@ pub(super) fn find(all: &[Arc<Stuck>], program: &str, (listen, at): (&str, &str)
         examples(all, |it| &it.sources).map(|(of, it)| of_source(program, listen, of, it));
     let hooks =
         examples(all, |it| &it.webhooks).map(|(of, it)| of_webhook(program, listen, of, it));
+    let runs = examples(all, |it| &it.workflows).map(|(of, it)| of_run(program, at, of, it.id));
     let timers = examples(all, |it| &it.timers).map(|(of, it)| of_timer(program, at, of, it));
-    outboxes.chain(sources).chain(hooks).chain(timers).collect()
+    outboxes.chain(sources).chain(hooks).chain(timers).chain(runs).collect()
 }
 
 fn examples<'s, R: 's>(
@@ -69,6 +71,9 @@ fn of_source(program: &str, at: &str, tenant: &str, row: &Source) -> Problem {
 fn of_timer(program: &str, at: &str, tenant: &str, row: &Timer) -> Problem {
     let request = row.request.clone().unwrap_or_default();
     let (state, remedy) = match row.due {
+        0 if Wake::of(&request.value).is_some() => {
+            ("waits for an operator", "Correct the workflow, and retry:")
+        }
         0 => ("waits for an operator", "Correct the cause, and retry, or use `timers cancel`:"),
         _ => ("fails", "onebox retries, at most once an hour. This command retries now:"),
     };
@@ -78,6 +83,15 @@ fn of_timer(program: &str, at: &str, tenant: &str, row: &Timer) -> Problem {
         format!("The timer {} of the tenant {tenant} {state}", request.name()),
         &format!("Last error: {}. {remedy}", row.message),
         &format!("{program} timers retry {id:032x} --tenant {tenant} --at {at}"),
+    )
+}
+
+fn of_run(program: &str, at: &str, tenant: &str, run: u64) -> Problem {
+    Problem::new(
+        "workflowParked",
+        format!("The tenant {tenant} has parked runs of workflows; the oldest is {run}"),
+        "The page Workflows and `workflows --state parked` show the causes. Correct them, and retry:",
+        &format!("{program} workflows retry --all --tenant {tenant} --at {at}"),
     )
 }
 

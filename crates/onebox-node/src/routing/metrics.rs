@@ -61,7 +61,7 @@ const ARCHIVE_GAUGES: [StatusGauge; 3] = [
 /// A result of the census of a partition, with its name and its description.
 type CensusGauge = (&'static str, &'static str, fn(&Stuck) -> u64);
 
-const CENSUS_GAUGES: [CensusGauge; 7] = [
+const CENSUS_GAUGES: [CensusGauge; 8] = [
     ("messages_waiting", "Messages in all outboxes", |it| it.waiting_messages),
     ("outboxes_stuck", "Outboxes whose last delivery failed", |it| it.outboxes.count),
     ("followers_stuck", "Tenants that cannot follow a service, per service", |it| it.sources.count),
@@ -69,6 +69,7 @@ const CENSUS_GAUGES: [CensusGauge; 7] = [
     ("subscription_values_failing", "Ordering values whose delivery fails", |it| it.failing_values),
     ("webhooks_stuck", "Webhooks with an error or parked events", |it| it.webhooks.count),
     ("timers_stuck", "Timers that fail, or wait for an operator", |it| it.timers.count),
+    ("workflows_stuck", "Parked runs of workflows", |it| it.workflows.count),
 ];
 
 /// The folders and files of a partition whose sizes are reported.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onebox_replica::capabilities::deliveries::census::Census;
+use onebox_replica::capabilities::deliveries::census::{Census, Part, Stuck};
 use onebox_service::Fault;
 
 use crate::machine::mutex::lock;
@@ -13,10 +13,17 @@ use crate::partition::handle::PartitionHandle;
 /// The pause after each step. A large partition has many steps, so its census takes longer.
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 
-#[derive(Default)]
 pub(crate) struct CensusTaker {
-    census: Census,
+    timers: Census,
+    others: Census,
     stepped_at: Option<Instant>,
+}
+
+impl Default for CensusTaker {
+    fn default() -> CensusTaker {
+        let (timers, others) = (Census::of(Part::Timers), Census::of(Part::Others));
+        CensusTaker { timers, others, stepped_at: None }
+    }
 }
 
 impl CensusTaker {
@@ -26,8 +33,12 @@ impl CensusTaker {
             return Ok(());
         }
         let Some(view) = handle.published_view() else { return Ok(()) };
-        if let Some(stuck) = self.census.step(&view)? {
-            *lock(&handle.stuck) = Arc::new(stuck);
+        if let Some(found) = self.timers.step(&view)? {
+            Arc::make_mut(&mut *lock(&handle.stuck)).timers = found.timers;
+        }
+        if let Some(found) = self.others.step(&view)? {
+            let mut stuck = lock(&handle.stuck);
+            *stuck = Arc::new(Stuck { timers: stuck.timers.clone(), ..found });
         }
         self.stepped_at = Some(Instant::now());
         Ok(())

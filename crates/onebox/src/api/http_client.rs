@@ -22,6 +22,8 @@ use tokio::runtime::Handle;
 pub(crate) const STREAM_PATH: &str = "/onebox/v1/calls";
 /// The time limit of an attempt. A node without a leader responds within this time.
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(5);
+/// The wait for a run, which must end before its attempt does.
+const PREFERRED_WAIT: &str = "wait=3";
 /// The time limit of a request, including all retries.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed attempt.
@@ -81,6 +83,8 @@ pub(crate) struct HttpClient {
     nodes: Arc<[String]>,
     /// Selects one of several services behind the same port.
     service: Option<Arc<str>>,
+    /// Each request waits a few seconds for the end of its run.
+    pub(crate) awaits_runs: bool,
 }
 
 /// The reason why an attempt failed.
@@ -99,7 +103,7 @@ impl HttpClient {
     }
 
     pub(crate) fn of_urls(nodes: Arc<[String]>) -> HttpClient {
-        HttpClient { client: outgoing_http::new_client(), nodes, service: None }
+        HttpClient { client: outgoing_http::new_client(), nodes, service: None, awaits_runs: false }
     }
 
     /// Returns a client whose first node is this one.
@@ -185,6 +189,9 @@ impl HttpClient {
             .header(header::CONTENT_TYPE, request.media_type());
         if let Some(service) = &self.service {
             builder = builder.header(header::HOST, format!("{service}.localhost"));
+        }
+        if self.awaits_runs {
+            builder = builder.header("Prefer", PREFERRED_WAIT);
         }
         if let Some(key) = key {
             builder = builder.header("Idempotency-Key", key);

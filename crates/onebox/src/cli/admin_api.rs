@@ -31,6 +31,12 @@ impl AdminApi {
         Ok(AdminApi { runtime: runtime()?, client, tenant: None, token })
     }
 
+    /// Lets each request wait a few seconds for the end of its run.
+    pub(super) fn awaiting_runs(mut self) -> AdminApi {
+        self.client.awaits_runs = true;
+        self
+    }
+
     pub(super) fn get(&self, path: &str) -> Result<Value, String> {
         self.send(Method::GET, path, None)
     }

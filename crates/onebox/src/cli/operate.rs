@@ -11,6 +11,7 @@ mod subscription;
 mod tenant;
 mod timers;
 mod trace;
+mod workflows;
 
 use std::process::ExitCode;
 
@@ -26,6 +27,7 @@ pub(super) enum Verb {
     Subscription(subscription::Args),
     Messages(messages::Args),
     Timers(timers::Args),
+    Workflows(workflows::Args),
     Imports(imports::Args),
     Trace(trace::Args),
     Pause(pause::Pause),
@@ -42,6 +44,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
         Verb::Subscription(arguments) => subscription::run(context, arguments),
         Verb::Messages(arguments) => messages::run(context, arguments),
         Verb::Timers(arguments) => timers::run(context, arguments),
+        Verb::Workflows(arguments) => workflows::run(context, arguments),
         Verb::Imports(arguments) => imports::run(context, arguments),
         Verb::Trace(arguments) => trace::run(context, arguments),
         Verb::Pause(arguments) => pause::pause(context, arguments),

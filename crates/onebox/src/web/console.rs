@@ -18,7 +18,7 @@ macro_rules! files {
 pub(crate) const FILES: &[WebFile] = files! {
     "console.css" "main.js" "api.js" "view.js" "changes.js" "cluster.js" "requests.js" "data.js"
     "events.js" "timers.js" "subscriptions.js" "tenants.js" "traffic.js" "counts.js" "lookup.js"
-    "sql.js"
+    "sql.js" "workflows.js"
 };
 
 /// Only `demo` serves these files.

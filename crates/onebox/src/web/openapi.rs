@@ -146,6 +146,14 @@ impl Describer<'_> {
         let shared =
             shared.iter().map(|name| json!({ "$ref": format!("#/components/parameters/{name}") }));
         parameters.extend(shared);
+        if self.service.query_of_runs(method_id).is_some() {
+            parameters.push(json!({
+                "name": "Prefer",
+                "in": "header",
+                "description": "`wait=30` waits up to 30 seconds for the end of the run.",
+                "schema": { "type": "string" },
+            }));
+        }
         let mut operation = json!({
             "operationId": id,
             "summary": summary,

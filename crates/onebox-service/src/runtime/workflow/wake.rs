@@ -76,6 +76,21 @@ impl Wake {
         TimerSet { at: Some(at.into()), request, ..TimerSet::default() }
     }
 
+    /// Describes the timer with this wake for operators, as a verb whose object is the run.
+    #[must_use]
+    pub fn purpose_of_timer(&self) -> &'static str {
+        match self.action() {
+            WakeAction::Result => "ends a sleep of",
+            WakeAction::Continue => "continues",
+            WakeAction::Cancel => "cancels",
+            WakeAction::Retry => "retries",
+            WakeAction::Skip => "skips a compensation of",
+            WakeAction::Abandon => "abandons",
+            WakeAction::Expire => "deletes the ended",
+            WakeAction::Check => "checks",
+        }
+    }
+
     pub(super) fn request(run: &Run, action: WakeAction, step: u64) -> AnyRequest {
         let wake = Wake { run: run.id, action: action.into(), step, ..Wake::default() };
         AnyRequest::new(&run.workflow, wake.encode_to_vec())

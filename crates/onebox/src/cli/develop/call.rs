@@ -2,6 +2,7 @@
 
 mod file;
 mod stream;
+mod wait;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -51,6 +52,9 @@ pub(crate) struct Args {
     /// time limit
     #[arg(long, conflicts_with_all = ["method", "key"])]
     name: Option<String>,
+    /// Waits for the end of a workflow's run; exits with 1 if the run has failed
+    #[arg(long, conflicts_with_all = ["file", "stream"])]
+    wait: bool,
 }
 
 /// A valid call.
@@ -77,6 +81,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     };
     let Call { request, is_write, .. } = parse(service, &codec, method, &arguments.request)?;
     let key = key.map_or_else(|| format!("call-{:?}", SystemTime::now()), str::to_owned);
+    if arguments.wait {
+        let (query, api) = (wait::query_of(service, method)?, connect()?.awaiting_runs());
+        let response = api.exchange(request, is_write.then_some(&key))?;
+        return wait::until_done((service, &codec), &api, query, response);
+    }
     print_response(&connect()?.exchange(request, is_write.then_some(&key))?)?;
     Ok(ExitCode::SUCCESS)
 }

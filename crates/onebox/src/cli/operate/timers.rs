@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use onebox_node::admin::{self, TimerAction, TimerCommand, TimerList};
 use onebox_service::timer::{AnyRequest, Timer, TimerId};
+use onebox_service::workflow::Wake;
 use onebox_service::{Code, Time};
 use onebox_spec::{Catalogue, text};
 use prost::Message;
@@ -115,12 +116,16 @@ fn describe(catalogue: &Catalogue, timer: &Timer, out: &mut String) {
 
 fn to_json(catalogue: &Catalogue, timer: &Timer) -> Value {
     let request = timer.request.clone().unwrap_or_default();
+    let wake = Wake::of(&request.value);
+    let message = catalogue.find(request.name()).filter(|_| wake.is_none());
     let has_failed = timer.failures > 0;
     json!({
         "id": format!("{:032x}", TimerId::of(&request).0),
         "due": (timer.due > 0).then(|| text::timestamp(Time(timer.due))),
         "type": request.name(),
-        "request": catalogue.find(request.name()).map(|message| json_of(message, &request.value)),
+        "run": wake.as_ref().map(|wake| wake.run.to_string()),
+        "purpose": wake.as_ref().map(Wake::purpose_of_timer),
+        "request": message.map(|message| json_of(message, &request.value)),
         "everyMicros": timer.every_micros,
         "failures": timer.failures,
         "code": has_failed.then(|| code_name(timer)),
@@ -133,6 +138,9 @@ fn code_name(timer: &Timer) -> &'static str {
 }
 
 fn readable(catalogue: &Catalogue, request: &AnyRequest) -> String {
+    if let Some(wake) = Wake::of(&request.value) {
+        return format!("{} run {} ({})", wake.purpose_of_timer(), wake.run, request.name());
+    }
     let message = catalogue.find(request.name());
     let decoded =
         message.and_then(|message| onebox_spec::catalogue::decode(message, &request.value).ok());

@@ -14,6 +14,7 @@ const PAGES = {
   SQL: "M2 4l4 4-4 4M8 12h6",
   Events: "M2 4h1M6 4h8M2 8h1M6 8h8M2 12h1M6 12h8",
   Timers: "M2 8a6 6 0 1 0 12 0A6 6 0 1 0 2 8M8 5v3l2 2",
+  Workflows: "M2 2h5v4H2zM9 10h5v4H9zM4.5 6v6H9",
   Subscriptions: "M14 2 2 7l5 2 2 5zM7 9l7-7",
   Tenants: "M3 14V2h7v12M10 7h3v7M1 14h14M6 5h1M6 8h1M6 11h1",
 };

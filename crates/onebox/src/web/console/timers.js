@@ -2,8 +2,8 @@
 
 import { get, post } from "./api.js";
 import {
-  action, badge, card, duration, fields, input, note, pager, shortName, shown, table, tabs, time,
-  toolbar,
+  action, badge, card, duration, fields, input, link, note, pager, shortName, shown, table, tabs,
+  time, toolbar,
 } from "./view.js";
 
 export async function render({ tenant, failed = "", from }) {
@@ -16,12 +16,14 @@ export async function render({ tenant, failed = "", from }) {
       Due: ({ due, everyMicros }) =>
         [due ? time(due) : "–", everyMicros > 0 && note("every ", duration(everyMicros))],
       Request: ({ type }) => shortName(type),
-      Data: ({ data }) => fields(data),
+      Data: ({ data, run, purpose }) =>
+        run ? [`${purpose} `, link(`run ${run}`, { page: "workflows", run })] : fields(data),
       State: ({ failures, error }) =>
         failures ? [badge(`failed ${failures}×`, "bad"), note(shown(error))] : badge("waiting"),
-      "": ({ id, failures, type, data }) => toolbar(
+      "": ({ id, failures, type, data, run }) => toolbar(
         failures > 0 && action("Retry", {}, send("retry", id)),
-        action("Cancel", { question: [`This ${shortName(type)} will not execute: `, fields(data)] },
+        !run && action("Cancel",
+          { question: [`This ${shortName(type)} will not execute: `, fields(data)] },
           send("cancel", id))),
     }, next ? "None of the searched timers has failed." : "The tenant has no such timers.")),
     pager(next),
