@@ -53,7 +53,9 @@ pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, 
 pub use platform::message::{ReplyRequest, Sendable, To};
 pub use platform::script::{Hook, ScriptInstalled};
 pub use platform::timer::Missed;
-pub use platform::{canvas, delivery, delivery_rows, journal, message, ordering, script, timer};
+pub use platform::{
+    canvas, delivery, delivery_rows, journal, message, ordering, outside_call, script, timer,
+};
 pub use runtime::{execute, expected_keys, function, migration, prefetch, workflow};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};

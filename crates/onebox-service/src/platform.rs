@@ -11,5 +11,6 @@ pub(crate) mod events;
 pub mod journal;
 pub mod message;
 pub mod ordering;
+pub mod outside_call;
 pub mod script;
 pub mod timer;

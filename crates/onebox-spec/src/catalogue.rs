@@ -4,6 +4,7 @@
 use onebox_service::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
 use onebox_service::journal::{WorkflowAdvanced, WorkflowExpired};
 use onebox_service::message::{DeliveryRefused, MessageSent};
+use onebox_service::outside_call::EndpointCalled;
 use onebox_service::script::ScriptInstalled;
 use onebox_service::service::RefusalInfo;
 use onebox_service::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
@@ -19,12 +20,13 @@ static PLATFORM_EVENTS_FILE: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/onebox.platform_events.descriptors"));
 
 /// The ids and names of these events.
-const PLATFORM_EVENTS: [(EventId, &str); 13] = [
+const PLATFORM_EVENTS: [(EventId, &str); 14] = [
     (WorkflowAdvanced::ID, WorkflowAdvanced::NAME),
     (WorkflowExpired::ID, WorkflowExpired::NAME),
     (CanvasWritten::ID, CanvasWritten::NAME),
     (CanvasWiped::ID, CanvasWiped::NAME),
     (CanvasProtected::ID, CanvasProtected::NAME),
+    (EndpointCalled::ID, EndpointCalled::NAME),
     (MessageSent::ID, MessageSent::NAME),
     (DeliveryRefused::ID, DeliveryRefused::NAME),
     (ScriptInstalled::ID, ScriptInstalled::NAME),

@@ -12,6 +12,7 @@ use crate::platform::message::{Outbox, Receipt};
 use crate::platform::ordering::{
     OpenValue, OrderingField, Parallel, PullValues, PulledValues, ValueProgress,
 };
+use crate::platform::outside_call::CallResults;
 use crate::platform::timer::AnyRequest;
 
 /// Bytes of an encoded command.
@@ -53,7 +54,7 @@ pub struct DeliveryCommand {
     #[prost(string, tag = "1")]
     pub name: String,
     /// The operation. `None` if a newer build sent an unknown one.
-    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 6, 7")]
     pub operation: Option<Operation>,
 }
 
@@ -75,6 +76,9 @@ pub enum Operation {
     /// Executes events of a followed service.
     #[prost(message, tag = "6")]
     Follow(FollowedEvents),
+    /// Stores the results of calls to the endpoint with this name.
+    #[prost(message, tag = "7")]
+    CallResults(CallResults),
 }
 
 impl DeliveryCommand {

@@ -3,6 +3,7 @@
 use crate::platform::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
 use crate::platform::journal::{WorkflowAdvanced, WorkflowExpired};
 use crate::platform::message::{DeliveryRefused, MessageSent};
+use crate::platform::outside_call::EndpointCalled;
 use crate::platform::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
 use crate::{Apply, Event, EventId, Rows, ScriptInstalled};
 
@@ -33,6 +34,7 @@ events! {
     CanvasProtected = 14;
     // `WorkflowAdvanced` has 15, and its own implementation.
     WorkflowExpired = 16;
+    EndpointCalled = 17;
 }
 
 /// Applies an event of the platform. Returns false if the event belongs to the service.
@@ -60,6 +62,7 @@ pub(crate) fn apply(event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result
         CanvasProtected::ID => decoded::<CanvasProtected>(bytes, rows),
         WorkflowAdvanced::ID => decoded::<WorkflowAdvanced>(bytes, rows),
         WorkflowExpired::ID => decoded::<WorkflowExpired>(bytes, rows),
+        EndpointCalled::ID => decoded::<EndpointCalled>(bytes, rows),
         EventId(id) if id >= PLATFORM_EVENT_ID_MIN => {
             Err(format!("event {id} of onebox is unknown to this build"))
         }

@@ -74,6 +74,12 @@ row_numbers! {
     WORKFLOW_ENTRY = 61;
     /// The runs that have not ended, the parked ones last.
     OPEN_WORKFLOW_RUN = 62;
+    /// The counts of outside calls, by endpoint.
+    CALL_QUEUE = 63;
+    /// The outside calls without a result, by endpoint and number.
+    OUTSIDE_CALL = 64;
+    /// The next attempts of these calls, by endpoint, time and number.
+    DUE_CALL = 65;
     /// The values of a parallel subscription that have unfinished events.
     OPEN_VALUE = 68;
 
@@ -109,7 +115,7 @@ row_numbers! {
     FILL_NEXT_TENANT = 29;
     /// The first fence of the timeline.
     FENCED = 30;
-    /// The outboxes with messages, and the webhooks that are not paused, of all tenants.
+    /// The outboxes and queues of calls with work, and the webhooks that are not paused, of all tenants.
     ACTIVE = 31;
     /// The name of each tenant, by id.
     TENANT_NAME = 33;

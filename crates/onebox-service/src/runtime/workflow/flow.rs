@@ -16,6 +16,7 @@ use super::step::{Either, Received, Step, data_of, first, result_of};
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
+use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call};
 use crate::platform::timer::TimerSet;
 use crate::runtime::nested;
 use crate::{
@@ -39,6 +40,14 @@ impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> f
     const CALL_NAME: &'static str = R::FULL_NAME;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate) {
         send_message(tx, To::SameTenant, self, reply);
+    }
+}
+
+impl<R: EndpointRequest> Callable<EndpointCalled> for R {
+    type Response = R::Response;
+    const CALL_NAME: &'static str = R::FULL_NAME;
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate) {
+        record_call(tx, self, reply);
     }
 }
 

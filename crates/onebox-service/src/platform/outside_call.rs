@@ -1,0 +1,289 @@
+//! Outside calls: HTTP requests that a feature sends to another company's API.
+//!
+//! [`Tx::call_endpoint`] records the event [`EndpointCalled`]. Its `apply` adds the call to the
+//! queue of its endpoint. The event has the path, the body and the idempotency key, so all attempts
+//! are equal, also those of another leader or another build.
+
+use std::panic::resume_unwind;
+
+use prost::Message;
+
+use crate::platform::delivery_rows::{self, DeliveryRow};
+use crate::platform::message::{MessageSent, Receipt, ReplyTemplate};
+use crate::platform::timer::AnyRequest;
+use crate::storage::{format, row_numbers};
+use crate::values::failure::{Abort, or_abort};
+use crate::{
+    Apply, Code, Fault, Format, KeyspaceMut, Outcome, Read, Refusal, ReplyRequest, Rows, TenantId,
+    Time, Tx,
+};
+
+/// Bytes of an outside call: its request as protobuf and as text, and its reply request.
+pub const OUTSIDE_CALL_BYTES_MAX: usize = 256 * 1024;
+/// Calls of one tenant that wait for one endpoint.
+pub const WAITING_OUTSIDE_CALLS_MAX: u64 = 10_000_000;
+
+/// A message with the option `(onebox.call)`. Generated code implements this trait.
+pub trait EndpointRequest: Message + Sized {
+    /// The full name of the request.
+    const FULL_NAME: &'static str;
+    /// The name of the endpoint in the settings.
+    const ENDPOINT: &'static str;
+    /// The response.
+    type Response: Message + Default + 'static;
+
+    /// Converts the request to HTTP.
+    ///
+    /// # Errors
+    /// A path or a body cannot have the value of a field.
+    #[doc(hidden)]
+    fn http_call(&self) -> Result<HttpCall, String>;
+}
+
+/// An HTTP request without the parts that come from the settings, and the rules for its response.
+#[derive(Clone, PartialEq, Message)]
+pub struct HttpCall {
+    /// For example `POST`.
+    #[prost(string, tag = "1")]
+    pub verb: String,
+    /// The path after the base URL, with the query.
+    #[prost(string, tag = "2")]
+    pub path: String,
+    /// Empty without a body.
+    #[prost(string, tag = "3")]
+    pub content_type: String,
+    /// JSON or a form.
+    #[prost(string, tag = "4")]
+    pub body: String,
+    /// The full name of the response.
+    #[prost(string, tag = "5")]
+    pub returns: String,
+    /// The statuses which prove that no attempt has had an effect.
+    #[prost(uint32, repeated, tag = "6")]
+    pub refusals: Vec<u32>,
+    /// The time for all attempts.
+    #[prost(uint32, tag = "7")]
+    pub deadline_seconds: u32,
+}
+
+/// The event that makes an outside call. It is also the row of the call, which never changes.
+#[derive(Clone, PartialEq, Message)]
+pub struct EndpointCalled {
+    /// The name of the endpoint.
+    #[prost(string, tag = "1")]
+    pub endpoint: String,
+    /// The request, for specs, the simulator and readers of events.
+    #[prost(message, required, tag = "2")]
+    pub request: AnyRequest,
+    /// The request that receives the result.
+    #[prost(message, required, tag = "3")]
+    pub reply: ReplyTemplate,
+    /// The request as the endpoint receives it.
+    #[prost(message, required, tag = "4")]
+    pub http: HttpCall,
+    /// The idempotency key. It is random, because a restored cluster uses ids and numbers again.
+    #[prost(string, tag = "5")]
+    pub key: String,
+    /// The log time from which no attempt begins. Only the row has it.
+    #[prost(uint64, tag = "6")]
+    pub deadline: u64,
+}
+
+/// The row that counts the calls of a tenant to an endpoint.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallQueue {
+    /// The name of the endpoint.
+    #[prost(string, tag = "1")]
+    pub endpoint: String,
+    /// The number of the last call.
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
+    /// The calls without a result.
+    #[prost(uint64, tag = "3")]
+    pub waiting: u64,
+    /// The calls that have ended with an unknown outcome.
+    #[prost(uint64, tag = "4")]
+    pub unknown: u64,
+}
+
+/// The row that schedules the next attempt of a call. Each waiting call has one.
+#[derive(Clone, PartialEq, Message)]
+pub struct DueCall {
+    /// The name of the endpoint.
+    #[prost(string, tag = "1")]
+    pub endpoint: String,
+    /// The number of the call.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// The log time of the attempt. Never before `stored_at`.
+    #[prost(uint64, tag = "3")]
+    pub due: u64,
+    /// The failed attempts that a leader has stored. A former leader may have made more.
+    #[prost(uint32, tag = "4")]
+    pub failures: u32,
+    /// The reason of the last failure.
+    #[prost(string, tag = "5")]
+    pub error: String,
+    /// The log time of the entry that wrote this row.
+    #[prost(uint64, tag = "6")]
+    pub stored_at: u64,
+}
+
+/// The command that stores the results of attempts.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallResults {
+    /// The results, in any order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: Vec<CallResult>,
+}
+
+/// The result of one attempt.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallResult {
+    /// The number of the call.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// The [`DueCall::due`] of the attempt.
+    #[prost(uint64, tag = "2")]
+    pub due: u64,
+    /// The idempotency key of the call.
+    #[prost(string, tag = "3")]
+    pub key: String,
+    /// The result of the call. `None` if the call needs another attempt.
+    #[prost(message, optional, tag = "4")]
+    pub receipt: Option<Receipt>,
+    /// The reason for another attempt.
+    #[prost(string, tag = "5")]
+    pub error: String,
+    /// Microseconds until that attempt.
+    #[prost(uint64, tag = "6")]
+    pub delay: u64,
+}
+
+impl DeliveryRow for CallQueue {
+    const INDEX: u32 = row_numbers::CALL_QUEUE;
+}
+
+impl DeliveryRow for EndpointCalled {
+    const INDEX: u32 = row_numbers::OUTSIDE_CALL;
+}
+
+impl DeliveryRow for DueCall {
+    const INDEX: u32 = row_numbers::DUE_CALL;
+}
+
+/// Returns the name of the refusal for a status in [`HttpCall::refusals`].
+#[must_use]
+pub fn refusal_of_status(status: u16) -> String {
+    format!("http.{status}")
+}
+
+impl DueCall {
+    /// Returns the fields of the row's key.
+    #[must_use]
+    pub fn key(&self) -> (&str, u64, u64) {
+        (&self.endpoint, self.due, self.number)
+    }
+}
+
+impl EndpointCalled {
+    /// Creates the event, without its key.
+    ///
+    /// # Errors
+    /// A path or a body cannot have the value of a field.
+    pub fn new<R: EndpointRequest>(request: &R, reply: ReplyTemplate) -> Outcome<EndpointCalled> {
+        Ok(EndpointCalled {
+            endpoint: R::ENDPOINT.to_owned(),
+            request: AnyRequest::new(R::FULL_NAME, request.encode_to_vec()),
+            reply,
+            http: request.http_call().map_err(|it| cannot_call::<R>(Code::InvalidArgument, &it))?,
+            key: String::new(),
+            deadline: 0,
+        })
+    }
+
+    /// Returns the message with the result, from `service` to itself.
+    #[must_use]
+    pub fn into_reply(self, service: &str, receipt: &Receipt) -> MessageSent {
+        let message = MessageSent { reply: Some(self.reply), ..MessageSent::default() };
+        message.into_reply(service, receipt).expect("the message has a reply")
+    }
+
+    fn enqueue(self, space: &mut dyn KeyspaceMut, tenant: TenantId, now: u64) -> Result<(), Fault> {
+        let endpoint = self.endpoint.clone();
+        let old = CallQueue::get(space, tenant, &endpoint)?.unwrap_or_default();
+        let (number, waiting) = (old.last + 1, old.waiting + 1);
+        let queue = CallQueue { endpoint: endpoint.clone(), last: number, waiting, ..old };
+        queue.put(space, tenant, &endpoint)?;
+        // Each call repeats this write, because the dispatcher finds new calls by it.
+        delivery_rows::activate::<CallQueue>(space, tenant, &endpoint)?;
+        let deadline = now.saturating_add(u64::from(self.http.deadline_seconds) * 1_000_000);
+        EndpointCalled { deadline, ..self }.put(space, tenant, &(&endpoint, number))?;
+        let due = DueCall { endpoint, number, due: now, stored_at: now, ..DueCall::default() };
+        due.put(space, tenant, &due.key())
+    }
+}
+
+impl Apply for EndpointCalled {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let (tenant, now) = (rows.tenant(), rows.now());
+        rows.write_directly(4, |space| self.enqueue(space, tenant, now.0));
+    }
+}
+
+impl Tx<'_> {
+    /// Calls an outside endpoint after this request is committed. The endpoint can receive the call
+    /// several times, always with the same idempotency key. Afterwards this tenant executes `reply`
+    /// exactly once, with the result in the field `response` or `refusal`.
+    ///
+    /// After the refusals `DEADLINE_EXCEEDED` and `UNKNOWN`, the call may have taken effect.
+    pub fn call_endpoint<R: EndpointRequest, Q: ReplyRequest<Received = R::Response>>(
+        &mut self,
+        request: &R,
+        reply: &Q,
+    ) {
+        record_call(self, request, ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS));
+    }
+}
+
+/// Records a call, or ends the request with a refusal.
+pub(crate) fn record_call(tx: &mut Tx<'_>, request: &impl EndpointRequest, reply: ReplyTemplate) {
+    let call = checked_call(tx, request, reply);
+    let call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
+    let key = uuid(tx.now(), tx.random());
+    tx.record(EndpointCalled { key, ..call });
+}
+
+fn checked_call<R: EndpointRequest>(
+    tx: &Tx<'_>,
+    request: &R,
+    reply: ReplyTemplate,
+) -> Outcome<EndpointCalled> {
+    let has_format = or_abort(format::active(tx.keyspace())).require(Format::V4, "an outside call");
+    has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
+    let call = EndpointCalled::new(request, reply)?;
+    let queue = or_abort(CallQueue::get(tx.keyspace(), tx.tenant(), &R::ENDPOINT));
+    let reason = match (call.encoded_len(), queue.map_or(0, |queue| queue.waiting)) {
+        (bytes, _) if bytes > OUTSIDE_CALL_BYTES_MAX => {
+            format!("it has {bytes} bytes, and the limit is {OUTSIDE_CALL_BYTES_MAX}")
+        }
+        (_, waiting @ WAITING_OUTSIDE_CALLS_MAX..) => {
+            format!("{waiting} calls wait already; see the command `outside-calls`")
+        }
+        _ => return Ok(call),
+    };
+    Err(cannot_call::<R>(Code::ResourceExhausted, &reason))
+}
+
+fn cannot_call<R: EndpointRequest>(code: Code, reason: &str) -> Refusal {
+    Refusal::platform(code, format!("cannot send {} to {}: {reason}", R::FULL_NAME, R::ENDPOINT))
+}
+
+/// Returns a UUID of version 7 (RFC 9562). The seed of a request has only 64 bits, so the time
+/// separates the keys, too.
+fn uuid(Time(micros): Time, random: u64) -> String {
+    let (millis, rest) = (micros / 1_000, micros % 1_000);
+    let (high, low) = ((millis >> 16) as u32, millis as u16);
+    let (variant, last) = (0x8000 | (random >> 50), random & 0xffff_ffff_ffff);
+    format!("{high:08x}-{low:04x}-7{rest:03x}-{variant:04x}-{last:012x}")
+}
