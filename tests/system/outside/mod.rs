@@ -1,2 +1,3 @@
 //! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
 mod parallel_subscriptions;
+mod workflows;
