@@ -64,6 +64,9 @@ fn check_stored(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
     for old_method in &old.methods {
         keep(comparison.check_method(old_method), &mut errors);
     }
+    for (request, response) in &old.calls {
+        keep(comparison.check_call(request, response), &mut errors);
+    }
     if let Some(released) = old.released {
         keep(comparison.check_versions(released), &mut errors);
         for event in &model.events {
@@ -260,6 +263,20 @@ impl<'c> Comparison<'c> {
             None if self.new.retires(Retirable::Method, &old.name) => Ok(()),
             None => Err(self.removed_method(&old.name)),
         }
+    }
+
+    /// Compares the messages of an outside call. The log and the journals contain both.
+    fn check_call(&mut self, request: &str, response: &str) -> Result<(), SchemaError> {
+        if self.new.calls.get(request).is_some_and(|now| now != response) {
+            let message = format!(
+                "call {request} returns another message, but waiting calls expect {response}; \
+                 restore the name, keep it as `public_name`, or declare a new call"
+            );
+            return Err(self.message(request).option_error(options::CALL, message));
+        }
+        let new = self.new;
+        let mut kept = [request, response].into_iter().filter(|it| new.messages.contains_key(*it));
+        kept.try_for_each(|name| self.check_message(name, name))
     }
 
     fn removed_method(&self, name: &str) -> SchemaError {

@@ -16,6 +16,7 @@ use crate::declaration::Declaration;
 use crate::model::{DURATION, Model, TIMESTAMP, names};
 use crate::source::Sources;
 
+mod calls;
 mod debug;
 mod declared;
 mod functions;
@@ -52,6 +53,7 @@ pub(crate) fn module(
     text.push_str(&(rules::text(model) + &times::text(model)));
     text.push_str(&sendable::text(model));
     text.push_str(&sendable::replies_text(model));
+    text.push_str(&calls::text(model, public));
     text.push_str(&tables::text(model));
     text.push_str(&declared::text(model));
     text.push_str(&workflows::text(model));

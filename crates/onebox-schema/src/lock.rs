@@ -32,6 +32,7 @@
 //! route POST /v1/reservations Reserve body
 //! refusal CodeTaken ALREADY_EXISTS
 //! hook reserve ReserveHook ReserveChoice
+//! call CreateCharge Charge
 //! retired method Cancel
 //! removed_name Reserved price
 //! ```
@@ -82,6 +83,8 @@ pub(crate) struct Lock {
     pub(crate) refusals: BTreeMap<String, String>,
     /// By the name of the hook.
     pub(crate) hooks: BTreeMap<String, Call>,
+    /// The response of each outside call, by the name of its request.
+    pub(crate) calls: BTreeMap<String, String>,
     pub(crate) retired: BTreeSet<(Retirable, String)>,
     /// The names that a release has had and the schema lacks. Each is a type with the name of a
     /// field or a value, or a verb with the shape of a path.
@@ -275,6 +278,10 @@ impl Lock {
             lock.refusals.insert(name, names::snake(code).to_ascii_uppercase());
             lock.add_message(&model.package, &refusal.message);
         }
+        for call in &model.calls {
+            let names = lock.add_call(&model.package, [&call.request, &call.response]);
+            lock.calls.insert(names.request, names.response);
+        }
         for hook in &model.hooks {
             let call = lock.add_call(&model.package, [&hook.input, &hook.output]);
             lock.hooks.insert(hook.name.clone(), call);
@@ -305,9 +312,10 @@ impl Lock {
     }
 
     /// Returns the messages that are stored as a whole: events, rows, and the requests and
-    /// responses of methods that write.
+    /// responses of methods that write and of outside calls.
     pub(crate) fn stored_messages(&self) -> impl Iterator<Item = &String> {
         let calls = self.methods.iter().filter_map(LockedMethod::stored).flat_map(Call::messages);
+        let calls = calls.chain(self.calls.keys()).chain(self.calls.values());
         self.events.values().chain(self.tables.values().map(|table| &table.row)).chain(calls)
     }
 

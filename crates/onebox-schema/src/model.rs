@@ -11,6 +11,7 @@ use crate::options::{FunctionOptions, LimitOptions, MethodOptions};
 use crate::source::Sources;
 use crate::{SchemaError, keep};
 
+pub(crate) mod calls;
 pub(crate) mod declared;
 mod events;
 mod functions;
@@ -58,6 +59,8 @@ pub(crate) struct Model {
     pub(crate) refusals: Vec<Refusal>,
     /// In declaration order.
     pub(crate) hooks: Vec<Hook>,
+    /// In declaration order.
+    pub(crate) calls: Vec<calls::OutsideCall>,
     /// Sorted by id.
     pub(crate) tables: Vec<Table>,
     /// The schemas of other services that this schema imports, directly or indirectly. Empty in an
@@ -238,6 +241,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
         refusals.extend(keep(refusal, &mut errors));
     }
     let hooks = hooks::read(&messages, &mut errors);
+    let calls = calls::read(&messages, &mut errors);
     let tables = tables::read(&messages, versions.1, &mut errors);
     let json_numbers = crate::options::service(&service).json_numbers;
     let model = Model {
@@ -250,6 +254,7 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
         events,
         refusals,
         hooks,
+        calls,
         tables,
         imports: Vec::new(),
     };

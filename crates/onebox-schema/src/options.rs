@@ -14,6 +14,7 @@ pub(crate) const EVENT: &[i32] = &[7, 52701];
 pub(crate) const REFUSAL: &[i32] = &[7, 52702];
 pub(crate) const TABLE: &[i32] = &[7, 52703];
 pub(crate) const HOOK: &[i32] = &[7, 52706];
+pub(crate) const CALL: &[i32] = &[7, 52710];
 pub(crate) const SERVICE: &[i32] = &[3, 52705];
 pub(crate) const METHOD: &[i32] = &[4, 52700];
 pub(crate) const HTTP: &[i32] = &[4, 72_295_728];
@@ -45,6 +46,31 @@ pub(crate) struct RefusalOptions {
     pub(crate) code: i32,
     #[prost(string, tag = "2")]
     pub(crate) message: String,
+}
+
+/// `(onebox.call)`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CallOptions {
+    #[prost(string, tag = "1")]
+    pub(crate) endpoint: String,
+    #[prost(string, tag = "2")]
+    pub(crate) returns: String,
+    #[prost(string, tag = "3")]
+    pub(crate) get: String,
+    #[prost(string, tag = "4")]
+    pub(crate) post: String,
+    #[prost(string, tag = "5")]
+    pub(crate) put: String,
+    #[prost(string, tag = "6")]
+    pub(crate) patch: String,
+    #[prost(string, tag = "7")]
+    pub(crate) delete: String,
+    #[prost(bool, tag = "8")]
+    pub(crate) form: bool,
+    #[prost(uint32, optional, tag = "9")]
+    pub(crate) deadline_seconds: Option<u32>,
+    #[prost(uint32, repeated, tag = "10")]
+    pub(crate) refusals: Vec<u32>,
 }
 
 /// `(onebox.hook)`.
@@ -272,6 +298,10 @@ pub(crate) fn event(message: &MessageDescriptor) -> Option<EventOptions> {
 
 pub(crate) fn refusal(message: &MessageDescriptor) -> Option<RefusalOptions> {
     option(&message.options(), "onebox.refusal")
+}
+
+pub(crate) fn call(message: &MessageDescriptor) -> Option<CallOptions> {
+    option(&message.options(), "onebox.call")
 }
 
 pub(crate) fn hook(message: &MessageDescriptor) -> Option<HookOptions> {

@@ -76,7 +76,7 @@ pub(crate) fn json_name(field: &FieldDescriptor) -> String {
 }
 
 /// Each descriptor has a JSON name, so only the source shows whether the author has declared it.
-fn declares_json_name(field: &FieldDescriptor) -> bool {
+pub(crate) fn declares_json_name(field: &FieldDescriptor) -> bool {
     let (file, path) = field.location();
     let path = [path, &[JSON_NAME]].concat();
     let info = file.file_descriptor_proto().source_code_info.as_ref();

@@ -40,6 +40,9 @@ impl Lock {
         for (name, Call { request, response }) in &self.hooks {
             all.push(format!("hook {name} {request} {response}"));
         }
+        all.extend(
+            self.calls.iter().map(|(request, response)| format!("call {request} {response}")),
+        );
         all.extend(self.retired.iter().map(|(kind, name)| format!("retired {kind} {name}")));
         let removed = self.removed_names.iter();
         all.extend(removed.map(|(of, name)| format!("removed_name {of} {}", escaped(name))));
@@ -229,6 +232,9 @@ impl LockReader {
             }
             ["hook", name, input, output] => {
                 unless_duplicate(self.lock.hooks.insert(name.to_owned(), call(input, output)))
+            }
+            ["call", request, response] => {
+                unless_duplicate(self.lock.calls.insert(request.to_owned(), response.to_owned()))
             }
             ["removed_name", of, name] => {
                 self.lock.removed_names.insert((of.to_owned(), unescaped(name)?)).then_some(())

@@ -80,6 +80,12 @@ fn rename_message(set: &mut FileSet, message: &MessageDescriptor) {
     if let Some(refusal) = option(descriptor, "onebox.refusal") {
         replace(refusal, "message", &|template| with_public_fields(template, message));
     }
+    if let Some(call) = option(descriptor, "onebox.call") {
+        replace(call, "returns", &|name| message_name(&file, name));
+        for verb in ["get", "put", "post", "delete", "patch"] {
+            replace(call, verb, &|path| with_public_fields(path, message));
+        }
+    }
     if let Some(hook) = option(descriptor, "onebox.hook") {
         replace(hook, "returns", &|name| message_name(&file, name));
     }
