@@ -74,6 +74,8 @@ pub enum PartitionCommand {
     ListImports(imports::ListImports),
     /// Deletes some marks of an import.
     ForgetImport(imports::ForgetImport),
+    /// Lists the outside calls of a tenant.
+    ListCalls(deliveries::calls::ListCalls),
     /// Reads or repairs the runs of workflows.
     Workflows(workflows::WorkflowCommand),
 }
@@ -100,6 +102,7 @@ impl PartitionCommand {
             ListImports(command) => (2, command.encode_to_vec()),
             ForgetImport(command) => (3, command.encode_to_vec()),
             Workflows(command) => (4, command.encode_to_vec()),
+            ListCalls(command) => (5, command.encode_to_vec()),
             ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
             | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
             | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
@@ -115,6 +118,7 @@ impl PartitionCommand {
             (2, request) => Message::decode(request).ok().map(PartitionCommand::ListImports),
             (3, request) => Message::decode(request).ok().map(PartitionCommand::ForgetImport),
             (4, request) => Message::decode(request).ok().map(PartitionCommand::Workflows),
+            (5, request) => Message::decode(request).ok().map(PartitionCommand::ListCalls),
             _ => None,
         }
     }
@@ -137,6 +141,7 @@ impl PartitionCommand {
             PartitionCommand::ChangeQuota(command) => admission.admit(command),
             PartitionCommand::Usage(command) => admission.admit(command),
             PartitionCommand::Erasure(command) => admission.admit(command),
+            PartitionCommand::ListCalls(command) => admission.admit(command),
             PartitionCommand::ListImports(command) => admission.admit(command),
             PartitionCommand::ForgetImport(command) => admission.admit(command),
             PartitionCommand::Workflows(command) => admission.admit(command),

@@ -4,6 +4,7 @@
 //! replicas write the same rows. These changes are not events: otherwise the acknowledgement of an
 //! event would be the next event of its subscription.
 
+pub mod calls;
 pub mod census;
 pub mod dispatcher;
 pub(crate) mod execution;

@@ -6,6 +6,7 @@ mod usage;
 use onebox_service::execute::RecordedEvents;
 use onebox_service::message::MessageSent;
 use onebox_service::migration::progress::TenantProgress;
+use onebox_service::outside_call::EndpointCalled;
 use onebox_service::usage::{Quota, QuotaChange};
 use onebox_service::{Event, Fault, Format, Refusal, TenantId};
 use prost::Message;
@@ -105,7 +106,7 @@ pub(crate) fn check_growth(
     name: &str,
     recorded: &RecordedEvents,
 ) -> Result<Option<Refusal>, Fault> {
-    let sends = recorded.iter().any(|(id, _)| id == MessageSent::ID);
+    let sends = recorded.iter().any(|(id, _)| id == MessageSent::ID || id == EndpointCalled::ID);
     if sends && let Some(max) = quota(writer, tenant)?.messages.filter(|max| *max > 0) {
         let (waiting, rows) = quotas::waiting_messages(&writer.state, tenant, max)?;
         writer.rows_used += rows;

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::message::Outbox;
+use onebox_service::outside_call::CallQueue;
 use onebox_service::usage::Quota;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, row_numbers};
 use prost::Message;
@@ -54,7 +55,8 @@ pub(crate) fn bytes_exceeded(tenant: &str, needed: u64, max: u64) -> Refusal {
     Refusal::platform(Code::ResourceExhausted, message)
 }
 
-/// Counts the waiting messages of a tenant, until they exceed `max`. Also returns the rows read.
+/// Counts the waiting messages and outside calls of a tenant, until they exceed `max`. Also returns
+/// the rows read.
 pub(crate) fn waiting_messages(
     space: &dyn Keyspace,
     tenant: TenantId,
@@ -66,17 +68,18 @@ pub(crate) fn waiting_messages(
         names.push(rows::unpack(&key[head.len()..]));
         if names.len() as u64 > max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    let mut waiting = 0;
+    let queues = CallQueue::all(space, tenant, usize::MAX)?;
+    let mut waiting: u64 = queues.iter().map(|queue| queue.waiting).sum();
     for name in &names {
         waiting += Outbox::get(space, tenant, name)?.map_or(0, |outbox| outbox.waiting());
     }
-    Ok((waiting, 2 * names.len() as u64))
+    Ok((waiting, (2 * names.len() + queues.len()) as u64))
 }
 
 pub(crate) fn messages_exceeded(tenant: &str, max: u64) -> Refusal {
     let message = format!(
         "tenant {tenant:?} would exceed its quota of {max} waiting messages; nothing was changed; \
-         retry later, see `messages`, or raise the quota with `tenant quota`"
+         retry later, see `messages` and `outside-calls`, or raise the quota with `tenant quota`"
     );
     Refusal::platform(Code::ResourceExhausted, message)
 }

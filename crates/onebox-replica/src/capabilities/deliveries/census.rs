@@ -10,6 +10,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::OpenRun;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::message::Outbox;
+use onebox_service::outside_call::{CallQueue, DueCall};
 use onebox_service::timer::{TIMER, Timer};
 use onebox_service::{Fault, Keyspace, TenantId};
 use prost::Message;
@@ -21,8 +22,17 @@ use crate::log::rows;
 use crate::tenants::directory;
 
 /// The rows of a tenant that a census reads, in the order of their keys.
-const INDEXES: [u32; 5] =
-    [TIMER, Outbox::INDEX, Source::INDEX, Subscription::INDEX, OpenRun::INDEX];
+const INDEXES: [u32; 7] = [
+    TIMER,
+    Outbox::INDEX,
+    Source::INDEX,
+    Subscription::INDEX,
+    OpenRun::INDEX,
+    CallQueue::INDEX,
+    DueCall::INDEX,
+];
+/// An outside call is stuck after so many failures. Single failures are normal.
+const STUCK_CALL_FAILURES: u32 = 5;
 /// A scan costs about as much as reading so many rows.
 const SCAN_COST: usize = 8;
 
@@ -41,6 +51,12 @@ pub struct Stuck {
     pub workflows: Counted<OpenRun>,
     /// The messages in all outboxes, also in those that work.
     pub waiting_messages: u64,
+    /// The outside calls that keep failing.
+    pub calls: Counted<DueCall>,
+    /// The outside calls without a result.
+    pub waiting_calls: u64,
+    /// The outside calls that have ended with an unknown outcome.
+    pub unknown_calls: u64,
     /// The values with unfinished events, in the parallel subscriptions that are not paused.
     pub open_values: u64,
     /// The open values whose last delivery failed.
@@ -149,6 +165,15 @@ impl Stuck {
             }
             OpenRun::INDEX => {
                 self.workflows.add_if(tenant, OpenRun::decode(row).unwrap_or_default(), |_| true);
+            }
+            CallQueue::INDEX => {
+                let queue = CallQueue::decode(row).unwrap_or_default();
+                self.waiting_calls += queue.waiting;
+                self.unknown_calls += queue.unknown;
+            }
+            DueCall::INDEX => {
+                let call = DueCall::decode(row).unwrap_or_default();
+                self.calls.add_if(tenant, call, |it| it.failures >= STUCK_CALL_FAILURES);
             }
             Source::INDEX => {
                 let source = Source::decode(row).unwrap_or_default();

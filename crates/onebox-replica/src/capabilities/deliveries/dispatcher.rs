@@ -4,9 +4,12 @@
 //! state, and returns [`Action`]s, which its host performs. Each outbox, webhook and followed
 //! service of a tenant is one task. Only a parallel webhook has several actions in progress.
 //!
+//! Outside calls have no order, so `calls` schedules them by endpoint instead.
+//!
 //! A host polls the dispatcher while its replica leads. That only avoids duplicate work: several
 //! dispatchers may run at once, and any may stop at any time, because all progress is in the log.
 
+mod calls;
 mod follow;
 mod outbox;
 mod parallel_webhook;
@@ -24,9 +27,12 @@ use onebox_service::delivery::{
 };
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
+use onebox_service::outside_call::{CallQueue, EndpointCalled};
 use onebox_service::{Address, Fault, Keyspace, Refusal, Service, TenantId, Time};
 use onebox_store::state::{SeenWrites, View};
 
+use self::calls::Calls;
+pub use self::calls::{Answer, CALLS_IN_PROGRESS_DEFAULT};
 use self::slots::Slots;
 use super::shortened;
 use crate::capabilities::moves::Residence;
@@ -87,6 +93,8 @@ pub enum TaskKind {
     Webhook,
     /// Reads and executes the events of another service.
     Follow,
+    /// Sends an outside call, or stores the results of such calls.
+    Call,
     /// Delivers the events of a parallel subscription.
     ParallelWebhook,
 }
@@ -109,6 +117,13 @@ pub enum Action {
     Execute(Address, DeliveryCommand),
     /// Reads the events of a tenant.
     Read(Address, ReadEvents),
+    /// Makes one attempt of an outside call.
+    Call {
+        /// The call.
+        call: Box<EndpointCalled>,
+        /// The time until its deadline, at which the host ends the attempt.
+        micros_left: u64,
+    },
     /// Sends an event to a webhook.
     Post {
         /// The URL.
@@ -129,6 +144,8 @@ pub enum Completion {
     Executed(DeliveryResponse),
     /// The events.
     Read(EventsPage),
+    /// The endpoint has responded to an outside call.
+    Answered(Answer),
     /// The receiver has accepted the event.
     Posted,
     /// The receiver is working, and has rejected the event for this reason.
@@ -166,6 +183,7 @@ pub struct Dispatcher {
     search_from: Option<Vec<u8>>,
     /// The tasks of each kind have their own limit, so that hanging webhooks delay no messages.
     queues: BTreeMap<TaskKind, Queue>,
+    calls: Calls,
 }
 
 #[derive(Default)]
@@ -272,7 +290,19 @@ impl Dispatcher {
             seen: SeenWrites::default(),
             search_from: None,
             queues: BTreeMap::new(),
+            calls: Calls::default(),
         }
+    }
+
+    /// Limits the attempts in progress at an endpoint.
+    pub fn limit_calls(&mut self, endpoint: &str, max: usize) {
+        self.calls.limit(endpoint, max);
+    }
+
+    /// Sets the estimated log time for the next poll. Retries and deadlines of outside calls need
+    /// it, because the time of the state stands still without new entries.
+    pub fn set_log_time(&mut self, time: Time) {
+        self.calls.set_log_time(time.0);
     }
 
     /// Passes the actions that are due to `perform`. `now` is the uptime in microseconds. `state`
@@ -291,6 +321,7 @@ impl Dispatcher {
         }
         self.find_tenants(now, state)?;
         self.find_active_rows(now, state)?;
+        self.calls.poll(now, state, (self.service, self.config), perform)?;
         let mut replacements = Vec::new();
         for (kind, Queue { tasks, slots, alarms }) in &mut self.queues {
             let is_parallel = *kind == TaskKind::ParallelWebhook;
@@ -356,6 +387,9 @@ impl Dispatcher {
     /// # Panics
     /// If this dispatcher does not have the task.
     pub fn complete(&mut self, now: u64, id: TaskId, completion: Completion) {
+        if id.kind == TaskKind::Call {
+            return self.calls.complete(now, &id, completion);
+        }
         let queue = self.queues.entry(id.kind).or_default();
         if id.kind == TaskKind::ParallelWebhook {
             return queue.complete_started(now, &id, completion);
@@ -390,12 +424,18 @@ impl Dispatcher {
         let end = keyspace::end_of_prefix(head.clone());
         let task_of = |key: &[u8]| {
             let (index, tenant, name): (u32, u64, String) = rows::unpack(&key[head.len()..]);
-            let is_webhook = index == Subscription::INDEX;
-            let kind = if is_webhook { TaskKind::Webhook } else { TaskKind::Outbox };
+            let kind = match index {
+                Subscription::INDEX => TaskKind::Webhook,
+                CallQueue::INDEX => TaskKind::Call,
+                _ => TaskKind::Outbox,
+            };
             TaskId { kind, tenant: TenantId(tenant), name }
         };
         for key in state.new_keys(&mut self.seen, (&head, &end)) {
-            self.add_task(now, task_of(key));
+            match task_of(key) {
+                id if id.kind == TaskKind::Call => self.calls.add(now, id, true),
+                id => self.add_task(now, id),
+            }
         }
         let from = self.search_from.take().unwrap_or_else(|| head.clone());
         let mut count = 0;
@@ -422,6 +462,7 @@ impl Dispatcher {
             return;
         }
         let task: Box<dyn Task> = match id.kind {
+            TaskKind::Call => return self.calls.add(now, id, false),
             TaskKind::Outbox => Box::<outbox::OutboxTask>::default(),
             TaskKind::Webhook => Box::<webhook::WebhookTask>::default(),
             TaskKind::ParallelWebhook => {

@@ -20,7 +20,7 @@ use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, Ten
 use prost::Message;
 
 use super::inboxes::OpenInbox;
-use super::{Scope, outboxes, shortened, subscriptions};
+use super::{Scope, calls, outboxes, shortened, subscriptions};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::limits::SUBSCRIPTIONS_MAX;
 use crate::log::entry::NewRecord;
@@ -146,6 +146,9 @@ fn run_operation(
             ProgressAction::Reset(()) => outboxes::reset(space, scope),
             ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
         },
+        Some(Operation::CallResults(results)) => {
+            calls::store_results(space, scope, service, results)
+        }
         Some(Operation::Receive(batch)) => receive(entry, scope.tenant, tenant_name, &batch, log),
         Some(Operation::Follow(events)) => follow(entry, scope, tenant_name, events, log),
         Some(Operation::Subscription(_) | Operation::Progress(_)) | None => {

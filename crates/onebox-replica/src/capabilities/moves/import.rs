@@ -6,6 +6,7 @@
 use onebox_service::delivery::Subscription;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::message::Outbox;
+use onebox_service::outside_call::CallQueue;
 use onebox_service::timer::{DUE, TIMER, Timer};
 use onebox_service::{Fault, KeyspaceMut, TenantId, row_numbers};
 
@@ -64,6 +65,10 @@ fn index_head(tenant: TenantId, index: u32, row: &[u8]) -> Option<Vec<u8>> {
         Outbox::INDEX => {
             let Outbox { sent, delivered, .. } = decode(row);
             (sent > delivered).then(active)
+        }
+        CallQueue::INDEX => {
+            let CallQueue { waiting, .. } = decode(row);
+            (waiting > 0).then(active)
         }
         Subscription::INDEX => {
             let Subscription { url, is_paused, .. } = decode(row);

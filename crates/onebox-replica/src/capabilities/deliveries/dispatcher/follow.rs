@@ -87,7 +87,8 @@ impl Task for FollowTask {
                     self.store(now, EventsPage { next, ..EventsPage::default() }, error);
                 }
             }
-            Completion::Posted
+            Completion::Answered(_)
+            | Completion::Posted
             | Completion::Rejected(_)
             | Completion::Gone(_)
             | Completion::Postponed { .. } => {

@@ -78,6 +78,7 @@ impl Task for OutboxTask {
             Completion::Failed(error) if error == outbox.error => return,
             Completion::Failed(error) => (Vec::new(), error),
             Completion::Read(_)
+            | Completion::Answered(_)
             | Completion::Posted
             | Completion::Rejected(_)
             | Completion::Gone(_)

@@ -109,7 +109,9 @@ impl Task for WebhookTask {
             }
             Completion::Failed(error) if lease.search_from_beginning(&error) => true,
             Completion::Failed(error) => lease.fail(error),
-            Completion::Executed(_) => unreachable!("the last action was not a command"),
+            Completion::Executed(_) | Completion::Answered(_) => {
+                unreachable!("the last action was a read or a post")
+            }
         };
         match has_progress {
             true => self.backoff = Backoff::default(),

@@ -1,0 +1,133 @@
+//! Stores the results of outside calls, and lists the waiting calls.
+//!
+//! Invariant: the entry that removes a call also adds its reply to the service's own outbox. A
+//! further result finds no call, so there is exactly one reply.
+
+use onebox_service::delivery::DeliveryResponse;
+use onebox_service::delivery_rows::{DeliveryRow, deactivate};
+use onebox_service::mutant::mutant;
+use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
+use onebox_service::{Code, Format, KeyspaceMut};
+use prost::Message;
+
+use super::{Scope, shortened};
+use crate::capabilities::seam::{
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
+};
+use crate::tenants::directory;
+
+/// Calls of each endpoint that the command `outside-calls` lists.
+pub const LISTED_CALLS_MAX: usize = 100;
+
+/// Queries a [`CallList`].
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ListCalls {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+}
+
+/// The outside calls of a tenant.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallList {
+    /// The endpoints that the tenant has called.
+    #[prost(message, repeated, tag = "1")]
+    pub queues: Vec<CallQueue>,
+    /// The calls of each endpoint that are due first.
+    #[prost(message, repeated, tag = "2")]
+    pub calls: Vec<ListedCall>,
+}
+
+/// A waiting call without its content.
+#[derive(Clone, PartialEq, Message)]
+pub struct ListedCall {
+    /// The next attempt.
+    #[prost(message, required, tag = "1")]
+    pub next: DueCall,
+    /// The full name of the request.
+    #[prost(string, tag = "2")]
+    pub request: String,
+    /// The idempotency key.
+    #[prost(string, tag = "3")]
+    pub key: String,
+    /// The log time of the deadline.
+    #[prost(uint64, tag = "4")]
+    pub deadline: u64,
+}
+
+impl Command for ListCalls {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::Leader,
+            is_refused_if_fenced: false,
+            needs_format: Some((Format::V4, "`outside-calls`")),
+            needs_disk_space: false,
+            needs_room: Room::ForResponse,
+            after_fault: AfterFault::Retry,
+        }
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let state = &leader.entry().writer.state;
+        let Some(tenant) = directory::tenant(state, &self.tenant)? else {
+            return Err(CommandError::Refused(directory::absent_tenant(state, &self.tenant)?));
+        };
+        // The schema bounds the number of endpoints.
+        let (queues, mut calls) = (CallQueue::all(state, tenant, usize::MAX)?, Vec::new());
+        for CallQueue { endpoint, .. } in &queues {
+            let all = (&(endpoint, 0_u64), &(endpoint, u64::MAX));
+            for next in DueCall::range(state, tenant, all, LISTED_CALLS_MAX)? {
+                let call = EndpointCalled::get(state, tenant, &(endpoint, next.number))?;
+                let EndpointCalled { request, key, deadline, .. } = call.unwrap_or_default();
+                calls.push(ListedCall { next, request: request.name().to_owned(), key, deadline });
+            }
+        }
+        Ok(Response::done(&CallList { queues, calls }))
+    }
+}
+
+/// Ends calls, or schedules their next attempts. `service` is the name of this service.
+pub(crate) fn store_results(
+    space: &mut dyn KeyspaceMut,
+    Scope { tenant, name, now }: Scope<'_>,
+    service: &str,
+    CallResults { results }: CallResults,
+) -> Result<DeliveryResponse, CommandError> {
+    let mut queue = CallQueue::get(space, tenant, &name)?.unwrap_or_default();
+    let waited = queue.waiting;
+    for CallResult { number, due, key, receipt, error, delay } in results {
+        // After a restore, another call can have the same number.
+        let call = EndpointCalled::get(space, tenant, &(name, number))?;
+        let Some(call) = call.filter(|call| call.key == key) else { continue };
+        // Without the row, the command is a repetition, or another leader has made this attempt.
+        let Some(row) = DueCall::get(space, tenant, &(name, due, number))? else {
+            if let Some(receipt) = receipt.filter(|_| mutant("call result delivered twice")) {
+                call.into_reply(service, &receipt).enqueue(space, tenant, now)?;
+            }
+            continue;
+        };
+        DueCall::delete(space, tenant, &row.key())?;
+        let Some(receipt) = receipt else {
+            let next = now.0.saturating_add(delay).min(call.deadline).max(now.0);
+            // The time identifies the attempt, so it must change.
+            let (due, failures) = (next + u64::from(next == due), row.failures.saturating_add(1));
+            let row = DueCall { due, failures, error: shortened(&error), stored_at: now.0, ..row };
+            row.put(space, tenant, &row.key())?;
+            continue;
+        };
+        if !mutant("call result delivered twice") {
+            EndpointCalled::delete(space, tenant, &(name, number))?;
+        }
+        let unknown = [Code::DeadlineExceeded.name(), Code::Unknown.name()];
+        queue.unknown += u64::from(unknown.contains(&&receipt.refusal[..]));
+        queue.waiting -= 1;
+        call.into_reply(service, &receipt).enqueue(space, tenant, now)?;
+    }
+    if queue.waiting < waited {
+        queue.put(space, tenant, &name)?;
+        if queue.waiting == 0 {
+            deactivate::<CallQueue>(space, tenant, name)?;
+        }
+    }
+    Ok(DeliveryResponse::default())
+}

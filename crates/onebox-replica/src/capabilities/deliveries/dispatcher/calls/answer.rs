@@ -1,0 +1,116 @@
+//! Decides what the answer to one attempt proves about its whole call.
+//!
+//! Invariant: each attempt counts as a repetition. A former leader, or the cluster before a restore,
+//! may have sent the call without a trace in the log:
+//!
+//! ```text
+//! leader 1: POST ──► the provider charges the card; leader 1 is killed
+//! leader 2: POST ──► 401 from an expired token, or 404 from a proxy
+//! ```
+//!
+//! An error is therefore a refusal only if the schema lists its status.
+
+use onebox_service::Code;
+use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
+use onebox_service::mutant::mutant;
+use onebox_service::outside_call::{CallResult, DueCall, EndpointCalled, refusal_of_status};
+
+use crate::capabilities::deliveries::dispatcher::{Completion, RETRY_FIRST};
+use crate::capabilities::deliveries::shortened;
+use crate::limits::RETRY_AFTER_MAX;
+
+/// Bytes of an endpoint's error that the `reason` of a reply keeps.
+const CALL_REASON_BYTES_MAX: usize = 4 * 1024;
+
+/// The HTTP response to an attempt.
+#[derive(Debug, Clone)]
+pub struct Answer {
+    /// The status.
+    pub status: u16,
+    /// The encoded response. Otherwise the text of an error, or the reason why a success is
+    /// unreadable.
+    pub body: Result<Vec<u8>, String>,
+    /// The microseconds of `Retry-After`, or 0.
+    pub retry_after: u64,
+}
+
+/// An attempt in progress.
+pub(super) struct Attempt {
+    /// The result after a failure, without the error.
+    result: CallResult,
+    refusals: Vec<u32>,
+    only_reads: bool,
+}
+
+impl Attempt {
+    pub(super) fn new(row: &DueCall, call: &EndpointCalled, delay_max: u64) -> Attempt {
+        let DueCall { number, due, failures, .. } = *row;
+        let longest = (RETRY_FIRST << failures.min(32)).min(delay_max);
+        // Calls that have failed together do not return together.
+        let jitter = xxhash_rust::xxh3::xxh3_64_with_seed(call.key.as_bytes(), due);
+        let (key, delay) = (call.key.clone(), longest - jitter % (longest / 4 + 1));
+        Attempt {
+            result: CallResult { number, due, key, delay, ..CallResult::default() },
+            refusals: call.http.refusals.clone(),
+            only_reads: call.http.verb == "GET",
+        }
+    }
+
+    pub(super) fn complete(self, completion: Completion) -> CallResult {
+        let Answer { status, body, retry_after } = match completion {
+            Completion::Answered(answer) => answer,
+            Completion::Failed(error) => return self.retry(&error, 0),
+            other => unreachable!("a call has completed with {other:?}"),
+        };
+        let text = match body {
+            Ok(response) if response.len() > MESSAGE_BYTES_MAX => {
+                format!("the declared fields of the response exceed {MESSAGE_BYTES_MAX} bytes")
+            }
+            Ok(response) if (200..300).contains(&status) => {
+                return self.end(Receipt { response, ..Receipt::default() });
+            }
+            body => body.err().unwrap_or_default(),
+        };
+        let is_client_error = (400..500).contains(&status);
+        let is_final = is_client_error && !matches!(status, 401 | 403 | 407..=409 | 425 | 429);
+        let mut is_refusal =
+            self.refusals.contains(&status.into()) || (is_final && self.only_reads);
+        if mutant("any client error is a refusal") {
+            is_refusal |= is_client_error;
+        }
+        match status {
+            _ if is_refusal => self.refuse(&refusal_of_status(status), &text),
+            200..300 => self.give_up(Code::Unknown, &format!("status {status}, but {text}")),
+            _ if is_final => {
+                let reason = format!("status {status} is not in the option `refusals`: {text}");
+                self.give_up(Code::Unknown, &reason)
+            }
+            _ => self.retry(format!("status {status} {text}").trim_end(), retry_after),
+        }
+    }
+
+    pub(super) fn expire(self, last_error: &str) -> CallResult {
+        let error = if last_error.is_empty() { "none" } else { last_error };
+        let reason = format!("no result before its deadline; last error: {error}");
+        self.give_up(Code::DeadlineExceeded, &reason)
+    }
+
+    fn retry(self, error: &str, retry_after: u64) -> CallResult {
+        let delay = self.result.delay.max(retry_after.min(RETRY_AFTER_MAX));
+        CallResult { error: shortened(error), delay, ..self.result }
+    }
+
+    fn give_up(self, code: Code, reason: &str) -> CallResult {
+        let reason = format!("the call {} may have taken effect: {reason}", self.result.key);
+        self.refuse(code.name(), &reason)
+    }
+
+    fn refuse(self, refusal: &str, reason: &str) -> CallResult {
+        let reason = reason[..reason.floor_char_boundary(CALL_REASON_BYTES_MAX)].to_owned();
+        self.end(Receipt { refusal: refusal.to_owned(), reason, ..Receipt::default() })
+    }
+
+    fn end(self, receipt: Receipt) -> CallResult {
+        CallResult { receipt: Some(receipt), ..self.result }
+    }
+}

@@ -1,0 +1,174 @@
+//! Finds the due calls of one tenant and endpoint, and collects their results for the log.
+//!
+//! Invariant: each row before `from` has had its attempt. No entry writes a row that is due before
+//! the entry's time, so `from` never passes the time of the view. A search from the first key would
+//! visit all deleted rows of the memtable.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+use onebox_service::delivery::{BATCH_BYTES, BATCH_MAX};
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::keyspace::end_of_prefix;
+use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
+use onebox_service::{Fault, Keyspace, TenantId};
+use prost::Message;
+
+use super::Poll;
+use super::answer::Attempt;
+use crate::capabilities::deliveries::dispatcher::{Backoff, Completion, RETRY_FIRST};
+use crate::limits::SECOND;
+use crate::log::rows;
+
+/// The results of one tenant that wait for the log. No attempt begins beyond this number.
+const RESULTS_MAX: usize = 2 * BATCH_MAX;
+/// Microseconds between two commands that store only failures. This bounds the rate of attempts
+/// while an endpoint is down.
+const FAILURES_INTERVAL: u64 = RETRY_FIRST;
+/// Microseconds after which an idle queue ends, or searches from its first key.
+const REVIEW_INTERVAL: u64 = 10 * SECOND;
+
+/// The time and the number of a [`DueCall`].
+type Position = (u64, u64);
+
+#[derive(Default)]
+pub(super) struct Queue {
+    from: Position,
+    /// The rows from `from` on that have had their attempt.
+    taken: BTreeSet<Position>,
+    /// The attempts in progress, by turn.
+    attempts: BTreeMap<u64, Attempt>,
+    last_turn: u64,
+    results: Vec<CallResult>,
+    /// The number of results in the command that is in progress.
+    storing: usize,
+    stored_at: u64,
+    backoff: Backoff,
+    review_at: u64,
+}
+
+pub(super) enum Next {
+    Send(Box<EndpointCalled>),
+    /// A call has ended with its deadline.
+    Expired,
+    /// No call can begin for so many microseconds, unless an entry or a completion changes that.
+    After(u64),
+}
+
+impl Queue {
+    pub(super) fn rank(&self) -> (usize, u64) {
+        (self.attempts.len(), self.last_turn)
+    }
+
+    pub(super) fn has_action(&self) -> bool {
+        !self.attempts.is_empty() || self.storing > 0
+    }
+
+    pub(super) fn unstored(&self) -> usize {
+        self.results.len()
+    }
+
+    /// Decides from time to time whether a queue without actions ends. Otherwise forgets its
+    /// position, because a reset of log time breaks the invariant.
+    pub(super) fn review(
+        &mut self,
+        poll: Poll<'_>,
+        tenant: TenantId,
+    ) -> Result<ControlFlow<()>, Fault> {
+        if poll.now < self.review_at || !self.results.is_empty() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let (review_at, last_turn) = (poll.now + REVIEW_INTERVAL, self.last_turn);
+        *self = Queue { review_at, last_turn, ..Queue::default() };
+        let row = CallQueue::get(poll.state, tenant, &poll.endpoint)?.unwrap_or_default();
+        Ok(if row.waiting == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    }
+
+    /// Begins the attempt of the call that is due first.
+    pub(super) fn take(
+        &mut self,
+        poll: Poll<'_>,
+        tenant: TenantId,
+        turn: u64,
+    ) -> Result<Next, Fault> {
+        let Poll { state, log_time, endpoint, .. } = poll;
+        let found =
+            if self.results.len() < RESULTS_MAX { self.search(poll, tenant)? } else { None };
+        let Some((due, number)) = found else { return Ok(Next::After(u64::MAX)) };
+        let row = DueCall::get(state, tenant, &(endpoint, due, number))?;
+        let row = row.expect("the search has found the row in this view");
+        // A row from the future is older than a reset of log time.
+        if (row.stored_at..due).contains(&log_time) {
+            return Ok(Next::After(due - log_time));
+        }
+        let call = EndpointCalled::get(state, tenant, &(endpoint, number))?;
+        let call = call.expect("a call exists as long as it is due");
+        let attempt = Attempt::new(&row, &call, poll.config.slow_retry_max);
+        self.taken.insert((due, number));
+        if log_time >= call.deadline {
+            self.results.push(attempt.expire(&row.error));
+            return Ok(Next::Expired);
+        }
+        self.attempts.insert(turn, attempt);
+        self.last_turn = turn;
+        Ok(Next::Send(Box::new(call)))
+    }
+
+    /// Returns the first row that has not had its attempt.
+    fn search(&mut self, poll: Poll<'_>, tenant: TenantId) -> Result<Option<Position>, Fault> {
+        let head = rows::key(tenant, DueCall::INDEX, &poll.endpoint);
+        let from = rows::key(tenant, DueCall::INDEX, &(poll.endpoint, self.from.0, self.from.1));
+        let mut found: Option<Position> = None;
+        poll.state.scan(&from, &end_of_prefix(head.clone()), &mut |key, _| {
+            let position: Position = rows::unpack(&key[head.len()..]);
+            if self.taken.contains(&position) {
+                return ControlFlow::Continue(());
+            }
+            found = Some(position);
+            ControlFlow::Break(())
+        })?;
+        let settled = (poll.state.position().time.0, 0);
+        self.from = found.map_or(settled, |found| found.min(settled));
+        self.taken = self.taken.split_off(&self.from);
+        Ok(found)
+    }
+
+    pub(super) fn complete_attempt(&mut self, turn: u64, completion: Completion) {
+        let attempt = self.attempts.remove(&turn).expect("the host completes each action once");
+        self.results.push(attempt.complete(completion));
+    }
+
+    /// Returns the uptime from which the next command is due.
+    pub(super) fn next_store(&self, Poll { now, config, .. }: Poll<'_>) -> Option<u64> {
+        if self.storing > 0 || self.results.is_empty() {
+            return None;
+        }
+        let has_reply = self.results.iter().any(|result| result.receipt.is_some());
+        let due = if has_reply { now } else { self.stored_at + FAILURES_INTERVAL };
+        Some(self.backoff.waits_until(now, config.service_retry_max).unwrap_or(due))
+    }
+
+    pub(super) fn begin_store(&mut self, poll: Poll<'_>) -> CallResults {
+        let mut bytes = 0;
+        let batch = self.results.iter().take(poll.config.batch_max).take_while(|result| {
+            let has_room = bytes < BATCH_BYTES;
+            bytes += result.encoded_len();
+            has_room
+        });
+        let results = Vec::from_iter(batch.cloned());
+        (self.storing, self.stored_at) = (results.len(), poll.now);
+        CallResults { results }
+    }
+
+    /// Returns the number of stored results. After a failure, the next command repeats them.
+    pub(super) fn complete_store(&mut self, now: u64, completion: &Completion) -> usize {
+        let count = std::mem::take(&mut self.storing);
+        if !matches!(completion, Completion::Executed(_)) {
+            self.backoff.fail(now);
+            return 0;
+        }
+        self.backoff = Backoff::default();
+        self.results.drain(..count);
+        count
+    }
+}
