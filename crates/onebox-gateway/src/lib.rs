@@ -49,12 +49,16 @@ pub use backend::{
 };
 pub use bounds::issuer_settings::IssuerSettings;
 pub use bounds::limits::GatewaySettings;
+pub use bounds::webhook_settings::WebhookSettings;
 pub use connections::serve::serve;
 pub use connections::shared_port::SharedPort;
 pub use connections::tls::Tls;
 pub use dispatch::router::router;
 pub use onebox_service::identifiers::check_tenant_name;
+pub use request::foreign_json::keep_known;
 pub use request::headers::PROTOBUF;
 pub use request::problem::refusal_to_json;
+pub use request::signatures::{GITHUB_EVENT, sign_webhook, webhook_headers};
 pub use request::targets::{READ_EVENTS_PATH, RECEIVE_PATH};
 pub use state::metrics::{Metrics, latency_histogram};
+pub use state::webhook_senders::load_webhooks;

@@ -5,10 +5,12 @@
 
 pub(crate) mod body;
 pub(crate) mod compression;
+pub(crate) mod foreign_json;
 pub(crate) mod headers;
 pub(crate) mod local;
 pub(crate) mod longest_text;
 pub(crate) mod permissions;
 pub(crate) mod problem;
 pub(crate) mod routes;
+pub(crate) mod signatures;
 pub(crate) mod targets;

@@ -6,3 +6,4 @@ pub(crate) mod gateway;
 pub(crate) mod index;
 pub(crate) mod live_queries;
 pub(crate) mod metrics;
+pub(crate) mod webhook_senders;

@@ -54,7 +54,8 @@ mod telemetry;
 mod tools;
 
 pub use onebox_gateway::{
-    CONSOLE_POLICY, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner, refusal_to_json,
+    CONSOLE_POLICY, GITHUB_EVENT, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner,
+    WebhookSettings, refusal_to_json, sign_webhook, webhook_headers,
 };
 
 pub use admin_api::{Formats, MessageFormat};

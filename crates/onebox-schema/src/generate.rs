@@ -13,7 +13,7 @@ use prost_types::FileDescriptorProto;
 use self::literals::Literals;
 use crate::SchemaError;
 use crate::declaration::Declaration;
-use crate::model::{DURATION, Model, TIMESTAMP, names};
+use crate::model::{Model, WELL_KNOWN, names};
 use crate::source::Sources;
 
 mod calls;
@@ -160,12 +160,12 @@ fn external_files(model: &Model, sources: &Sources) -> Vec<FileDescriptorProto> 
 /// Returns the proto path and the Rust path of each external type or package. The Rust paths are
 /// absolute, because prost also uses them in the modules of nested messages.
 fn external_paths(model: &Model) -> impl Iterator<Item = (String, String)> {
-    let times = [TIMESTAMP, DURATION].map(|name| (format!(".{name}"), rust_time(name)));
+    let well_known = WELL_KNOWN.map(|name| (format!(".{name}"), rust_type(name)));
     let module = |service: ServiceDescriptor| {
         let path = format!("crate::schema::{}", names::service(&service));
         (format!(".{}", service.package_name()), path)
     };
-    other_services(model).map(module).chain(times)
+    other_services(model).map(module).chain(well_known)
 }
 
 fn other_services(model: &Model) -> impl Iterator<Item = ServiceDescriptor> {
@@ -173,7 +173,7 @@ fn other_services(model: &Model) -> impl Iterator<Item = ServiceDescriptor> {
 }
 
 /// Returns the Rust type of a google.protobuf type, for example `::onebox::Timestamp`.
-fn rust_time(name: &str) -> String {
+fn rust_type(name: &str) -> String {
     format!("::onebox::{}", name.rsplit('.').next().unwrap_or(name))
 }
 

@@ -138,6 +138,7 @@ fn compile_sources(
     let sources = source::read(resolver, name)?;
     let model = model::read(&sources).map_err(SchemaErrors::new)?;
     model::workflows::check(&model).map_err(SchemaErrors::new)?;
+    model::webhooks::check(&model).map_err(SchemaErrors::new)?;
     model::declared::check(&model).map_err(SchemaErrors::new)?;
     let (public, mut descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
     let (next, text) = next_lock(&public, lock)?;

@@ -29,10 +29,11 @@ mod routes;
 mod rules;
 mod secrets;
 mod tables;
+pub(crate) mod webhooks;
 pub(crate) mod workflows;
 
 pub(crate) use messages::{
-    DURATION, TIMESTAMP, is_optional, is_scalar, is_singular, is_time, map_value_field,
+    WELL_KNOWN, is_optional, is_scalar, is_singular, is_time, map_value_field,
 };
 pub(crate) use migrations::{Origin, equal_indexes};
 pub(crate) use refusals::CODE_NAMES;

@@ -230,6 +230,17 @@ pub(crate) struct MethodOptions {
     pub(crate) workflow: bool,
     #[prost(string, tag = "10")]
     pub(crate) get_run: String,
+    #[prost(message, optional, tag = "12")]
+    pub(crate) webhook: Option<WebhookOptions>,
+}
+
+/// `webhook` in `(onebox.method)`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct WebhookOptions {
+    #[prost(int32, tag = "1")]
+    pub(crate) scheme: i32,
+    #[prost(string, tag = "2")]
+    pub(crate) event_field: String,
 }
 
 /// `get` and `list` in `(onebox.method)`.

@@ -23,6 +23,7 @@ mod migrations;
 mod open_version;
 mod public_names;
 mod released;
+mod webhooks;
 mod workflows;
 
 /// Files in memory.

@@ -4,3 +4,4 @@
 pub mod attempt;
 pub(crate) mod function_runtime;
 pub mod usage;
+pub mod webhook;

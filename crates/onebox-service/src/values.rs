@@ -9,5 +9,6 @@ pub(crate) mod failure;
 pub mod fault;
 pub mod identifiers;
 pub mod refusal;
+pub(crate) mod structure;
 pub mod timestamp;
 mod timestamp_text;

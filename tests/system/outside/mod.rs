@@ -1,3 +1,5 @@
 //! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
 mod parallel_subscriptions;
+mod structs;
+mod webhooks;
 mod workflows;

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::bounds::issuer_settings::IssuerSettings;
 use crate::bounds::origins::check_origins;
+use crate::bounds::webhook_settings::WebhookSettings;
 use crate::declare_settings;
 
 /// The maximum size of a request head: request line and headers. The longest path and all onebox
@@ -89,6 +90,8 @@ pub(crate) const EVENTS_MAX: usize = 1_000;
 pub(crate) const EVENTS_WAIT_SECONDS_MAX: u64 = 60;
 /// Seconds for which a worker may lease the events of a subscription.
 pub(crate) const LEASE_SECONDS_MAX: u64 = 3_600;
+/// Bytes of the sender's id of an incoming webhook.
+pub(crate) const WEBHOOK_ID_BYTES_MAX: usize = 255;
 /// Bytes of the URL of a webhook.
 pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 1_024;
 /// The size at which a page of events ends, in bytes. The last event may exceed it.
@@ -175,6 +178,12 @@ declare_settings! {
         oidc_provider: String = String::new(),
         /// true if the console uses an ID token, for a provider whose access tokens are no JWTs
         oidc_id_token: bool = false,
+        /// senders of incoming webhooks, each a table with method, secrets, and optionally tenant
+        /// and tenant_field
+        webhooks: Vec<WebhookSettings> = Vec::new(),
+        /// seconds by which the timestamp of an incoming webhook may differ from the node's clock
+        // The libraries of Stripe and of Standard Webhooks have the same default.
+        webhook_tolerance_seconds: u64 = 300,
         /// origins whose web pages may call the service, separated by commas; * for all, none for
         /// none; local for those on this machine, which also rejects requests that name another
         /// host; empty for local if `listen` is on loopback; other values than local also turn
@@ -280,6 +289,11 @@ impl GatewaySettings {
                         jwt_keys in the same table; further issuers inherit no setting"
                 .to_owned());
         }
+        // An attempt that stays valid longer than its id is retained could be replayed.
+        if !(1..=86_400).contains(&self.webhook_tolerance_seconds) {
+            return Err("webhook_tolerance_seconds must be from 1 to 86400".to_owned());
+        }
+        self.webhooks.iter().try_for_each(WebhookSettings::check)?;
         let issuers = self.all_issuers();
         for position in issuers.len() - self.issuers.len()..issuers.len() {
             issuers[position].check_further(&issuers[..position])?;

@@ -6,7 +6,7 @@ use http::request::Parts;
 use onebox_service::Code;
 use tokio::time::Instant;
 
-use crate::calls::{call_stream, json_call};
+use crate::calls::{call_stream, json_call, webhook_call};
 use crate::platform_routes::{admin, basic, events, messages, specs, subscriptions, traces, usage};
 use crate::protocols::json::RoutedRequest;
 use crate::request::body::RequestBody;
@@ -32,6 +32,9 @@ pub(crate) async fn handle(
     let (target, template) = (route.target, route.template);
     let request = RoutedRequest { parts, route, body, started };
     let result = match target {
+        Target::Method { id, .. } if let Some(webhook) = gateway.service.webhook(id) => {
+            Box::pin(webhook_call::call(gateway, request, id, webhook)).await
+        }
         Target::Method { id, has_body } => json_call::call(gateway, request, id, has_body).await,
         Target::Index => {
             let index = Content { status: StatusCode::OK, bytes: gateway.index.to_vec() };

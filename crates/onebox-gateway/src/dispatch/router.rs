@@ -18,8 +18,8 @@ use crate::state::metrics::Metrics;
 /// routes and the pages of the backend.
 ///
 /// # Panics
-/// If `settings` do not pass [`GatewaySettings::check`], or if the schema has malformed or
-/// conflicting routes. The build of a service rejects such schemas.
+/// If `settings` do not pass [`GatewaySettings::check`] and [`load_webhooks`](crate::load_webhooks),
+/// or if the schema has malformed or conflicting routes. The build of a service rejects them.
 pub fn router(
     backend: Arc<dyn Backend>,
     settings: GatewaySettings,

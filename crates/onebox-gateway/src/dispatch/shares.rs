@@ -2,7 +2,7 @@
 //!
 //! Tokens for the same tenants share one half of each limit. Tokens for all tenants may use the
 //! whole limits. Public requests, which have no valid token or need none, have separate limits.
-//! Calls of public methods without a token reach the node, and share a quarter of its limits.
+//! Webhooks, and calls of public methods without a token, share a quarter of the limits.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -81,6 +81,7 @@ impl Shares {
     fn calls_public_method(&self, request: &Request<Body>) -> bool {
         let (gateway, path) = (&self.whole, request.uri().path());
         let method = match gateway.routes.find(request.method(), path).map(|route| route.target) {
+            Ok(Target::Method { id, .. }) if gateway.service.webhook(id).is_some() => return true,
             Ok(Target::Method { id, .. }) => Some(id),
             Ok(_) | Err(_) => grpc_request::method_of(gateway, path),
         };

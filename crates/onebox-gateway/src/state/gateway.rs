@@ -31,6 +31,7 @@ use crate::request::{local, longest_text};
 use crate::state::index::index;
 use crate::state::live_queries::LiveQueries;
 use crate::state::metrics::Metrics;
+use crate::state::webhook_senders::WebhookSenders;
 
 /// The prefix of the ids that the gateway assigns to requests that do not reach the node.
 pub(crate) const LOCAL_ID_PREFIX: &str = "local-";
@@ -59,6 +60,7 @@ pub(crate) struct Gateway {
     pub(crate) streams: Arc<Limiter>,
     pub(crate) live_queries: Arc<LiveQueries>,
     pub(crate) public_rate: Arc<PublicRate>,
+    pub(crate) webhook_senders: Arc<WebhookSenders>,
     pub(crate) local_ids: Arc<AtomicU64>,
     pub(crate) metrics: Metrics,
 }
@@ -106,6 +108,7 @@ impl Gateway {
         let service = backend.service().clone();
         let schema = service.schema();
         let specs = backend.specs();
+        let senders = WebhookSenders::new(&settings, &*service);
         Gateway {
             routes: Routes::new(schema, specs.is_some()).into(),
             index: index(schema, specs.is_some(), &backend.pages()).into(),
@@ -118,6 +121,7 @@ impl Gateway {
             streams: Limiter::new(STREAMS_MAX),
             live_queries: Arc::default(),
             public_rate: Arc::default(),
+            webhook_senders: senders.expect("the caller has loaded the webhooks").into(),
             local_ids: AtomicU64::new(1).into(),
             backend,
             service,
@@ -294,6 +298,16 @@ impl Gateway {
         ResponseGuard { _call: reply.call_permit.take(), bytes_permit: bytes, unsent }
     }
 
+    /// Checks that a caller may call a method. No role replaces the signature of a webhook.
+    pub(crate) fn authorize(&self, method: MethodId, caller: &Caller) -> Result<(), Box<Problem>> {
+        let info = self.schema.info(method);
+        if self.service.webhook(method).is_some() {
+            let message = format!("{} is a webhook; post a signed request to its route", info.name);
+            return Err(Problem::new(Code::PermissionDenied, message));
+        }
+        info.check_caller(caller).map_err(|refusal| Problem::from_refusal(refusal, None))
+    }
+
     /// Passes a call to the node.
     pub(crate) async fn call(
         &self,
@@ -302,10 +316,7 @@ impl Gateway {
         deadline: Instant,
         body: Vec<u8>,
     ) -> Result<Answer, Box<Problem>> {
-        self.schema
-            .info(method)
-            .check_caller(&headers.caller)
-            .map_err(|refusal| Problem::from_refusal(refusal, None))?;
+        self.authorize(method, &headers.caller)?;
         let deadline = time_until(deadline)?;
         // Repeating a read is harmless, so the node need not store its idempotency key.
         let key = headers.key.filter(|_| !self.schema.info(method).read_only);

@@ -20,7 +20,8 @@ const LATENCY_BUCKETS: [f64; 14] = [
 pub struct Metrics {
     requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
     streamed_calls: Family<RequestLabels, Counter>,
-    import_rows: Family<ImportLabels, Counter>,
+    import_rows: Family<OutcomeLabels, Counter>,
+    webhooks: Family<OutcomeLabels, Counter>,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
 }
@@ -32,7 +33,7 @@ struct RequestLabels {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ImportLabels {
+struct OutcomeLabels {
     outcome: &'static str,
 }
 
@@ -42,6 +43,7 @@ impl Default for Metrics {
             requests: Family::new_with_constructor(latency_histogram),
             streamed_calls: Family::default(),
             import_rows: Family::default(),
+            webhooks: Family::default(),
             connections: Gauge::default(),
             connections_refused: Counter::default(),
         }
@@ -73,8 +75,13 @@ impl Metrics {
     /// Counts rows of imports that took effect now, took effect earlier, and failed.
     pub(crate) fn count_import_rows(&self, counts: [u64; 3]) {
         for (outcome, count) in ["imported", "repeated", "failed"].into_iter().zip(counts) {
-            self.import_rows.get_or_create(&ImportLabels { outcome }).inc_by(count);
+            self.import_rows.get_or_create(&OutcomeLabels { outcome }).inc_by(count);
         }
+    }
+
+    /// Counts an incoming webhook.
+    pub(crate) fn count_webhook(&self, outcome: &'static str) {
+        self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     pub(crate) fn registry(&self) -> Registry {
@@ -90,6 +97,15 @@ impl Metrics {
             "import_rows",
             "Rows of imports, by outcome: imported, repeated or failed",
             self.import_rows.clone(),
+        );
+        // An alert on the growth of a counter misses its first sample, unless that sample is 0.
+        for outcome in ["executed", "repeated", "unverified", "failed"] {
+            self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc_by(0);
+        }
+        registry.register(
+            "incoming_webhooks",
+            "Incoming webhooks, by outcome: executed, repeated, unverified or failed",
+            self.webhooks.clone(),
         );
         registry.register("connections", "Open client connections", self.connections.clone());
         registry.register(

@@ -65,7 +65,7 @@ async fn run(
     pages: Vec<Page>,
     mut stop: Pending<()>,
 ) -> Result<Exit, StartError> {
-    let (gateway, authentication) = client_access(settings)?;
+    let (gateway, authentication) = client_access(settings, &**service)?;
     let tls = Tls::read(&gateway)?;
     let search = ClusterSearch { service, settings, security: Security::read(&settings.peer_tls)? };
     let (listener, address) = listen(settings.listen).await?;

@@ -86,7 +86,7 @@ pub fn follow(
     stop: Pending<()>,
 ) -> Result<Exit, StartError> {
     settings.check()?;
-    let (gateway, authentication) = client_access(settings)?;
+    let (gateway, authentication) = client_access(settings, &**service)?;
     let (tls, runtime) = (Tls::read(&gateway)?, network_runtime(settings)?);
     Folder::open(&settings.data)?;
     let lock = DirectoryLock::acquire_second_site(&settings.data, "following")?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use onebox_gateway::{Backend, GatewaySettings, Metrics, Pending, SharedPort, Tls};
-use onebox_service::Schema;
+use onebox_service::{Schema, Service};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
@@ -135,8 +135,10 @@ pub async fn serve_shared_port(
 /// Returns the effective settings of the gateway, and the check of tokens.
 pub(crate) fn client_access(
     settings: &Settings,
+    service: &dyn Service,
 ) -> Result<(GatewaySettings, Authentication), String> {
     let mut gateway = settings.gateway.clone();
+    onebox_gateway::load_webhooks(&mut gateway, service)?;
     if gateway.cors_origins.is_empty() && settings.listen.ip().is_loopback() {
         "local".clone_into(&mut gateway.cors_origins);
     }

@@ -69,7 +69,7 @@ pub fn serve(
         let _ = stop.await;
     });
     let tls = Tls::read(&settings.gateway)?;
-    let (gateway, authentication) = client_access(settings)?;
+    let (gateway, authentication) = client_access(settings, &*service)?;
     let schema = service.schema();
     let (clients, address) = match port.clone() {
         Some(port) => {

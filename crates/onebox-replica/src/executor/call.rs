@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
-use onebox_service::{Caller, Code, Fault, Format, MethodId, Refusal, TenantId, function};
+use onebox_service::{Caller, Code, Fault, Format, MethodId, Refusal, TenantId, function, webhook};
 use onebox_store::state::Savepoint;
 use prost::Message;
 
@@ -43,11 +43,17 @@ impl Executor {
         }
         let method_name = self.writer.service.schema().info(method).name;
         let logged_request = self.writer.service.redact_request(method, body);
-        let fingerprint = key.map_or(0, |_| match self.writer.service.preparation(method) {
-            Some(steps) => {
-                fingerprint(caller, method_name, &steps.public_part(&*self.writer.service, body))
+        let is_webhook = key.is_some_and(webhook::is_key);
+        // The id alone identifies a webhook, because a redelivery can have another body.
+        let fingerprint = key.filter(|_| !is_webhook).map_or(0, |_| {
+            match self.writer.service.preparation(method) {
+                Some(steps) => fingerprint(
+                    caller,
+                    method_name,
+                    &steps.public_part(&*self.writer.service, body),
+                ),
+                None => fingerprint(caller, method_name, &logged_request),
             }
-            None => fingerprint(caller, method_name, &logged_request),
         });
         let row = key.and_then(ImportRow::decode);
         let known = match (row, key) {
@@ -55,6 +61,7 @@ impl Executor {
                 let mark = Mark { tenant, row, caller: &caller.name, fingerprint };
                 self.check_mark(mark, tenant_name, (attempt, disk_is_low))?
             }
+            (None, Some(key)) if is_webhook => self.check_webhook((tenant, tenant_name), key)?,
             (None, Some(key)) => self.check_key((tenant, tenant_name), key, fingerprint)?,
             (None, None) => None,
         };
@@ -148,8 +155,8 @@ impl Executor {
             }
             Err(failure) => {
                 self.writer.state.rollback_to(savepoint);
-                // A refused row of an import leaves no trace, so that it can be sent again.
-                match (key.filter(|_| row.is_none()), failure) {
+                // A refused webhook or row of an import leaves no trace, so that it can come again.
+                match (key.filter(|_| row.is_none() && !is_webhook), failure) {
                     // After a temporary refusal, the caller tries again under the same key.
                     (Some(key), Failure::Refused(refusal))
                         if !refusal.is_temporary() && !mutant("refusal not stored") =>
@@ -248,6 +255,21 @@ impl Executor {
             }
             outcome => Ok(outcome),
         }
+    }
+
+    /// Returns the outcome if a webhook must not execute.
+    fn check_webhook(
+        &mut self,
+        tenant: (TenantId, &str),
+        key: &str,
+    ) -> Result<Option<ExecutionOutcome>, Fault> {
+        if let Err(message) = self.writer.open.format.require(Format::V4, "an incoming webhook") {
+            return Ok(Some(refuse(Code::Unavailable, message)));
+        }
+        if mutant("webhook id ignored") {
+            return Ok(None);
+        }
+        self.check_key(tenant, key, 0)
     }
 
     /// Returns the outcome if the idempotency key decides it.

@@ -1,6 +1,7 @@
 //! The idempotency keys of the request table: their lookup, their rows and their expiry.
 
 use onebox_service::mutant::mutant;
+use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 
 use super::{Expired, RequestTable, expired};
@@ -66,9 +67,10 @@ impl RequestTable {
         (response, is_refused): (&[u8], bool),
         (now, retention): (Time, Retention),
     ) -> Result<(), Fault> {
+        let micros_min = if webhook::is_key(key) { WEBHOOK_ID_RETENTION_MICROS } else { 1 };
         // The expiry row of an earlier use stays. These writes thus do not depend on the progress
         // of the expiry, which other tenants affect.
-        let expires = now.plus_micros(retention.idempotency_micros.max(1));
+        let expires = now.plus_micros(retention.idempotency_micros.max(micros_min));
         let row = IdempotencyRow { fingerprint, expires, is_refused, response: response.to_vec() };
         put(space, tenant, row_numbers::KEY, &key, &row.encode())?;
         put(space, tenant, row_numbers::KEY_EXPIRY, &(expires.0, key), &[])?;

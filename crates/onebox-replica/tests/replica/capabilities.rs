@@ -5,6 +5,7 @@ pub(crate) mod dispatcher;
 mod event_search;
 mod formats;
 mod imports;
+mod incoming_webhooks;
 mod migration_failures;
 mod parallel_subscriptions;
 pub(crate) mod quotas;

@@ -41,6 +41,7 @@ fn sendable_methods(model: &Model) -> impl Iterator<Item = &Method> {
         !method.read_only
             && method.follows.is_none()
             && method.prepared().is_none()
+            && method.webhook().is_none()
             && !contains_secret(&method.descriptor.input())
     })
 }

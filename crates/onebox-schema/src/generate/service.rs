@@ -105,6 +105,7 @@ fn service_text(model: &Model) -> String {
     }
     let followed = followed_events_text(model);
     let preparation = preparation_text(model);
+    let webhooks = webhooks_text(model);
     let versions = versions_text(model.versions);
     let runs = super::workflows::query_of_runs_text(model);
     let rules = compaction_rules_text(model);
@@ -112,7 +113,7 @@ fn service_text(model: &Model) -> String {
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
          impl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
-         {versions}{followed}{preparation}{rules}{runs}\
+         {versions}{followed}{preparation}{webhooks}{rules}{runs}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
          request: &[u8]) \
          -> onebox_private::Outcome<::std::vec::Vec<u8>> {{\nmatch method.0 {{\n{execute}}}\n}}\n\
@@ -208,6 +209,24 @@ fn preparation_text(model: &Model) -> String {
     format!(
         "fn preparation(&self, method: onebox_private::MethodId) -> \
          Option<onebox_private::Preparation> {{\nmatch method.0 {{\n{arms}}}\n}}\n"
+    )
+}
+
+fn webhooks_text(model: &Model) -> String {
+    const MODULE: &str = "onebox_private::onebox_service::webhook";
+    if model.methods.iter().all(|method| method.webhook().is_none()) {
+        return String::new();
+    }
+    let arms = arms(model, |method, _| match method.webhook() {
+        Some(webhook) => format!(
+            "Some({MODULE}::WebhookInfo {{ scheme: {MODULE}::Scheme::{}, event_field: {:?} }})",
+            webhook.scheme, webhook.event_field
+        ),
+        None => "None".to_owned(),
+    });
+    format!(
+        "fn webhook(&self, method: onebox_private::MethodId) -> Option<{MODULE}::WebhookInfo> {{\n\
+         match method.0 {{\n{arms}}}\n}}\n"
     )
 }
 

@@ -12,8 +12,9 @@ use crate::{SchemaError, keep, options};
 const UNSUPPORTED_FIELD_NAMES: [&str; 5] = ["self", "super", "crate", "extern", "gen"];
 
 /// The message types of other packages that fields can have.
+pub(crate) const WELL_KNOWN: [&str; 3] = [TIMESTAMP, DURATION, "google.protobuf.Struct"];
 pub(crate) const TIMESTAMP: &str = "google.protobuf.Timestamp";
-pub(crate) const DURATION: &str = "google.protobuf.Duration";
+const DURATION: &str = "google.protobuf.Duration";
 
 /// Returns all messages, and the errors of all of them.
 pub(crate) fn read(
@@ -88,7 +89,7 @@ fn check_field(field: &FieldDescriptor) -> Result<(), SchemaError> {
         other != package && super::imports::service_of(field.parent_pool(), other).is_none()
     };
     let foreign = match &kind {
-        Kind::Message(message) if is_time(message) => None,
+        Kind::Message(message) if WELL_KNOWN.contains(&message.full_name()) => None,
         Kind::Message(message) if is_unknown(message.package_name()) => Some(message.full_name()),
         Kind::Enum(enumeration) if is_unknown(enumeration.package_name()) => {
             Some(enumeration.full_name())

@@ -14,6 +14,7 @@ use crate::author::compaction::CompactionRule;
 use crate::author::lifetime::Lifetime;
 use crate::author::prepare::Preparation;
 use crate::interfaces::function_runtime::Runtime;
+use crate::interfaces::webhook::WebhookInfo;
 use crate::storage::version::FIRST_VERSION;
 use crate::values::budget::MethodLimits;
 use crate::values::failure::Failure;
@@ -45,6 +46,11 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns the steps around the feature of `method`, if its request has a `prepared` field.
     fn preparation(&self, _method: MethodId) -> Option<Preparation> {
+        None
+    }
+
+    /// Returns the option `webhook` of a method. Only signed requests may reach such a method.
+    fn webhook(&self, _method: MethodId) -> Option<WebhookInfo> {
         None
     }
 
@@ -141,6 +147,9 @@ macro_rules! forward_to_service {
         }
         fn compaction_rule(&self, event: $crate::EventId) -> Option<$crate::CompactionRule> {
             self.service.compaction_rule(event)
+        }
+        fn webhook(&self, method: $crate::MethodId) -> Option<$crate::webhook::WebhookInfo> {
+            self.service.webhook(method)
         }
         fn preparation(&self, method: $crate::MethodId) -> Option<$crate::Preparation> {
             self.service.preparation(method)

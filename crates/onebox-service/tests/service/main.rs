@@ -12,5 +12,6 @@ mod pages;
 mod properties;
 mod property_checks;
 mod steps;
+mod structs;
 mod tables;
 mod workflows;

@@ -83,6 +83,8 @@ pub(crate) struct HttpClient {
     nodes: Arc<[String]>,
     /// Selects one of several services behind the same port.
     service: Option<Arc<str>>,
+    /// The headers of a webhook.
+    signature: Vec<(&'static str, String)>,
     /// Each request waits a few seconds for the end of its run.
     pub(crate) awaits_runs: bool,
 }
@@ -103,7 +105,13 @@ impl HttpClient {
     }
 
     pub(crate) fn of_urls(nodes: Arc<[String]>) -> HttpClient {
-        HttpClient { client: outgoing_http::new_client(), nodes, service: None, awaits_runs: false }
+        HttpClient {
+            client: outgoing_http::new_client(),
+            nodes,
+            service: None,
+            signature: Vec::new(),
+            awaits_runs: false,
+        }
     }
 
     /// Returns a client whose first node is this one.
@@ -115,6 +123,11 @@ impl HttpClient {
     /// Returns a client for one of several services behind the same port.
     pub(crate) fn of_service(&self, name: &str) -> HttpClient {
         HttpClient { service: Some(name.into()), ..self.clone() }
+    }
+
+    /// Returns a client that sends the headers of one webhook.
+    pub(crate) fn with_signature(self, signature: Vec<(&'static str, String)>) -> HttpClient {
+        HttpClient { signature, ..self }
     }
 
     /// Sends a request, starting with `node`, until a node responds. Sets `node` to the number of
@@ -193,6 +206,9 @@ impl HttpClient {
         if self.awaits_runs {
             builder = builder.header("Prefer", PREFERRED_WAIT);
         }
+        for (name, value) in &self.signature {
+            builder = builder.header(*name, value);
+        }
         if let Some(key) = key {
             builder = builder.header("Idempotency-Key", key);
         }
@@ -233,7 +249,7 @@ impl HttpClient {
         let problem: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
         let foreign = || format!("{status} from {address}, which is a proxy or no node of onebox");
         let detail = problem["detail"].as_str().map_or_else(foreign, str::to_owned);
-        if status == StatusCode::UNAUTHORIZED {
+        if status == StatusCode::UNAUTHORIZED && self.signature.is_empty() {
             let why = format!("{detail}; commands read ONEBOX_TOKEN or --token");
             return Err(Failure::Refused { why, is_repeated });
         }

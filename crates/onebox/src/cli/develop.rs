@@ -13,6 +13,7 @@ mod schema;
 mod simulate;
 mod spec;
 mod stress;
+mod webhook;
 
 use std::process::ExitCode;
 
@@ -24,6 +25,7 @@ use crate::cli::data::without_sqlite;
 pub(super) enum Verb {
     Demo(demo::Args),
     Call(call::Args),
+    Webhook(webhook::Args),
     Import(Box<import::Args>),
     Schema(schema::Args),
     Spec(spec::Args),
@@ -43,6 +45,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
     match verb {
         Verb::Demo(arguments) => demo::run(context, arguments),
         Verb::Call(arguments) => call::run(context, arguments),
+        Verb::Webhook(arguments) => webhook::run(context, arguments),
         Verb::Import(arguments) => import::run(context, arguments),
         Verb::Schema(arguments) => schema::run(context, arguments),
         Verb::Spec(arguments) => spec::run(context, arguments),

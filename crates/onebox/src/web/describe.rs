@@ -33,6 +33,15 @@ impl Types {
         types
     }
 
+    /// Returns the types in the requests of webhooks.
+    pub(super) fn of_webhooks(catalogue: &Catalogue) -> Types {
+        let mut types = Types::default();
+        for method in catalogue.schema.methods.iter().filter(|it| is_webhook(catalogue, it)) {
+            types.add(catalogue, &catalogue.message(method.request), true);
+        }
+        types
+    }
+
     /// Returns the types in events, as received ones.
     pub(super) fn of_events(catalogue: &Catalogue) -> Types {
         let mut types = Types::default();
@@ -122,12 +131,14 @@ pub(super) fn name_helpers(
 pub(super) enum WellKnown {
     Timestamp,
     Duration,
+    Struct,
 }
 
 pub(super) fn well_known(message: &MessageDescriptor) -> Option<WellKnown> {
     match message.full_name() {
         "google.protobuf.Timestamp" => Some(WellKnown::Timestamp),
         "google.protobuf.Duration" => Some(WellKnown::Duration),
+        "google.protobuf.Struct" => Some(WellKnown::Struct),
         _ => None,
     }
 }
@@ -259,6 +270,18 @@ pub(super) fn is_unsigned(kind: &Kind) -> bool {
 pub(super) fn service_comment(catalogue: &Catalogue) -> String {
     let service = catalogue.pool().get_service_by_name(catalogue.schema.service);
     service.map_or_else(String::new, |service| comment(&service.parent_file(), service.path()))
+}
+
+/// Returns true if the generated clients have a function for the method.
+pub(super) fn is_for_clients(catalogue: &Catalogue, method: &MethodInfo) -> bool {
+    !method.routes.is_empty() && !is_webhook(catalogue, method)
+}
+
+fn is_webhook(catalogue: &Catalogue, method: &MethodInfo) -> bool {
+    let service = catalogue.pool().get_service_by_name(catalogue.schema.service);
+    let found = service.and_then(|service| service.methods().find(|it| it.name() == method.name));
+    let options = found.and_then(|method| option(&method.options(), "onebox.method"));
+    options.is_some_and(|options| options.has_field_by_name("webhook"))
 }
 
 /// Returns the route that clients use: the first one.

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use onebox_node::refusal_to_json;
+use onebox_node::{GITHUB_EVENT, refusal_to_json, webhook_headers};
 use onebox_service::service::{MethodInfo, Route, Verb};
 use onebox_service::spec::{Given, Spec, Then};
+use onebox_service::webhook::WebhookInfo;
 use onebox_service::{Code, MethodId, Refusal, Service};
 use onebox_spec::Catalogue;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
@@ -36,8 +37,16 @@ pub(super) fn document(service: &dyn Service) -> Value {
     let types = Types::of(&catalogue);
     let json_numbers = has_json_numbers(&catalogue);
     let specs = service.specs();
-    Describer { service, catalogue: &catalogue, types: &types, json_numbers, specs: &specs }
-        .document()
+    let foreign = Types::of_webhooks(&catalogue);
+    Describer {
+        service,
+        catalogue: &catalogue,
+        types: &types,
+        foreign,
+        json_numbers,
+        specs: &specs,
+    }
+    .document()
 }
 
 /// Adds `x-paging`, descriptions of the parameters, and a link to the next page.
@@ -79,10 +88,33 @@ fn describe_paging(operation: &mut Value, paging: &Paging, route: &Route) {
     });
 }
 
+/// Adds `x-webhook`, and replaces the token and the headers of onebox by the signature.
+fn describe_webhook(operation: &mut Value, webhook: WebhookInfo) {
+    let event = (!webhook.event_field.is_empty()).then_some(&GITHUB_EVENT);
+    let headers = webhook_headers(webhook.scheme).iter().chain(event).map(|name| {
+        json!({ "name": name, "in": "header", "required": true, "schema": { "type": "string" } })
+    });
+    let tenant = json!({
+        "name": "tenant",
+        "in": "query",
+        "description": "The tenant whose secret has signed the request.",
+        "schema": { "type": "string" },
+    });
+    operation["x-webhook"] = json!(true);
+    operation["security"] = json!([]);
+    operation["parameters"] = headers.chain([tenant]).collect();
+    let responses = &mut operation["responses"];
+    responses["5XX"]["description"] = json!("The node cannot answer now. Retry with the same id.");
+    responses["401"] = responses["5XX"].clone();
+    responses["401"]["description"] = json!("The signature is missing, wrong or too old.");
+}
+
 struct Describer<'d> {
     service: &'d dyn Service,
     catalogue: &'d Catalogue,
     types: &'d Types,
+    /// The types that tolerate unknown fields and values.
+    foreign: Types,
     json_numbers: bool,
     specs: &'d [Spec],
 }
@@ -185,6 +217,9 @@ impl Describer<'_> {
                 "content": { "application/json": { "schema": schema, "examples": examples } },
             });
         }
+        if let Some(webhook) = self.service.webhook(method_id) {
+            describe_webhook(&mut operation, webhook);
+        }
         if let Some(paging) = Paging::of(self.catalogue, method) {
             describe_paging(&mut operation, &paging, route);
         }
@@ -194,7 +229,9 @@ impl Describer<'_> {
     /// Returns true if a query parameter can set the field.
     fn fits_url(&self, field: &FieldDescriptor) -> bool {
         let is_plain = match field.kind() {
-            Kind::Message(message) => well_known(&message).is_some(),
+            Kind::Message(message) => {
+                well_known(&message).is_some_and(|it| it != WellKnown::Struct)
+            }
             _ => true,
         };
         is_plain && field.containing_oneof().is_none_or(|oneof| oneof.is_synthetic())
@@ -374,7 +411,7 @@ impl Describer<'_> {
             "properties": properties,
             "required": required,
         });
-        if is_sent {
+        if is_sent && !self.foreign.sent.contains_key(self.catalogue.short_name(message)) {
             schema["additionalProperties"] = json!(false);
         }
         schema
@@ -430,6 +467,9 @@ impl Describer<'_> {
                     }
                     Some(WellKnown::Duration) => {
                         json!({ "type": "string", "pattern": "^-?[0-9]{1,12}(\\.[0-9]{1,9})?s$" })
+                    }
+                    Some(WellKnown::Struct) => {
+                        json!({ "type": "object", "additionalProperties": true })
                     }
                     None => self.reference(inner, is_sent),
                 };

@@ -10,8 +10,8 @@ use onebox_spec::Catalogue;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::describe::{
-    Types, WellKnown, client_route, comment, is_long, method_comment, service_comment, short,
-    snake, value_kind, value_names, verb_name, well_known,
+    Types, WellKnown, client_route, comment, is_for_clients, is_long, method_comment,
+    service_comment, short, snake, value_kind, value_names, verb_name, well_known,
 };
 
 /// Names that a field or a method cannot have in Python.
@@ -46,7 +46,7 @@ fn module(schema: &'static Schema, import: &str) -> String {
         format!("    {:?}: {},\n", refusal.name, class_name(catalogue, &message))
     });
     let refusals: String = refusals.collect();
-    let methods = schema.methods.iter().filter(|method| !method.routes.is_empty());
+    let methods = schema.methods.iter().filter(|method| is_for_clients(catalogue, method));
     let methods: String = methods.map(|method| method_text(catalogue, method)).collect();
     include_str!("client.py")
         .replace("SERVICE_NAME", schema.service)
@@ -89,6 +89,7 @@ fn codecs(catalogue: &Catalogue, message: &MessageDescriptor) -> String {
             Kind::Message(inner) => match well_known(&inner) {
                 Some(WellKnown::Timestamp) => "_TIME".to_owned(),
                 Some(WellKnown::Duration) => "_SPAN".to_owned(),
+                Some(WellKnown::Struct) => "_STRUCT".to_owned(),
                 None => format!("_message({:?})", class_name(catalogue, &inner)),
             },
             kind if is_long(&kind) => "_LONG".to_owned(),
@@ -190,6 +191,7 @@ fn type_of(catalogue: &Catalogue, field: &FieldDescriptor) -> String {
         Kind::Message(inner) => match well_known(&inner) {
             Some(WellKnown::Timestamp) => "datetime".to_owned(),
             Some(WellKnown::Duration) => "timedelta".to_owned(),
+            Some(WellKnown::Struct) => "_Struct".to_owned(),
             None => class_name(catalogue, &inner),
         },
         _ => "int".to_owned(),

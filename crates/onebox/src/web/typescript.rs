@@ -10,8 +10,8 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use super::describe::{
     Paging, Rules, Types, WellKnown, camel, client_route, comment, events, has_json_numbers,
-    is_always_present, is_long, lower_first, method_comment, name_helpers, service_comment, short,
-    value_kind, value_names, verb_name, well_known,
+    is_always_present, is_for_clients, is_long, lower_first, method_comment, name_helpers,
+    service_comment, short, value_kind, value_names, verb_name, well_known,
 };
 
 /// Appended to the name of a message that occurs in requests and in responses.
@@ -38,7 +38,7 @@ pub(crate) fn files(schema: &'static Schema) -> [(String, String); 2] {
     let generator = Generator { catalogue: &catalogue, types: &types, json_numbers };
     let named = |template| fill_names(schema, template);
     let methods: Vec<&MethodInfo> =
-        schema.methods.iter().filter(|method| !method.routes.is_empty()).collect();
+        schema.methods.iter().filter(|method| is_for_clients(&catalogue, method)).collect();
     let (mut table, mut functions, mut signatures) =
         ("{\n".to_owned(), String::new(), String::new());
     for method in &methods {
@@ -253,6 +253,7 @@ impl Generator<'_> {
                 Some(WellKnown::Timestamp) if is_sent => "string | Date".to_owned(),
                 Some(WellKnown::Timestamp) => "string /* 2026-12-24T18:00:00Z */".to_owned(),
                 Some(WellKnown::Duration) => "string /* 90s */".to_owned(),
+                Some(WellKnown::Struct) => "{ [name: string]: unknown }".to_owned(),
                 None => self.name(&inner, is_sent),
             },
             kind if is_long(&kind) && is_sent => "string | number | bigint".to_owned(),

@@ -1,8 +1,12 @@
 //! The methods, one per file.
 
+mod annotate_dispute;
 mod approve_payout;
 mod count;
 mod payout;
+mod receive_dispute;
+mod receive_payout;
+mod receive_sponsorship;
 mod remind;
 mod set_freeze;
 mod tally;

@@ -214,7 +214,7 @@ fn call_of(
         Problem::new(Code::Unimplemented, message)
     })?;
     let info = gateway.schema.info(method);
-    info.check_caller(&headers.caller).map_err(|refusal| Problem::from_refusal(refusal, None))?;
+    gateway.authorize(method, &headers.caller)?;
     let tenant = if tenant.is_empty() { headers.tenant.clone() } else { tenant.into_owned() };
     check_tenant_name(&tenant).map_err(Problem::invalid)?;
     if !tenants.is_empty() && !tenants.contains(&tenant) {

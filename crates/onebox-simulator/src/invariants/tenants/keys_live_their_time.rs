@@ -9,6 +9,7 @@ use onebox_replica::capabilities::imports::ForgetImport;
 use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::Time;
 use onebox_service::attempt::ImportRow;
+use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_store::LogIndex;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
@@ -17,6 +18,7 @@ use crate::invariants::tenants::history::Commit;
 use crate::report::verdict::Violation;
 
 const INVARIANT: &str = "idempotency keys live as long as promised";
+const RECEIVED_ONCE: &str = "webhooks take effect once";
 const IMPORTED_ONCE: &str = "rows of imports take effect once";
 
 /// The outcomes of each key of a tenant in the committed logs, the oldest first.
@@ -53,6 +55,12 @@ impl KeyUses {
                 return Err((IMPORTED_ONCE, format!("{key:?} is marked without an effect")));
             }
             Some(_) => (IMPORTED_ONCE, Time(u64::MAX)),
+            None if webhook::is_key(key) && record.kind != RecordKind::Call => {
+                return Err((RECEIVED_ONCE, format!("{key:?} is stored after a refusal")));
+            }
+            None if webhook::is_key(key) => {
+                (RECEIVED_ONCE, commit.time.plus_micros(retention.max(WEBHOOK_ID_RETENTION_MICROS)))
+            }
             None => ("requests take effect once", commit.time.plus_micros(retention)),
         };
         let uses = self.0.entry(key.to_owned()).or_default();

@@ -97,6 +97,9 @@ fn parse(service: &dyn Service, codec: &Codec, method: &str, json: &str) -> Resu
         return Err("a call begins with its method: METHOD JSON".to_owned());
     }
     let id = find_method(schema, method)?;
+    if service.webhook(id).is_some() {
+        return Err(format!("{method} accepts only signed requests; use `webhook send`"));
+    }
     let encoded = service.request_from_json(id, json.as_bytes(), &[]).map_err(|mut bad| {
         // In a request of one line, the field is enough.
         bad.at = bad.at.filter(|_| json.contains('\n') || bad.field.is_empty());

@@ -62,7 +62,9 @@ pub(crate) fn files(schema: &'static Schema, name: &str, version: &str) -> Vec<(
             .replace("MODULE_NAME", &import)
     };
     let types = Types::of(catalogue);
-    let methods = Vec::from_iter(schema.methods.iter().filter(|method| !method.routes.is_empty()));
+    let methods = Vec::from_iter(
+        schema.methods.iter().filter(|method| super::is_for_clients(catalogue, method)),
+    );
     let rows = methods.iter().map(|method| {
         format!("    {:?}: _requests.Method{},\n", method.name, method_row(catalogue, method))
     });

@@ -32,6 +32,7 @@ fn kind_of(field: &FieldDescriptor, outer: &[&MessageDescriptor]) -> Kind {
         Type::Message(message) => match message.full_name() {
             "google.protobuf.Timestamp" => Kind::Time,
             "google.protobuf.Duration" => Kind::Duration,
+            "google.protobuf.Struct" => Kind::Message(Vec::new()),
             _ => Kind::Message(fields_of(&message, outer)),
         },
         _ => Kind::Integer,
