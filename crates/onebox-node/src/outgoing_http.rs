@@ -1,7 +1,9 @@
-//! The HTTP requests that a node sends: to webhooks, and to services in other processes.
+//! The HTTP requests that a node sends: to webhooks, outside endpoints and other services.
 //!
 //! Each request has a time limit, and each response a size limit. Redirects are not followed.
 
+mod call;
+mod endpoints;
 mod webhook;
 
 use std::collections::BTreeMap;
@@ -43,6 +45,9 @@ pub(crate) struct OutgoingHttp {
     /// Created at the first request, because reading the system's certificates takes a while.
     client: OnceLock<HttpClient>,
     services: BTreeMap<String, RemoteService>,
+    endpoints: BTreeMap<String, endpoints::Endpoint>,
+    /// The types of the responses to outside calls.
+    descriptors: OnceLock<prost_reflect::DescriptorPool>,
     webhook_timeout: Duration,
     /// Limits the bodies of webhooks that are read in the background.
     unread_bodies: Arc<Semaphore>,
@@ -56,7 +61,7 @@ struct RemoteService {
 
 impl OutgoingHttp {
     /// # Errors
-    /// The setting `services` or `service_tokens` is invalid.
+    /// A setting of the services or the endpoints is invalid.
     pub(crate) fn new(settings: &Settings) -> Result<OutgoingHttp, String> {
         let mut nodes: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (name, url) in pairs(&settings.services) {
@@ -81,7 +86,14 @@ impl OutgoingHttp {
         }
         let webhook_timeout = Duration::from_millis(settings.webhook_timeout_ms);
         let unread_bodies = Arc::new(Semaphore::new(webhook::UNREAD_BODIES_MAX));
-        Ok(OutgoingHttp { client: OnceLock::new(), services, webhook_timeout, unread_bodies })
+        Ok(OutgoingHttp {
+            client: OnceLock::new(),
+            endpoints: endpoints::read(settings)?,
+            descriptors: OnceLock::new(),
+            services,
+            webhook_timeout,
+            unread_bodies,
+        })
     }
 
     pub(crate) async fn send_messages(

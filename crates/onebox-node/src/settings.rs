@@ -179,6 +179,17 @@ declare_settings! {
         services: String = String::new(),
         /// API keys for these services, like ledger=KEY, separated by commas
         service_tokens: String = String::new(),
+        /// base URLs of outside calls, like bank=https://api.bank.example, separated by commas
+        endpoints: String = String::new(),
+        /// secrets for these endpoints, like bank=KEY; sent as bearer tokens by default
+        endpoint_tokens: String = String::new(),
+        /// further headers, like bank=Api-Version: 2; {token} inserts the token, and {key} the
+        /// idempotency key
+        endpoint_headers: String = String::new(),
+        /// time limits of one attempt, like bank=5s; 30s for other endpoints
+        endpoint_timeouts: String = String::new(),
+        /// attempts in progress on this node, like bank=20; 300 for other endpoints
+        endpoint_concurrency: String = String::new(),
         /// milliseconds within which a webhook must respond
         webhook_timeout_ms: u64 = 15_000,
         /// fire no timers and deliver nothing from the start until `resume`

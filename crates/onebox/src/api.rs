@@ -6,6 +6,7 @@ pub(crate) mod http_client;
 pub(crate) mod json;
 pub(crate) mod json_values;
 pub(crate) mod load;
+pub(crate) mod outside_call;
 pub(crate) mod rules;
 pub(crate) mod run_specs;
 pub(crate) mod saved_journals;

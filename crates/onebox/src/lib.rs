@@ -18,6 +18,7 @@ pub use legacy::*;
 #[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
+pub use onebox_service::outside_call::EndpointRequest;
 pub use onebox_service::{
     Address, Apply, BadRequest, Caller, Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Code,
     Convert, Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Method, MethodId,

@@ -16,6 +16,7 @@ pub use onebox_service::function::{
     FunctionInfo, RefusalDecoder, decode_refusal, record, unimplemented,
 };
 pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
+pub use onebox_service::outside_call::{EndpointRequest, HttpCall};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
 pub use onebox_service::workflow;
 use onebox_service::workflow::{Wake, Workflow};
@@ -33,6 +34,7 @@ pub use crate::api::json::{
     request_from_json, response_to_json, set_enumeration, set_scalar,
 };
 pub use crate::api::json_values::{Base64, EnumValue, Fields, Floats, Number, Numeric, OrNumber};
+pub use crate::api::outside_call::{CallDeclaration, CallDescriptors, descriptors_of};
 pub use crate::api::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
 pub use crate::api::times::{Times, check_request_times, check_times_in};
 

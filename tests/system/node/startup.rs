@@ -153,9 +153,14 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 46] = [
+const SETTINGS: [&str; 51] = [
     "services",
     "service_tokens",
+    "endpoints",
+    "endpoint_tokens",
+    "endpoint_headers",
+    "endpoint_timeouts",
+    "endpoint_concurrency",
     "webhook_timeout_ms",
     "trace_slow_ms",
     "otlp_endpoint",

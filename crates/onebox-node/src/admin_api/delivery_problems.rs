@@ -5,6 +5,7 @@ use std::sync::Arc;
 use onebox_replica::capabilities::deliveries::census::{Counted, Stuck};
 use onebox_service::delivery::{Source, Subscription, is_parked};
 use onebox_service::message::Outbox;
+use onebox_service::outside_call::DueCall;
 use onebox_service::timer::{Timer, TimerId};
 use onebox_service::workflow::Wake;
 
@@ -21,8 +22,9 @@ pub(super) fn find(all: &[Arc<Stuck>], program: &str, (listen, at): (&str, &str)
     let hooks =
         examples(all, |it| &it.webhooks).map(|(of, it)| of_webhook(program, listen, of, it));
     let runs = examples(all, |it| &it.workflows).map(|(of, it)| of_run(program, at, of, it.id));
+    let calls = examples(all, |it| &it.calls).map(|(of, it)| of_call(program, at, of, it));
     let timers = examples(all, |it| &it.timers).map(|(of, it)| of_timer(program, at, of, it));
-    outboxes.chain(sources).chain(hooks).chain(timers).chain(runs).collect()
+    outboxes.chain(sources).chain(hooks).chain(calls).chain(timers).chain(runs).collect()
 }
 
 fn examples<'s, R: 's>(
@@ -65,6 +67,16 @@ fn of_source(program: &str, at: &str, tenant: &str, row: &Source) -> Problem {
         format!("The tenant {tenant} cannot follow {service}"),
         &format!("Last error: {error}. {remedy}"),
         &format!("{program} messages{words} --tenant {tenant} --at {at}"),
+    )
+}
+
+fn of_call(program: &str, at: &str, tenant: &str, row: &DueCall) -> Problem {
+    let DueCall { endpoint, error, .. } = row;
+    Problem::new(
+        "outsideCallStuck",
+        format!("A call of the tenant {tenant} to the endpoint {endpoint} keeps failing"),
+        &format!("Last error: {error}. onebox retries until the deadline. This lists the calls:"),
+        &format!("{program} outside-calls --tenant {tenant} --at {at}"),
     )
 }
 

@@ -87,7 +87,7 @@ impl OutgoingHttp {
 }
 
 /// Reads `Retry-After`, which has seconds or a date (RFC 9110, section 10.2.3).
-fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
+pub(super) fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?;
     let seconds = text.parse().ok().and_then(|it| Duration::try_from_secs_f64(it).ok());
     seconds.or_else(|| httpdate::parse_http_date(text).ok()?.duration_since(now).ok())

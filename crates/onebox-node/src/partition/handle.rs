@@ -257,6 +257,11 @@ impl PartitionHandle {
         self.log_time_offset.store(log.0.saturating_sub(uptime), Ordering::Release);
     }
 
+    /// Returns the estimated log time.
+    pub(crate) fn log_time_estimate(&self) -> Time {
+        self.now().log
+    }
+
     /// The time of the last applied entry. Peers rely on it, so it must not depend on a clock.
     fn last_entry_time(&self) -> Time {
         lock(&self.status).as_ref().map_or(Time(0), |status| status.replica.time)

@@ -61,13 +61,18 @@ const ARCHIVE_GAUGES: [StatusGauge; 3] = [
 /// A result of the census of a partition, with its name and its description.
 type CensusGauge = (&'static str, &'static str, fn(&Stuck) -> u64);
 
-const CENSUS_GAUGES: [CensusGauge; 8] = [
+const CENSUS_GAUGES: [CensusGauge; 11] = [
     ("messages_waiting", "Messages in all outboxes", |it| it.waiting_messages),
     ("outboxes_stuck", "Outboxes whose last delivery failed", |it| it.outboxes.count),
     ("followers_stuck", "Tenants that cannot follow a service, per service", |it| it.sources.count),
     ("subscription_values_open", "Ordering values with unfinished events", |it| it.open_values),
     ("subscription_values_failing", "Ordering values whose delivery fails", |it| it.failing_values),
     ("webhooks_stuck", "Webhooks with an error or parked events", |it| it.webhooks.count),
+    ("outside_calls_waiting", "Outside calls without a result", |it| it.waiting_calls),
+    ("outside_calls_stuck", "Waiting calls with five or more failures", |it| it.calls.count),
+    ("outside_calls_unknown", "Calls that have ended with an unknown outcome", |it| {
+        it.unknown_calls
+    }),
     ("timers_stuck", "Timers that fail, or wait for an operator", |it| it.timers.count),
     ("workflows_stuck", "Parked runs of workflows", |it| it.workflows.count),
 ];

@@ -19,10 +19,15 @@ const PATHS: [&str; 8] = [
     "gateway.jwt_keys",
 ];
 /// The settings that are lists in one text, with the separator of their items.
-const JOINED_LISTS: [(&str, &str); 8] = [
+const JOINED_LISTS: [(&str, &str); 13] = [
     ("peers", ","),
     ("services", ","),
     ("service_tokens", ","),
+    ("endpoints", ","),
+    ("endpoint_tokens", ","),
+    ("endpoint_headers", ","),
+    ("endpoint_timeouts", ","),
+    ("endpoint_concurrency", ","),
     ("otlp_headers", ","),
     ("peer_tls.names", ","),
     ("gateway.cors_origins", ","),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use onebox_gateway::{Backend, EventsQuery, SharedPort};
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Completion, Dispatcher, DispatcherConfig, TaskId,
+    Action, Answer, Completion, Dispatcher, DispatcherConfig, TaskId,
 };
 use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
 use tokio::runtime::Handle;
@@ -36,6 +36,7 @@ pub(crate) struct Destinations {
 pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, runtime: &Handle) {
     let is_home = onebox_client::home_partition("default", handle.partitions) == handle.partition;
     let mut dispatcher = Dispatcher::new(&**handle.service(), DispatcherConfig::default(), is_home);
+    destinations.http.call_limits().for_each(|(name, max)| dispatcher.limit_calls(name, max));
     // The dispatcher limits the number of actions in progress, and with it this queue.
     let (sender, completions) = crossbeam_channel::unbounded::<(TaskId, Completion)>();
     let mut census = CensusTaker::default();
@@ -60,8 +61,17 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
                     name = id.name,
                     tenant = id.tenant.0,
                     error,
-                    "a delivery failed; see the commands `subscription list` and `messages`"
+                    "a delivery failed; see `subscription list`, `messages` and `outside-calls`"
                 );
+            }
+            // The body is left out, because it can contain data of the tenant.
+            if let Completion::Answered(Answer {
+                status: status @ (300..400 | 401 | 403 | 429 | 500..),
+                ..
+            }) = completion
+                && may_warn()
+            {
+                tracing::warn!(name = id.name, status, "a call failed; see `outside-calls`");
             }
             dispatcher.complete(handle.uptime(), id, completion);
         }
@@ -69,6 +79,7 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
             return handle.report_fault(fault);
         }
         let Some(view) = handle.view_for_deliveries() else { continue };
+        dispatcher.set_log_time(handle.log_time_estimate());
         let polled = dispatcher.poll(handle.uptime(), &view, &mut |id, action| {
             let (destinations, sender) = (Arc::clone(destinations), sender.clone());
             // The receiver is gone once the node has stopped.
@@ -84,6 +95,11 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
 impl Destinations {
     async fn perform(&self, action: Action) -> Completion {
         let result = match action {
+            Action::Call { call, micros_left } => {
+                let (schema, left) =
+                    (self.own.service().schema(), Duration::from_micros(micros_left));
+                return self.http.call_endpoint(schema, *call, left).await;
+            }
             Action::Post { url, secret, old_secret, event } => {
                 return self.http.post(&url, &secret, old_secret, event).await;
             }

@@ -6,6 +6,7 @@ mod keyring;
 mod keys;
 mod messages;
 mod migrate;
+mod outside_calls;
 pub(super) mod pause;
 mod subscription;
 mod tenant;
@@ -26,6 +27,7 @@ pub(super) enum Verb {
     Migrate(migrate::Args),
     Subscription(subscription::Args),
     Messages(messages::Args),
+    OutsideCalls(outside_calls::Args),
     Timers(timers::Args),
     Workflows(workflows::Args),
     Imports(imports::Args),
@@ -43,6 +45,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
         Verb::Migrate(arguments) => migrate::run(context, arguments),
         Verb::Subscription(arguments) => subscription::run(context, arguments),
         Verb::Messages(arguments) => messages::run(context, arguments),
+        Verb::OutsideCalls(arguments) => outside_calls::run(context, arguments),
         Verb::Timers(arguments) => timers::run(context, arguments),
         Verb::Workflows(arguments) => workflows::run(context, arguments),
         Verb::Imports(arguments) => imports::run(context, arguments),

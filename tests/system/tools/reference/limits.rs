@@ -36,6 +36,10 @@ const SECTIONS: [(&str, &[(&str, &str)]); 8] = [
             ("replica", "SUBSCRIPTIONS_MAX PARKED_EVENTS_MAX RETRY_AFTER_MAX"),
             ("replica", "OPEN_VALUES_MAX PARALLEL_ACTIONS_MAX"),
             ("service", "message:MESSAGE_BYTES_MAX OUTBOX_MESSAGES_MAX OUTBOXES_MAX"),
+            ("service", "OUTSIDE_CALL_BYTES_MAX WAITING_OUTSIDE_CALLS_MAX"),
+            ("", "CALL_PATH_BYTES_MAX"),
+            ("node", "CALL_RESPONSE_BYTES_MAX"),
+            ("replica", "CALL_REASON_BYTES_MAX LISTED_CALLS_MAX"),
         ],
     ),
     (

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use onebox_replica::entry::{Entry, KIND_DATA, Record, RecordKind};
 use onebox_service::Event;
 use onebox_service::message::MessageSent;
+use onebox_service::outside_call::EndpointCalled;
 use onebox_service::timer::TimerSet;
 use onebox_store::log::{self, LogOptions, LogReader, SEGMENT_BYTES_MAX};
 use onebox_store::{Disk, LogIndex};
@@ -133,10 +134,10 @@ impl<'l> Search<'l> {
                 Some(matches!(record.kind, RecordKind::Refuse | RecordKind::Received))
             }
             (_, method) if record.method == method => Some(true),
-            // Timers and messages store the requests of other methods.
-            ("request", _) => {
-                has_event(&|event| [TimerSet::ID.0, MessageSent::ID.0].contains(&event))
-            }
+            // Timers, messages and outside calls store the requests of other methods.
+            ("request", _) => has_event(&|event| {
+                [TimerSet::ID.0, MessageSent::ID.0, EndpointCalled::ID.0].contains(&event)
+            }),
             _ => Some(false),
         }
     }
