@@ -2,7 +2,10 @@
 
 mod annotate_dispute;
 mod approve_payout;
+mod charge_replied;
+mod check_card;
 mod count;
+mod pay;
 mod payout;
 mod receive_dispute;
 mod receive_payout;
