@@ -1,4 +1,5 @@
 //! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
+mod calls;
 mod parallel_subscriptions;
 mod structs;
 mod webhooks;

@@ -1,5 +1,6 @@
 //! Tests of single capabilities.
 
+mod calls;
 pub(crate) mod deliveries;
 pub(crate) mod dispatcher;
 mod event_search;

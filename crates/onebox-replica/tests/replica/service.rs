@@ -6,7 +6,8 @@
 
 use std::borrow::Cow;
 
-use onebox_service::message::MessageSent;
+use onebox_service::message::{MessageSent, ReplyTemplate};
+use onebox_service::outside_call::{EndpointCalled, HttpCall};
 use onebox_service::timer::{AnyRequest, TimerSet};
 use onebox_service::{
     Address, Apply, BadRequest, Code, Event, EventId, EventInfo, MethodId, MethodInfo, Outcome,
@@ -63,6 +64,7 @@ pub(crate) struct Request {
     pub(crate) steps: u64,
     /// `Set`: fail if the cell exists. `LargeResponse`: record an event. `Panic`: panic when the
     /// event is applied. `NewId`: do not record the id. `Schedule`: catch up on missed times.
+    /// `Send`: make as many outside calls as `events`.
     #[prost(bool, tag = "7")]
     pub(crate) flag: bool,
 }
@@ -219,6 +221,15 @@ impl Service for Cells {
                     every_micros: request.events,
                     catches_up: request.flag,
                 });
+            }
+            SEND if request.flag => {
+                let http =
+                    HttpCall { refusals: vec![402], deadline_seconds: 30, ..HttpCall::default() };
+                // The result goes into the fields 20 and 21.
+                let reply = ReplyTemplate::decode(&[0x10, 20, 0x18, 21][..]).unwrap();
+                let call =
+                    EndpointCalled { endpoint: "bank".into(), reply, http, ..Default::default() };
+                (0..request.events).for_each(|_| tx.record(call.clone()));
             }
             SEND => {
                 let to = Address::parse(&String::from_utf8_lossy(&request.value));

@@ -1,0 +1,280 @@
+//! Outside calls to a provider on this machine, which keeps a record of all attempts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use onebox_harness::output;
+use serde_json::{Value, json};
+
+use crate::setup::client::{Request, number, text};
+use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
+use crate::setup::test_folder::TestFolder;
+use crate::tools::console::{await_gauge, await_problem};
+use crate::turn;
+
+const TOKEN: &str = "sk_mock_0123456789";
+
+#[derive(Clone)]
+struct Attempt {
+    line: String,
+    headers: BTreeMap<String, String>,
+    body: String,
+    at: Instant,
+}
+
+/// The card of a request selects the provider's behavior.
+#[derive(Default)]
+struct Provider {
+    attempts: Mutex<Vec<Attempt>>,
+    /// Until then, the card `hangs` gets no response, and the card `fails` the status 503.
+    is_repaired: AtomicBool,
+}
+
+impl Provider {
+    fn serve(&self, mut stream: &TcpStream) -> Option<()> {
+        let mut reader = BufReader::new(stream);
+        loop {
+            let mut lines = (&mut reader).lines().map_while(Result::ok);
+            let line = lines.next()?;
+            let pair = |it: String| it.split_once(": ").map(|(a, b)| (a.to_owned(), b.to_owned()));
+            let (headers, mut body) = (BTreeMap::from_iter(lines.map_while(pair)), String::new());
+            let length = headers.get("content-length").map_or(Some(0), |it| it.parse().ok())?;
+            (&mut reader).take(length).read_to_string(&mut body).ok()?;
+            if let Some((head, body)) =
+                self.respond(Attempt { line, headers, body, at: Instant::now() })
+            {
+                let response =
+                    format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                stream.write_all(response.as_bytes()).ok()?;
+            }
+        }
+    }
+
+    fn respond(&self, attempt: Attempt) -> Option<(&'static str, String)> {
+        let is_repaired = self.is_repaired.load(Ordering::SeqCst);
+        let in_form = attempt.body.split('&').find_map(|pair| pair.strip_prefix("card="));
+        let card = in_form.or(attempt.line.split('/').nth(3)).unwrap_or_default().to_owned();
+        let success =
+            json!({ "id": attempt.headers.get("idempotency-key"), "isValid": true, "new": [null] });
+        let earlier = self.attempts(&card).len();
+        self.attempts.lock().unwrap().push(attempt);
+        Some(match (&card[..], earlier) {
+            ("hangs", _) if !is_repaired => return None,
+            ("fails", _) if !is_repaired => ("503", "down".into()),
+            ("declined", _) => ("402", format!("no funds for {TOKEN}")),
+            ("busy", 0) => ("429\r\nretry-after: 1", String::new()),
+            ("moved", 0) => ("307\r\nlocation: /elsewhere", String::new()),
+            ("lost", 0) => ("500", String::new()),
+            ("lost", _) => ("404", String::new()),
+            ("garbled", _) => ("200", "<html>".into()),
+            ("huge", _) => ("200", " ".repeat(2 << 20) + "{}"),
+            _ => ("200", success.to_string()),
+        })
+    }
+
+    /// Returns the attempts that have this text in their path or their body.
+    fn attempts(&self, part: &str) -> Vec<Attempt> {
+        let all = self.attempts.lock().unwrap();
+        all.iter().filter(|it| it.body.contains(part) || it.line.contains(part)).cloned().collect()
+    }
+
+    fn keys(&self, part: &str) -> BTreeSet<String> {
+        self.attempts(part).iter().map(|it| it.headers["idempotency-key"].clone()).collect()
+    }
+}
+
+/// A provider, and a folder for nodes that call it.
+struct Site {
+    provider: Arc<Provider>,
+    endpoints: String,
+    folder: TestFolder,
+}
+
+impl Site {
+    fn new(name: &str) -> Site {
+        let (listener, provider) =
+            (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::<Provider>::default());
+        let endpoints = format!("provider=http://{}/", listener.local_addr().unwrap());
+        let site =
+            Site { provider: Arc::clone(&provider), endpoints, folder: TestFolder::new(name) };
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let provider = Arc::clone(&provider);
+                thread::spawn(move || provider.serve(&stream));
+            }
+        });
+        site
+    }
+
+    fn command(&self, settings: &[(&str, &str)]) -> Command {
+        let (binary, token) =
+            (Path::new(INVENTORY).with_file_name("payments"), format!("provider={TOKEN}"));
+        let own = [("ONEBOX_ENDPOINTS", &self.endpoints[..]), ("ONEBOX_ENDPOINT_TOKENS", &token)];
+        let mut command =
+            command_of(&[], &binary.to_string_lossy(), &[&own[..], settings].concat());
+        command.current_dir(self.folder.join(""));
+        command
+    }
+
+    #[track_caller]
+    fn run(&self, line: &str) -> String {
+        output(self.command(&[]).args(line.split(' '))).unwrap()
+    }
+
+    fn start(&self, data: &str, settings: &[(&str, &str)]) -> Server {
+        let server = Server::serve(self.command(settings), data);
+        await_condition("the node is ready", || server.is_ready());
+        server
+    }
+}
+
+fn payment(card: &str) -> Request {
+    Request::post("/v1/payments", &json!({ "amount": 500, "card": card }))
+}
+
+/// Returns the query of the new payment.
+fn pay(server: &Server, card: &str) -> Request {
+    Request::get(format!(
+        "/v1/payments/{}",
+        number(&server.connect().succeed(&payment(card))["payment"])
+    ))
+}
+
+fn await_done(server: &Server, query: &Request) -> Value {
+    let mut found = Value::Null;
+    await_condition("the call has a result", || {
+        found = server.connect().call(query).unwrap_or_default();
+        found["done"] == true
+    });
+    found
+}
+
+#[test]
+fn each_answer_of_the_provider_has_its_result_and_a_failing_call_delays_no_other() {
+    let (_turn, site) = (turn(), Site::new("calls-answers"));
+    let server = site.start("data", &[("ONEBOX_ENDPOINT_TIMEOUTS", "provider=2s")]);
+    let waiting = ["fails", "hangs"].map(|card| pay(&server, card));
+    let cards = ["visa", "declined", "busy", "moved", "lost", "garbled", "huge"];
+    let results = cards.map(|card| pay(&server, card)).map(|query| await_done(&server, &query));
+    let refusals = results.each_ref().map(|result| text(&result["refusal"]));
+    assert_eq!(refusals, ["", "http.402", "", "", "UNKNOWN", "UNKNOWN", "UNKNOWN"]);
+    assert_eq!(results[1]["reason"], "no funds for [token]");
+    let Attempt { line, headers, body, .. } = site.provider.attempts("visa").remove(0);
+    assert_eq!([line, body], ["POST /v1/charges HTTP/1.1", "amount=500&card=visa&reference=3"]);
+    assert_eq!(headers["authorization"], format!("Bearer {TOKEN}"));
+    assert_eq!(results[0]["charge"], headers["idempotency-key"]);
+    let busy = site.provider.attempts("busy");
+    assert!(busy[1].at - busy[0].at > Duration::from_millis(900), "Retry-After delays the call");
+    assert!(site.provider.attempts("elsewhere").is_empty());
+
+    await_gauge(&server, "outside_calls_unknown", 3);
+    await_gauge(&server, "outside_calls_waiting", 2);
+    let listed = site.run(&format!("{} --at data", await_problem(&server, "outsideCallStuck")));
+    assert!(listed.contains("status 503 down"), "{listed}");
+    site.run(&format!("tenant quota default --messages 2 --at {}", server.address()));
+    assert_eq!(server.connect().request(&payment("visa")).code(), "RESOURCE_EXHAUSTED");
+    site.provider.is_repaired.store(true, Ordering::SeqCst);
+    assert_eq!(waiting.map(|query| await_done(&server, &query)["refusal"].take()), ["", ""]);
+    assert_eq!(site.provider.keys("").len(), 9);
+    let events = server.connect().succeed(&Request::get("/onebox/v1/events")).to_string();
+    assert!(events.contains("no funds") && !(events + &server.log()).contains(TOKEN));
+}
+
+#[test]
+fn a_workflow_sends_json_and_ends_with_the_deadline_of_its_call() {
+    let (_turn, site) = (turn(), Site::new("calls-workflow"));
+    let headers = "provider=Api-Key: {token},provider=Request-Id: {key}";
+    let server = site.start("data", &[("ONEBOX_ENDPOINT_HEADERS", headers)]);
+    let check = |card: &str| Request::post("/v1/card-checks", &json!({ "card": card }));
+    let runs =
+        ["a/b?c", "hangs"].map(|card| number(&server.connect().succeed(&check(card))["run"]));
+    let [valid, late] =
+        runs.map(|run| await_done(&server, &Request::get(format!("/v1/card-checks/{run}"))));
+    assert_eq!(valid["response"], json!({ "isValid": true }));
+    assert_eq!(late["refusal"], "DEADLINE_EXCEEDED");
+    let Attempt { headers, body, .. } = site.provider.attempts("/cards/a%2Fb%3Fc/checks").remove(0);
+    assert_eq!([&body, &headers["api-key"]], [r#"{"testAmount":1}"#, TOKEN]);
+    assert_eq!((headers["request-id"].len(), headers.get("authorization")), (36, None));
+    assert_eq!(server.connect().request(&check("..")).code(), "INVALID_ARGUMENT");
+}
+
+#[test]
+fn the_next_leader_repeats_the_keys_and_each_call_has_one_reply() {
+    let (_turn, site) = (turn(), Site::new("calls-failover"));
+    let peer = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
+    let mut first = site.command(&[peer]);
+    first.args("serve --listen 127.0.0.1:0 --data a".split(' '));
+    let leader = Server::run(first);
+    leader.await_line("listening for other nodes");
+    let peers = leader.peer_address().to_string();
+    site.run(&format!("cluster init --at {peers}"));
+    let others =
+        ["b", "c"].map(|data| Server::serve(site.command(&[peer, ("ONEBOX_PEERS", &peers)]), data));
+    others.iter().for_each(Server::await_voter);
+    let queries = Vec::from_iter((0..40).map(|_| pay(&leader, "hangs")));
+    await_condition("all calls are in progress at once", || site.provider.keys("").len() == 40);
+    leader.kill();
+    site.provider.is_repaired.store(true, Ordering::SeqCst);
+    let charge = |query: &Request| text(&await_done(&others[0], query)["charge"]).to_owned();
+    assert_eq!(BTreeSet::from_iter(queries.iter().map(charge)), site.provider.keys(""));
+    // Its reply comes after all earlier ones.
+    await_done(&others[0], &pay(&others[0], "visa"));
+    let replies = others[0].connect().succeed(&Request::get("/v1/counters/payments"));
+    assert_eq!(number(&replies["value"]), 41);
+}
+
+#[test]
+fn a_call_keeps_its_key_in_a_move_and_a_restore_and_ends_with_an_erasure() {
+    let (_turn, site) = (turn(), Site::new("calls-copies"));
+    let partitions = [("ONEBOX_PARTITIONS", "2")];
+    let server = site.start("old", &partitions);
+    for tenant in ["acme", "gone"] {
+        server.connect().succeed(&Request::post("/onebox/v1/tenants", &json!({ "name": tenant })));
+        server.connect().succeed(&payment("hangs").with("Onebox-Tenant", tenant));
+    }
+    let attempts = || site.provider.attempts("hangs").len();
+    await_condition("both calls are in progress", || attempts() >= 2);
+    site.run("tenant erase gone --at old --yes --rows-only");
+    site.run("tenant move acme --to-partition 1 --at old");
+    await_condition("the destination repeats the call", || attempts() >= 3);
+    site.run("backup --to copy --at old");
+    server.kill();
+    site.provider.is_repaired.store(true, Ordering::SeqCst);
+    site.run("restore --from copy --data new");
+    let (before, server) = (attempts(), site.start("new", &partitions));
+    let listed: Value = site.run("outside-calls --tenant acme --json --at new").parse().unwrap();
+    assert_eq!(attempts(), before, "a restored cluster is paused");
+    site.run("resume --at new");
+    let paid = await_done(&server, &Request::get("/v1/payments/1").with("Onebox-Tenant", "acme"));
+    assert_eq!(paid["charge"], listed["calls"][0]["key"]);
+    assert_eq!((attempts(), site.provider.keys("").len()), (before + 1, 2));
+}
+
+#[test]
+fn an_invalid_setting_stops_the_start_without_showing_a_secret() {
+    let site = Site::new("calls-settings");
+    let password = site.endpoints.replace("//", &format!("//me:{TOKEN}@"));
+    for setting in [
+        ("ONEBOX_ENDPOINTS", &password[..]),
+        ("ONEBOX_ENDPOINT_TOKENS", TOKEN),
+        ("ONEBOX_ENDPOINT_HEADERS", "provider=no colon"),
+        ("ONEBOX_ENDPOINT_TIMEOUTS", "provider=30"),
+        ("ONEBOX_ENDPOINT_CONCURRENCY", "provider=0"),
+    ] {
+        let mut serve = site.command(&[setting]);
+        serve.args(["serve", "--listen", "127.0.0.1:0"]);
+        let (_, log) = Server::run(serve).exit();
+        let name = setting.0.trim_start_matches("ONEBOX_").to_lowercase();
+        assert!(
+            log.contains(&format!("setting {name} is invalid")) && !log.contains(TOKEN),
+            "{log}"
+        );
+    }
+}
