@@ -346,6 +346,12 @@ fn run_incoming(
         let message = format!("{} has a prepared field, and cannot be a message", incoming.name);
         return Err(refused(Code::InvalidArgument, message));
     }
+    if entry.writer.service.webhook(method).is_some()
+        && !incoming.is_wake(entry.writer.service.schema().name)
+    {
+        let message = format!("{} is a webhook, and cannot be a message", incoming.name);
+        return Err(refused(Code::PermissionDenied, message));
+    }
     // No gateway has checked the rules of the fields.
     let body = match incoming.is_wake(entry.writer.service.schema().name) {
         true => Ok(incoming.body.to_vec()),
