@@ -49,6 +49,7 @@ impl Simulation {
         let Some(running) = running.filter(|it| it.replica.status().is_leader) else { return };
         let mut actions = Vec::new();
         let mut collect = |task, action| actions.push((task, action));
+        running.dispatcher.set_log_time(running.replica.status().time);
         let polled = running.dispatcher.poll(self.now, running.replica.view(), &mut collect);
         if machine.has_lost_power() {
             return self.power_loss(replica.machine);
@@ -97,6 +98,7 @@ impl Simulation {
                 return self.begin_search(Reader::Webhook(origin), machine, &from.tenant, read);
             }
             Action::Read(from, read) => self.read_source(sender, &from.service, &read),
+            Action::Call { .. } => Completion::Failed("no provider".to_owned()),
             Action::Post { event, .. } => self.receive_post(sender, event.sequence),
         };
         self.schedule_completion(origin, completion);
