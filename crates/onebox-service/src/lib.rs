@@ -54,7 +54,7 @@ pub use platform::message::{ReplyRequest, Sendable, To};
 pub use platform::script::{Hook, ScriptInstalled};
 pub use platform::timer::Missed;
 pub use platform::{
-    canvas, delivery, delivery_rows, journal, message, ordering, outside_call, script, timer,
+    canvas, delivery, delivery_rows, journal, kafka, message, ordering, outside_call, script, timer,
 };
 pub use runtime::{execute, expected_keys, function, migration, prefetch, workflow};
 pub use simulation_hooks::{buggify, mutant};

@@ -9,6 +9,7 @@ pub mod delivery;
 pub mod delivery_rows;
 pub(crate) mod events;
 pub mod journal;
+pub mod kafka;
 pub mod message;
 pub mod ordering;
 pub mod outside_call;

@@ -6,6 +6,7 @@
 
 pub mod calls;
 pub mod census;
+mod consumers;
 pub mod dispatcher;
 pub(crate) mod execution;
 pub(crate) mod inboxes;

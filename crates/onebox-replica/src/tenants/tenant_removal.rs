@@ -11,6 +11,7 @@ use std::ops::ControlFlow;
 
 use onebox_service::delivery::Subscription;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
+use onebox_service::kafka::Consumer;
 use onebox_service::keyspace::{self, end_of_prefix};
 use onebox_service::message::Outbox;
 use onebox_service::mutant::mutant;
@@ -116,7 +117,7 @@ pub(crate) fn finish(space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<Re
         rows::delete(space, PLATFORM, row_numbers::NEXT_KEY_EXPIRY, &(expiry.0, id))?;
     }
     (0..row_numbers::RESPONSES).try_for_each(|index| rows::delete(space, tenant, index, &()))?;
-    for kind in [Outbox::INDEX, Subscription::INDEX, CallQueue::INDEX] {
+    for kind in [Outbox::INDEX, Subscription::INDEX, Consumer::INDEX, CallQueue::INDEX] {
         delete_matching(space, rows::key(PLATFORM, ACTIVE, &(kind, id)), |_| true)?;
     }
     rows::delete(space, PLATFORM, row_numbers::REMOVING, &id)?;

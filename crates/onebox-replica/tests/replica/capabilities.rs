@@ -1,6 +1,7 @@
 //! Tests of single capabilities.
 
 mod calls;
+mod consumers;
 pub(crate) mod deliveries;
 pub(crate) mod dispatcher;
 mod event_search;

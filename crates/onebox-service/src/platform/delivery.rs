@@ -8,6 +8,7 @@ use prost::bytes::Bytes;
 use prost::{Message, Oneof};
 
 use crate::Address;
+use crate::platform::kafka::{Consumer, ConsumerCommand, ParkedRecord};
 use crate::platform::message::{Outbox, Receipt};
 use crate::platform::ordering::{
     OpenValue, OrderingField, Parallel, PullValues, PulledValues, ValueProgress,
@@ -54,7 +55,7 @@ pub struct DeliveryCommand {
     #[prost(string, tag = "1")]
     pub name: String,
     /// The operation. `None` if a newer build sent an unknown one.
-    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 6, 7, 10")]
     pub operation: Option<Operation>,
 }
 
@@ -79,6 +80,9 @@ pub enum Operation {
     /// Stores the results of calls to the endpoint with this name.
     #[prost(message, tag = "7")]
     CallResults(CallResults),
+    /// Reads or changes a Kafka consumer.
+    #[prost(message, tag = "10")]
+    Consumer(ConsumerCommand),
 }
 
 impl DeliveryCommand {
@@ -126,6 +130,12 @@ pub struct DeliveryResponse {
     /// The result of [`SubscriptionAction::Pull`].
     #[prost(message, optional, tag = "7")]
     pub pulled: Option<PulledValues>,
+    /// Kafka consumers.
+    #[prost(message, repeated, tag = "12")]
+    pub consumers: Vec<Consumer>,
+    /// The parked records of a consumer.
+    #[prost(message, repeated, tag = "13")]
+    pub parked_records: Vec<ParkedRecord>,
 }
 
 // ---- events ----
@@ -213,7 +223,7 @@ pub struct Subscription {
     /// The full names of the events. Empty for all.
     #[prost(string, repeated, tag = "2")]
     pub types: Vec<String>,
-    /// The URL of the webhook. Empty if workers pull the events.
+    /// The URL of the webhook, or `kafka:` and a topic. Empty if workers pull the events.
     #[prost(string, tag = "3")]
     pub url: String,
     /// The key that signs the requests of the webhook.
@@ -268,6 +278,9 @@ pub struct Subscription {
     /// Present if the webhook or the workers receive different values at the same time.
     #[prost(message, optional, tag = "20")]
     pub parallel: Option<Parallel>,
+    /// With a topic: the epoch of the creation or the last seek, which begin a new series.
+    #[prost(uint64, tag = "25")]
+    pub series: u64,
 }
 
 /// A change of a webhook. Absent fields keep their values.

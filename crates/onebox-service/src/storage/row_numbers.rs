@@ -82,6 +82,12 @@ row_numbers! {
     DUE_CALL = 65;
     /// The values of a parallel subscription that have unfinished events.
     OPEN_VALUE = 68;
+    /// The Kafka consumers, by name.
+    CONSUMER = 70;
+    /// The records that a consumer could not read, by consumer, partition and offset.
+    PARKED_RECORD = 71;
+    /// The last consumed event of each series, by consumer, partition and series.
+    SERIES_MARK = 72;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use onebox_service::delivery::{Source, Subscription};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::OpenRun;
+use onebox_service::kafka::Consumer;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::message::Outbox;
 use onebox_service::outside_call::{CallQueue, DueCall};
@@ -22,7 +23,7 @@ use crate::log::rows;
 use crate::tenants::directory;
 
 /// The rows of a tenant that a census reads, in the order of their keys.
-const INDEXES: [u32; 7] = [
+const INDEXES: [u32; 8] = [
     TIMER,
     Outbox::INDEX,
     Source::INDEX,
@@ -30,6 +31,7 @@ const INDEXES: [u32; 7] = [
     OpenRun::INDEX,
     CallQueue::INDEX,
     DueCall::INDEX,
+    Consumer::INDEX,
 ];
 /// An outside call is stuck after so many failures. Single failures are normal.
 const STUCK_CALL_FAILURES: u32 = 5;
@@ -61,6 +63,12 @@ pub struct Stuck {
     pub open_values: u64,
     /// The open values whose last delivery failed.
     pub failing_values: u64,
+    /// The Kafka consumers that are not paused, and have an error or parked records.
+    pub consumers: Counted<Consumer>,
+    /// The lag of all consumers.
+    pub waiting_records: u64,
+    /// The parked records of all consumers.
+    pub parked_records: u64,
 }
 
 /// The number of some rows, and the first ones with the names of their tenants.
@@ -174,6 +182,14 @@ impl Stuck {
             DueCall::INDEX => {
                 let call = DueCall::decode(row).unwrap_or_default();
                 self.calls.add_if(tenant, call, |it| it.failures >= STUCK_CALL_FAILURES);
+            }
+            Consumer::INDEX => {
+                let row = Consumer::decode(row).unwrap_or_default();
+                self.waiting_records += row.lag;
+                self.parked_records += u64::from(row.parked);
+                self.consumers.add_if(tenant, row, |it| {
+                    !it.is_paused && (!it.error.is_empty() || it.parked > 0)
+                });
             }
             Source::INDEX => {
                 let source = Source::decode(row).unwrap_or_default();

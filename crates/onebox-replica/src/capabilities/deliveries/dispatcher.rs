@@ -10,9 +10,11 @@
 //! dispatchers may run at once, and any may stop at any time, because all progress is in the log.
 
 mod calls;
+mod consumer;
 mod follow;
 mod outbox;
 mod parallel_webhook;
+mod producer;
 mod resend;
 mod slots;
 mod value_queues;
@@ -26,6 +28,7 @@ use onebox_service::delivery::{
     Subscription,
 };
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
+use onebox_service::kafka::{Consumer, FetchedRecords};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::outside_call::{CallQueue, EndpointCalled};
 use onebox_service::{Address, Fault, Keyspace, Refusal, Service, TenantId, Time};
@@ -33,6 +36,8 @@ use onebox_store::state::{SeenWrites, View};
 
 use self::calls::Calls;
 pub use self::calls::{Answer, CALLS_IN_PROGRESS_DEFAULT};
+pub use self::consumer::{Fetch, OtherPartitions};
+pub use self::producer::Produce;
 use self::slots::Slots;
 use super::shortened;
 use crate::capabilities::moves::Residence;
@@ -97,6 +102,8 @@ pub enum TaskKind {
     Call,
     /// Delivers the events of a parallel subscription.
     ParallelWebhook,
+    /// Fetches and executes the records of a Kafka topic.
+    Consumer,
 }
 
 impl TaskKind {
@@ -135,6 +142,10 @@ pub enum Action {
         /// The event.
         event: CommittedEvent,
     },
+    /// Writes events to a Kafka topic.
+    Produce(Produce),
+    /// Reads records of a Kafka topic.
+    Fetch(Fetch),
 }
 
 /// The result of an [`Action`].
@@ -146,7 +157,9 @@ pub enum Completion {
     Read(EventsPage),
     /// The endpoint has responded to an outside call.
     Answered(Answer),
-    /// The receiver has accepted the event.
+    /// The records of a topic.
+    Fetched(FetchedRecords),
+    /// The receiver has accepted the event, or the broker all events.
     Posted,
     /// The receiver is working, and has rejected the event for this reason.
     Rejected(String),
@@ -426,6 +439,7 @@ impl Dispatcher {
             let (index, tenant, name): (u32, u64, String) = rows::unpack(&key[head.len()..]);
             let kind = match index {
                 Subscription::INDEX => TaskKind::Webhook,
+                Consumer::INDEX => TaskKind::Consumer,
                 CallQueue::INDEX => TaskKind::Call,
                 _ => TaskKind::Outbox,
             };
@@ -463,6 +477,7 @@ impl Dispatcher {
         }
         let task: Box<dyn Task> = match id.kind {
             TaskKind::Call => return self.calls.add(now, id, false),
+            TaskKind::Consumer => Box::<consumer::ConsumerTask>::default(),
             TaskKind::Outbox => Box::<outbox::OutboxTask>::default(),
             TaskKind::Webhook => Box::<webhook::WebhookTask>::default(),
             TaskKind::ParallelWebhook => {

@@ -12,6 +12,7 @@ use onebox_service::delivery::{
 };
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::kafka::{ConsumerAction, ConsumerCommand};
 use onebox_service::message::{DeliveryRefused, MESSAGE_BYTES_MAX, OUTBOXES_MAX, Outbox, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::timer::TimerId;
@@ -20,7 +21,7 @@ use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, Ten
 use prost::Message;
 
 use super::inboxes::OpenInbox;
-use super::{Scope, calls, outboxes, shortened, subscriptions};
+use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::limits::SUBSCRIPTIONS_MAX;
 use crate::log::entry::NewRecord;
@@ -31,17 +32,17 @@ use crate::writer::outcome::{ExecutionOutcome, done};
 use crate::writer::records::platform_record;
 use crate::writer::seeds::request_seed;
 
-/// A message or a followed event.
-struct Incoming<'i> {
-    tenant: TenantId,
-    tenant_name: &'i str,
-    from: &'i Address,
-    number: u64,
+/// A message, a followed event or a Kafka record.
+pub(super) struct Incoming<'i> {
+    pub(super) tenant: TenantId,
+    pub(super) tenant_name: &'i str,
+    pub(super) from: &'i Address,
+    pub(super) number: u64,
     /// The full name of the request.
-    name: &'i str,
-    body: &'i [u8],
-    has_reply: bool,
-    is_skipped: bool,
+    pub(super) name: &'i str,
+    pub(super) body: &'i [u8],
+    pub(super) has_reply: bool,
+    pub(super) is_skipped: bool,
 }
 
 impl Incoming<'_> {
@@ -151,9 +152,11 @@ fn run_operation(
         }
         Some(Operation::Receive(batch)) => receive(entry, scope.tenant, tenant_name, &batch, log),
         Some(Operation::Follow(events)) => follow(entry, scope, tenant_name, events, log),
-        Some(Operation::Subscription(_) | Operation::Progress(_)) | None => {
-            refuse(Code::Unimplemented, "the build of the leader does not have this command")
+        Some(Operation::Consumer(ConsumerCommand { action: Some(action) })) => {
+            consumers::execute(entry, scope, tenant_name, action, log)
         }
+        Some(Operation::Subscription(_) | Operation::Consumer(_) | Operation::Progress(_))
+        | None => refuse(Code::Unimplemented, "the build of the leader does not have this command"),
     }
 }
 
@@ -245,7 +248,7 @@ fn follow(
 }
 
 /// Returns true if the entry is full, or if the batch has used the rows of a whole turn.
-fn must_end_batch(entry: &EntryContext<'_>, rows_before: u64) -> bool {
+pub(super) fn must_end_batch(entry: &EntryContext<'_>, rows_before: u64) -> bool {
     entry.writer.open_bytes() >= entry.writer.limits.entry_bytes_max
         || entry.writer.rows_used - rows_before > entry.writer.limits.turn_rows_max
 }
@@ -254,7 +257,7 @@ fn must_end_batch(entry: &EntryContext<'_>, rows_before: u64) -> bool {
 ///
 /// # Errors
 /// A later attempt may succeed, for example with a corrected build. Nothing was written.
-fn execute_incoming(
+pub(super) fn execute_incoming(
     entry: &mut EntryContext<'_>,
     incoming: &Incoming<'_>,
 ) -> Result<Receipt, CommandError> {
@@ -390,6 +393,9 @@ fn run_incoming(
 }
 
 fn is_read_only(operation: &Operation) -> bool {
+    if let Operation::Consumer(ConsumerCommand { action }) = operation {
+        return matches!(action, Some(ConsumerAction::List(()) | ConsumerAction::Get(())));
+    }
     let get = SubscriptionCommand { action: Some(SubscriptionAction::Get(())) };
     [Operation::List(()), Operation::Subscription(get)].contains(operation)
 }

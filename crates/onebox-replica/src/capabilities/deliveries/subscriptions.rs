@@ -76,6 +76,10 @@ pub(crate) fn execute(
             let resend_from = u64::from(row.parked > 0);
             end_lease(space, scope, Subscription { resend_from, ..row })?
         }
+        SubscriptionAction::Update(_) if row.topic().is_some() => {
+            let message = format!("{name:?} writes to a topic; only a webhook can be updated");
+            return refuse(Code::FailedPrecondition, message);
+        }
         SubscriptionAction::Update(_) if row.url.is_empty() => {
             let message = format!("workers pull {name:?}; only a webhook can be updated");
             return refuse(Code::FailedPrecondition, message);
@@ -145,8 +149,11 @@ fn has_same_settings(row: &Subscription, new: &Subscription) -> bool {
 /// Returns the name of what a leader of format 3 would drop from the row.
 fn feature_of_format_4(action: &SubscriptionAction) -> Option<&'static str> {
     if let SubscriptionAction::Create(new) = action {
-        return (new.park_after_seconds > 0 || new.pauses_if_gone || new.order_by.is_some())
-            .then_some("this option");
+        return (new.park_after_seconds > 0
+            || new.pauses_if_gone
+            || new.order_by.is_some()
+            || new.topic().is_some())
+        .then_some("this option");
     }
     matches!(action, SubscriptionAction::Update(_)).then_some("updating a subscription")
 }
@@ -191,6 +198,10 @@ fn restart(
     row: Subscription,
 ) -> Result<Subscription, Fault> {
     let mut row = Subscription { rejections: 0, error: String::new(), ..row };
+    if row.topic().is_some() {
+        // In the old series, consumers would drop earlier events that they have never received.
+        row.series = scope.next_epoch(row.epoch);
+    }
     OpenValues::at(row.position.clone()).replace(space, scope, &mut row)?;
     end_lease(space, scope, row)
 }

@@ -5,6 +5,7 @@
 
 use onebox_service::delivery::Subscription;
 use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
+use onebox_service::kafka::Consumer;
 use onebox_service::message::Outbox;
 use onebox_service::outside_call::CallQueue;
 use onebox_service::timer::{DUE, TIMER, Timer};
@@ -69,6 +70,10 @@ fn index_head(tenant: TenantId, index: u32, row: &[u8]) -> Option<Vec<u8>> {
         CallQueue::INDEX => {
             let CallQueue { waiting, .. } = decode(row);
             (waiting > 0).then(active)
+        }
+        Consumer::INDEX => {
+            let Consumer { is_paused, .. } = decode(row);
+            (!is_paused).then(active)
         }
         Subscription::INDEX => {
             let Subscription { url, is_paused, .. } = decode(row);

@@ -81,6 +81,7 @@ impl Courier {
                 execute_for(&mut self.harness, &to.tenant, &command).map(Completion::Executed)
             }
             Action::Call { .. } => unreachable!("these tests make no outside calls"),
+            Action::Produce(_) | Action::Fetch(_) => unreachable!("these tests have no topics"),
             Action::Read(_, read) => self.read(&read.after).map(Completion::Read),
             Action::Post { event, .. } if self.events[event.sequence as usize - 1] == REFUSED => {
                 Ok(Completion::Rejected("422".to_owned()))

@@ -88,6 +88,7 @@ impl Task for FollowTask {
                 }
             }
             Completion::Answered(_)
+            | Completion::Fetched(_)
             | Completion::Posted
             | Completion::Rejected(_)
             | Completion::Gone(_)

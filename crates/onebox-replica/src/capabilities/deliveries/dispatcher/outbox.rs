@@ -79,6 +79,7 @@ impl Task for OutboxTask {
             Completion::Failed(error) => (Vec::new(), error),
             Completion::Read(_)
             | Completion::Answered(_)
+            | Completion::Fetched(_)
             | Completion::Posted
             | Completion::Rejected(_)
             | Completion::Gone(_)

@@ -1,5 +1,5 @@
 //! Delivers the events of one subscription to its webhook: takes the lease, reads events, posts one
-//! after the other, and stores the position.
+//! after the other, and stores the position. A Kafka topic receives the events in batches instead.
 //!
 //! Invariant: the stored position passes an event only after the receiver has accepted the event,
 //! or in the command that parks the event. After a failover, the events since that position repeat.
@@ -14,7 +14,9 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Time};
 
-use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext, TaskKind};
+use super::{
+    Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext, TaskKind, producer,
+};
 use crate::capabilities::deliveries::subscriptions::parked_events;
 use crate::limits::{PARKED_EVENTS_MAX, RETRY_AFTER_MAX, SECOND};
 
@@ -93,6 +95,7 @@ impl Task for WebhookTask {
         let mut delay_min = 0;
         let has_progress = match completion {
             Completion::Read(page) => lease.add_events(now, page),
+            Completion::Posted if lease.row.topic().is_some() => lease.finish_batch(now),
             Completion::Posted => lease.finish_event(now, None),
             Completion::Gone(error) if lease.row.pauses_if_gone => {
                 lease.row.error = error;
@@ -109,7 +112,7 @@ impl Task for WebhookTask {
             }
             Completion::Failed(error) if lease.search_from_beginning(&error) => true,
             Completion::Failed(error) => lease.fail(error),
-            Completion::Executed(_) | Completion::Answered(_) => {
+            Completion::Executed(_) | Completion::Answered(_) | Completion::Fetched(_) => {
                 unreachable!("the last action was a read or a post")
             }
         };
@@ -145,6 +148,9 @@ impl WebhookTask {
 impl Lease {
     fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault> {
         let Subscription { url, secret, types, position, resend_from, .. } = &self.row;
+        if let Some(batch) = producer::next_batch(&context.own, &self.row, &self.events) {
+            return Ok(Step::Perform(Box::new(Action::Produce(batch))));
+        }
         if let Some(event) = self.events.front().cloned() {
             let (url, secret) = (url.clone(), secret.clone());
             let old_secret = (self.row.old_secret.clone(), Time(self.row.old_secret_until));
@@ -197,6 +203,11 @@ impl Lease {
         let is_given_up = self.events.is_empty() && error.starts_with(Code::OutOfRange.name());
         let parked = self.resending.as_mut().filter(|it| is_given_up && !it.after.is_empty());
         parked.map(|parked| parked.after.clear()).is_some()
+    }
+
+    fn finish_batch(&mut self, now: u64) -> bool {
+        self.events.drain(..producer::batch_length(&self.events) - 1);
+        self.finish_event(now, None)
     }
 
     /// Continues after the first event. With a rejection, parks the event.

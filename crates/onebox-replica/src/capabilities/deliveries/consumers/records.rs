@@ -1,0 +1,192 @@
+//! Executes the fetched records of a consumer into the open entry.
+//!
+//! Invariant: an offset passes a record in the same entry that executes, parks or drops the record.
+
+use std::collections::BTreeMap;
+
+use onebox_service::Code;
+use onebox_service::delivery::BATCH_MAX;
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::kafka::{
+    CONSUMER_SERIES_MAX, Consumer, FetchedRecord, FetchedRecords, PARKED_RECORDS_MAX, ParkedRecord,
+    RecordContent, RecordId, SeriesMark,
+};
+use onebox_service::mutant::mutant;
+use onebox_service::timer::AnyRequest;
+
+use super::{parked, parked_key, store};
+use crate::capabilities::deliveries::execution::{Incoming, execute_incoming, must_end_batch};
+use crate::capabilities::deliveries::{Scope, shortened};
+use crate::capabilities::seam::{CommandError, EntryContext, refuse};
+use crate::log::row_changes::{LoggedKeyspace, RowChanges};
+
+/// The changes of one command. They are written after the last request, because they belong to the
+/// last record of the command in the log.
+struct Progress<'p> {
+    scope: Scope<'p>,
+    tenant_name: &'p str,
+    row: Consumer,
+    /// By partition and series.
+    marks: BTreeMap<(u32, u64), SeriesMark>,
+    parked: Vec<ParkedRecord>,
+}
+
+/// Executes the first records. Fails only if the first one cannot be finished.
+pub(super) fn consume(
+    entry: &mut EntryContext<'_>,
+    scope @ Scope { tenant, name, .. }: Scope<'_>,
+    tenant_name: &str,
+    (row, fetched): (Consumer, FetchedRecords),
+    log: &mut RowChanges,
+) -> Result<(), CommandError> {
+    if fetched.epoch != row.epoch && !mutant("kafka records of an old fetch executed") {
+        return Ok(());
+    }
+    let retried = row.retrying;
+    let mut progress =
+        Progress { scope, tenant_name, row, marks: BTreeMap::new(), parked: Vec::new() };
+    match retried {
+        Some(id) => progress.retry(entry, id, &fetched)?,
+        None => progress.advance(entry, &fetched)?,
+    }
+    let space = &mut LoggedKeyspace { space: &mut entry.writer.state, log };
+    if let Some(id) = retried {
+        ParkedRecord::delete(space, tenant, &parked_key(name, id))?;
+        progress.row.retrying = parked(space, scope, id, 1)?.pop().map(|next| next.id);
+    }
+    for record in progress.parked {
+        record.put(space, tenant, &parked_key(name, record.id))?;
+    }
+    for ((partition, series), mark) in progress.marks {
+        mark.put(space, tenant, &(name, partition, series))?;
+    }
+    store(space, scope, progress.row)?;
+    Ok(())
+}
+
+impl Progress<'_> {
+    fn advance(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        fetched: &FetchedRecords,
+    ) -> Result<(), CommandError> {
+        self.row.offsets.extend(&fetched.offsets);
+        (self.row.lag, self.row.error) = (fetched.lag, shortened(&fetched.error));
+        let rows_before = entry.writer.rows_used;
+        for (position, record) in fetched.records.iter().enumerate().take(BATCH_MAX) {
+            let RecordId { partition, offset } = record.id;
+            match self.finish_unless_repeated(entry, record) {
+                Err(CommandError::Refused(_)) if position > 0 => break,
+                Err(CommandError::Refused(it)) => {
+                    let place = format!("partition {partition}, offset {offset}");
+                    return refuse(it.code, format!("{} ({place})", it.message));
+                }
+                result => result?,
+            }
+            self.row.offsets.insert(partition, offset.saturating_add(1));
+            self.row.lag = self.row.lag.saturating_sub(1);
+            if must_end_batch(entry, rows_before) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Finishes a parked record. After a failure it stays parked, so that it blocks no other one.
+    fn retry(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        id: RecordId,
+        fetched: &FetchedRecords,
+    ) -> Result<(), CommandError> {
+        self.row.parked -= 1;
+        match fetched.records.first().filter(|record| record.id == id) {
+            Some(record) => self.finish(entry, record),
+            None if fetched.error.is_empty() => self.park(id, "the broker did not return it"),
+            None => self.park(id, &fetched.error),
+        }
+    }
+
+    fn finish_unless_repeated(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        record: &FetchedRecord,
+    ) -> Result<(), CommandError> {
+        let Some(mark) = record.mark else { return self.finish(entry, record) };
+        let (Scope { tenant, name, .. }, partition) = (self.scope, record.id.partition);
+        let last = match self.marks.get(&(partition, mark.series)) {
+            Some(last) => Some(*last),
+            None => SeriesMark::get(&entry.writer.state, tenant, &(name, partition, mark.series))?,
+        };
+        if last.is_some_and(|last| !follows(mark, last)) && !mutant("repeated kafka event executed")
+        {
+            self.row.repeated += 1;
+            return Ok(());
+        }
+        if last.is_none() && self.row.marks as usize >= CONSUMER_SERIES_MAX {
+            let message = format!(
+                "the consumer has met {CONSUMER_SERIES_MAX} series; `consumer seek` to the current \
+                 offset forgets those of a partition"
+            );
+            return refuse(Code::ResourceExhausted, message);
+        }
+        self.finish(entry, record)?;
+        self.row.marks += u32::from(last.is_none());
+        self.marks.insert((partition, mark.series), mark);
+        Ok(())
+    }
+
+    fn finish(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        record: &FetchedRecord,
+    ) -> Result<(), CommandError> {
+        match &record.content {
+            Some(RecordContent::Request(request)) => self.execute(entry, record.id, request)?,
+            Some(RecordContent::Unreadable(error)) => self.park(record.id, error)?,
+            None => self.row.ignored += 1,
+        }
+        Ok(())
+    }
+
+    fn execute(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        id: RecordId,
+        request: &AnyRequest,
+    ) -> Result<(), CommandError> {
+        let incoming = Incoming {
+            tenant: self.scope.tenant,
+            tenant_name: self.tenant_name,
+            from: &self.row.sender(),
+            number: id.offset,
+            name: request.name(),
+            body: &request.value,
+            has_reply: false,
+            is_skipped: false,
+        };
+        execute_incoming(entry, &incoming)?;
+        self.row.executed += 1;
+        Ok(())
+    }
+
+    fn park(&mut self, id: RecordId, error: &str) -> Result<(), CommandError> {
+        if self.row.parked as usize >= PARKED_RECORDS_MAX {
+            let message = format!(
+                "{PARKED_RECORDS_MAX} records are parked; use `consumer retry` or `consumer discard`"
+            );
+            return refuse(Code::ResourceExhausted, message);
+        }
+        self.row.parked += 1;
+        self.parked.push(ParkedRecord { id, error: shortened(error) });
+        Ok(())
+    }
+}
+
+/// Returns true if an event is new in its partition, where events first appear in order.
+///
+/// A restored producer writes old events again, and gives the numbers of its lost events to new
+/// ones. Both have a new timeline, but only the new events have a later time.
+fn follows(event: SeriesMark, last: SeriesMark) -> bool {
+    event.sequence > last.sequence || (event.timeline != last.timeline && event.time > last.time)
+}

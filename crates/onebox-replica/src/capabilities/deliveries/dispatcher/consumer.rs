@@ -1,0 +1,122 @@
+//! Consumes a Kafka topic for one tenant: fetches its next records, executes them, and repeats.
+//!
+//! The task needs no lease, because the leader executes records only if the row of the consumer has
+//! not changed since the fetch.
+
+use std::collections::BTreeMap;
+
+use onebox_service::Fault;
+use onebox_service::delivery::is_parked;
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::kafka::{Consumer, ConsumerAction, FetchedRecords};
+
+use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
+use crate::capabilities::deliveries::shortened;
+
+/// A request for the next records of a topic. It waits briefly if there are none.
+#[derive(Debug, Clone)]
+pub struct Fetch {
+    /// Identifies the consumer among those of all tenants.
+    pub consumer: String,
+    /// The topic.
+    pub topic: String,
+    /// See [`Consumer::methods`].
+    pub methods: BTreeMap<String, String>,
+    /// The first offset in each partition.
+    pub offsets: BTreeMap<u32, u64>,
+    /// The treatment of the partitions that `offsets` lacks.
+    pub other_partitions: OtherPartitions,
+    /// The largest number of records.
+    pub limit: usize,
+}
+
+/// The offset that a [`Fetch`] returns for a partition that it has not named.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OtherPartitions {
+    /// None, because the fetch is for one parked record.
+    Ignore,
+    /// The offset of the oldest record.
+    Beginning,
+    /// The offset after the newest record.
+    End,
+}
+
+#[derive(Default)]
+pub(super) struct ConsumerTask {
+    /// The row at the time of the last fetch.
+    row: Consumer,
+    /// The lag that the last fetch has reported.
+    lag: u64,
+    /// The command of the next step.
+    command: Option<FetchedRecords>,
+    /// The last command stores an error, so its own result is no progress and no new error.
+    stores_error: bool,
+    backoff: Backoff,
+}
+
+impl Task for ConsumerTask {
+    fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault> {
+        let TaskContext { now, state, tenant, name, config, .. } = *context;
+        let Some(row) = Consumer::get(state, tenant, &name)?.filter(|row| !row.is_paused) else {
+            return Ok(Step::End);
+        };
+        if let Some(command) = self.command.take() {
+            let command = FetchedRecords { epoch: self.row.epoch, ..command };
+            return Ok(context.execute(ConsumerAction::Consume(command).command(name)));
+        }
+        if let Some(until) = self.backoff.waits_until(now, config.service_retry_max) {
+            return Ok(Step::SleepUntil(until));
+        }
+        if is_parked(&row.error) {
+            return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
+        }
+        let fetch = next_fetch(context, &row);
+        (self.lag, self.row, self.stores_error) = (row.lag, row, false);
+        Ok(Step::Perform(Box::new(Action::Fetch(fetch))))
+    }
+
+    fn complete(&mut self, now: u64, completion: Completion) {
+        match completion {
+            Completion::Fetched(fetched) => self.store_if_new(fetched),
+            Completion::Executed(_) | Completion::Failed(_) if self.stores_error => {}
+            Completion::Executed(_) => self.backoff = Backoff::default(),
+            Completion::Failed(error) => {
+                self.backoff.fail(now);
+                self.stores_error = true;
+                let (lag, error) = (self.lag, shortened(&error));
+                self.store_if_new(FetchedRecords { lag, error, ..FetchedRecords::default() });
+            }
+            other => unreachable!("a fetch or a command cannot end with {other:?}"),
+        }
+    }
+}
+
+impl ConsumerTask {
+    /// An idle consumer, or one that keeps failing in the same way, must not fill the log.
+    fn store_if_new(&mut self, fetched: FetchedRecords) {
+        self.lag = fetched.lag;
+        let is_new = !fetched.records.is_empty()
+            || !fetched.offsets.is_empty()
+            || (fetched.lag, &fetched.error) != (self.row.lag, &self.row.error)
+            || self.row.retrying.is_some();
+        self.command = is_new.then_some(fetched);
+    }
+}
+
+fn next_fetch(context: &TaskContext<'_>, row: &Consumer) -> Fetch {
+    // A partition that is added later has only new records.
+    let skips = row.starts_at_end && row.offsets.is_empty();
+    let start = if skips { OtherPartitions::End } else { OtherPartitions::Beginning };
+    let (offsets, other_partitions, limit) = match row.retrying {
+        Some(id) => (BTreeMap::from([(id.partition, id.offset)]), OtherPartitions::Ignore, 1),
+        None => (row.offsets.clone(), start, context.config.batch_max),
+    };
+    Fetch {
+        consumer: format!("{}/{}", context.own.tenant, row.name),
+        topic: row.topic.clone(),
+        methods: row.methods.clone(),
+        offsets,
+        other_partitions,
+        limit,
+    }
+}

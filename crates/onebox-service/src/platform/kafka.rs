@@ -1,0 +1,253 @@
+//! The rows and commands of Kafka consumers, and the topics of subscriptions.
+//!
+//! A *consumer* executes the records of a topic as requests of one tenant. In this module, a
+//! partition is one of a topic. Nothing here depends on a Kafka library, so that a node without the
+//! cargo feature `kafka` reads and replicates the same rows.
+
+use std::collections::BTreeMap;
+
+use prost::{Message, Oneof};
+
+use crate::Address;
+use crate::platform::delivery::{DeliveryCommand, Operation, Subscription};
+use crate::platform::delivery_rows::DeliveryRow;
+use crate::platform::timer::AnyRequest;
+use crate::storage::row_numbers;
+
+/// Kafka consumers of one tenant.
+pub const CONSUMERS_MAX: usize = 100;
+/// Types for which one consumer names a method.
+pub const CONSUMER_TYPES_MAX: usize = 100;
+/// Partitions of a consumed topic.
+pub const TOPIC_PARTITIONS_MAX: usize = 1_024;
+/// Bytes of a consumed record. A larger one is parked.
+pub const KAFKA_RECORD_BYTES_MAX: usize = 512 * 1024;
+/// Parked records of one consumer. The next unreadable record blocks the consumer.
+pub const PARKED_RECORDS_MAX: usize = 1_000;
+/// Series of onebox events that one consumer has met, counted in each partition of its topic.
+pub const CONSUMER_SERIES_MAX: usize = 10_000;
+/// The beginning of [`Subscription::url`] if the rest is a topic.
+pub const TOPIC_SCHEME: &str = "kafka:";
+/// The key in [`Consumer::methods`] for the records that have no other key.
+pub const ANY_TYPE: &str = "*";
+
+impl Subscription {
+    /// Returns the topic, if the subscription writes to Kafka.
+    #[must_use]
+    pub fn topic(&self) -> Option<&str> {
+        self.url.strip_prefix(TOPIC_SCHEME)
+    }
+}
+
+/// The row of a consumer.
+#[derive(Clone, PartialEq, Message)]
+pub struct Consumer {
+    /// The name.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The topic.
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    /// The name of the method for each type of CloudEvents, or for [`ANY_TYPE`].
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub methods: BTreeMap<String, String>,
+    /// The first offsets are the ends of the partitions, and not their beginnings.
+    #[prost(bool, tag = "4")]
+    pub starts_at_end: bool,
+    /// The next offset of each partition. Empty until a broker has responded.
+    #[prost(btree_map = "uint32, uint64", tag = "5")]
+    pub offsets: BTreeMap<u32, u64>,
+    /// Each change of this row raises the epoch.
+    #[prost(uint64, tag = "6")]
+    pub epoch: u64,
+    /// No records are executed.
+    #[prost(bool, tag = "7")]
+    pub is_paused: bool,
+    /// The reason why the last attempt failed. Empty if it succeeded.
+    #[prost(string, tag = "8")]
+    pub error: String,
+    /// The estimated number of records after the offsets.
+    #[prost(uint64, tag = "9")]
+    pub lag: u64,
+    /// The number of rows of the type [`ParkedRecord`].
+    #[prost(uint32, tag = "10")]
+    pub parked: u32,
+    /// The number of rows of the type [`SeriesMark`].
+    #[prost(uint32, tag = "11")]
+    pub marks: u32,
+    /// The parked record that is read again next, before any new record.
+    #[prost(message, optional, tag = "12")]
+    pub retrying: Option<RecordId>,
+    /// The number of records that a method has executed or refused.
+    #[prost(uint64, tag = "13")]
+    pub executed: u64,
+    /// The number of records that were dropped, because they repeated an event.
+    #[prost(uint64, tag = "14")]
+    pub repeated: u64,
+    /// The number of records whose type has no method.
+    #[prost(uint64, tag = "15")]
+    pub ignored: u64,
+}
+
+impl Consumer {
+    /// Returns the sender of the requests. Its role is `service:kafka`.
+    #[must_use]
+    pub fn sender(&self) -> Address {
+        Address::new("kafka", &self.topic)
+    }
+}
+
+/// The place of a record in its topic.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct RecordId {
+    /// The partition.
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// The offset.
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+}
+
+/// The row of a record that could not be read. Its content stays in the topic, because it can have
+/// secret fields.
+#[derive(Clone, PartialEq, Message)]
+pub struct ParkedRecord {
+    /// The record.
+    #[prost(message, required, tag = "1")]
+    pub id: RecordId,
+    /// The reason.
+    #[prost(string, tag = "2")]
+    pub error: String,
+}
+
+/// The place of a onebox event in its *series*: the events that one subscription writes between two
+/// seeks. As a row, it is the last event of the series that a consumer has met in a partition.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct SeriesMark {
+    /// A hash of the name of the series.
+    #[prost(fixed64, tag = "1")]
+    pub series: u64,
+    /// The number of the event among all events of its tenant.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    /// The timeline of the node that wrote the record.
+    #[prost(uint32, tag = "3")]
+    pub timeline: u32,
+    /// The log time of the event.
+    #[prost(uint64, tag = "4")]
+    pub time: u64,
+}
+
+impl SeriesMark {
+    /// Returns [`SeriesMark::series`] for a name.
+    #[must_use]
+    pub fn hash(name: &[u8]) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(name)
+    }
+}
+
+impl DeliveryRow for Consumer {
+    const INDEX: u32 = row_numbers::CONSUMER;
+}
+
+impl DeliveryRow for ParkedRecord {
+    const INDEX: u32 = row_numbers::PARKED_RECORD;
+}
+
+impl DeliveryRow for SeriesMark {
+    const INDEX: u32 = row_numbers::SERIES_MARK;
+}
+
+/// The encoding of a [`ConsumerAction`].
+#[derive(Clone, PartialEq, Message)]
+pub struct ConsumerCommand {
+    /// The action.
+    #[prost(oneof = "ConsumerAction", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    pub action: Option<ConsumerAction>,
+}
+
+/// An action on a consumer. Each returns the consumer.
+#[derive(Clone, PartialEq, Oneof)]
+pub enum ConsumerAction {
+    /// Returns all consumers.
+    #[prost(message, tag = "1")]
+    List(()),
+    /// Also returns the parked records.
+    #[prost(message, tag = "2")]
+    Get(()),
+    /// Creates the consumer, or replaces its methods.
+    #[prost(message, tag = "3")]
+    Create(Consumer),
+    /// Deletes the consumer with all its rows.
+    #[prost(message, tag = "4")]
+    Delete(()),
+    /// Pauses or resumes.
+    #[prost(bool, tag = "5")]
+    SetPaused(bool),
+    /// Makes this record the next one of its partition.
+    #[prost(message, tag = "6")]
+    Seek(RecordId),
+    /// Reads each parked record again.
+    #[prost(message, tag = "7")]
+    Retry(()),
+    /// Gives up the parked records.
+    #[prost(message, tag = "8")]
+    Discard(()),
+    /// Executes the first records, and stores the offsets after them.
+    #[prost(message, tag = "9")]
+    Consume(FetchedRecords),
+}
+
+impl ConsumerAction {
+    /// Returns the command for the consumer with this name.
+    #[must_use]
+    pub fn command(self, name: &str) -> DeliveryCommand {
+        DeliveryCommand::new(name, Operation::Consumer(ConsumerCommand { action: Some(self) }))
+    }
+}
+
+/// The result of an attempt to fetch records.
+#[derive(Clone, PartialEq, Message)]
+pub struct FetchedRecords {
+    /// The epoch of the row that the fetch began with. With another one, the command has no effect.
+    #[prost(uint64, tag = "1")]
+    pub epoch: u64,
+    /// The next records, in order for each partition.
+    #[prost(message, repeated, tag = "2")]
+    pub records: Vec<FetchedRecord>,
+    /// Offsets that change without a record: those of new partitions, and those after the markers
+    /// of transactions.
+    #[prost(btree_map = "uint32, uint64", tag = "3")]
+    pub offsets: BTreeMap<u32, u64>,
+    /// See [`Consumer::lag`]. Includes `records`.
+    #[prost(uint64, tag = "4")]
+    pub lag: u64,
+    /// See [`Consumer::error`].
+    #[prost(string, tag = "5")]
+    pub error: String,
+}
+
+/// A record of a topic.
+#[derive(Clone, PartialEq, Message)]
+pub struct FetchedRecord {
+    /// Its place.
+    #[prost(message, required, tag = "1")]
+    pub id: RecordId,
+    /// Present if a subscription of onebox has written the record.
+    #[prost(message, optional, tag = "2")]
+    pub mark: Option<SeriesMark>,
+    /// `None` if the type of the record has no method.
+    #[prost(oneof = "RecordContent", tags = "3, 4")]
+    pub content: Option<RecordContent>,
+}
+
+/// The meaning of a record for its consumer.
+#[derive(Clone, PartialEq, Oneof)]
+pub enum RecordContent {
+    /// The request to execute.
+    #[prost(message, tag = "3")]
+    Request(AnyRequest),
+    /// The reason why the record is no request.
+    #[prost(string, tag = "4")]
+    Unreadable(String),
+}
