@@ -6,6 +6,7 @@
 
 pub(crate) mod admin;
 pub(crate) mod basic;
+pub(crate) mod consumers;
 pub(crate) mod events;
 pub(crate) mod health_and_reflection;
 pub(crate) mod messages;

@@ -14,6 +14,7 @@
 //! | `directory` | the data directory: its files, its lock, its identity and its keys |
 //! | `archive_store` | the object stores of an archive |
 //! | [`outgoing_http`] | requests to webhooks, collectors and other services |
+//! | `kafka` | the producers and consumers of Kafka topics |
 //! | `telemetry` | the traces of requests |
 //! | `access` | the authentication of callers, and the ids that they receive |
 //! | `peers` | the connections and the messages between nodes |
@@ -37,6 +38,7 @@ mod admin_api;
 mod archive_store;
 mod directory;
 mod exit;
+mod kafka;
 pub mod legacy;
 mod machine;
 pub mod outgoing_http;
@@ -67,6 +69,7 @@ pub use partition::event_feed::EventFormat;
 pub use roles::gateway_node::serve_gateway;
 pub use roles::{mirror, second_site};
 pub use routing::clients::serve_shared_port;
+pub use settings::kafka::KafkaSettings;
 pub use settings::peer_tls::PeerTls;
 pub use settings::{LogFormat, SETTINGS, SettingDoc, Settings, SettingsError};
 pub use startup::node::serve;

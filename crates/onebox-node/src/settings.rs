@@ -6,6 +6,7 @@
 
 pub(crate) mod addresses;
 mod checks;
+pub(crate) mod kafka;
 mod memory;
 pub(crate) mod peer_tls;
 pub(crate) mod sources;
@@ -20,6 +21,7 @@ use onebox_replica::{AckPolicy, Durability, Limits};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::StartError;
+use crate::settings::kafka::KafkaSettings;
 use crate::settings::peer_tls::PeerTls;
 
 /// The format of the node's log messages.
@@ -206,6 +208,8 @@ declare_settings! {
         peer_tls: PeerTls,
         /// The port for clients.
         gateway: GatewaySettings,
+        /// The connections to Kafka.
+        kafka: KafkaSettings,
     }
 }
 
@@ -239,8 +243,12 @@ impl SettingDoc {
 /// All settings, in the order of `--help`.
 pub const SETTINGS: &[SettingDoc] = &{
     let mut all = [SettingDoc { name: "", about: "" };
-        Settings::DECLARED.len() + PeerTls::DECLARED.len() + GatewaySettings::DECLARED.len()];
-    let tables = [Settings::DECLARED, PeerTls::DECLARED, GatewaySettings::DECLARED];
+        Settings::DECLARED.len()
+            + PeerTls::DECLARED.len()
+            + GatewaySettings::DECLARED.len()
+            + KafkaSettings::DECLARED.len()];
+    let tables =
+        [Settings::DECLARED, PeerTls::DECLARED, GatewaySettings::DECLARED, KafkaSettings::DECLARED];
     let (mut table, mut field, mut position) = (0, 0, 0);
     while position < all.len() {
         let (name, about) = tables[table][field];

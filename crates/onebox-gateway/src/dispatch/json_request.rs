@@ -7,7 +7,9 @@ use onebox_service::Code;
 use tokio::time::Instant;
 
 use crate::calls::{call_stream, json_call, webhook_call};
-use crate::platform_routes::{admin, basic, events, messages, specs, subscriptions, traces, usage};
+use crate::platform_routes::{
+    admin, basic, consumers, events, messages, specs, subscriptions, traces, usage,
+};
 use crate::protocols::json::RoutedRequest;
 use crate::request::body::RequestBody;
 use crate::request::headers::shown;
@@ -58,6 +60,7 @@ pub(crate) async fn handle(
             Box::pin(subscriptions::handle(gateway, request, route)).await
         }
         Target::Message(route) => Box::pin(messages::handle(gateway, request, route)).await,
+        Target::Consumer(route) => Box::pin(consumers::handle(gateway, request, route)).await,
         Target::Admin => Box::pin(admin::handle(gateway, request)).await,
         Target::Spec(method) => specs::handle_http(gateway, request, method).await,
     };
@@ -75,6 +78,7 @@ pub(crate) async fn handle(
         | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)
+        | Target::Consumer(_)
         | Target::Admin
         | Target::Spec(_) => template,
     };

@@ -106,6 +106,7 @@ fn stream_route<'p>(
         | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)
+        | Target::Consumer(_)
         | Target::Admin
         | Target::Spec(_) => None,
     }

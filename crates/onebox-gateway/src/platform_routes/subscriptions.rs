@@ -14,6 +14,7 @@ use onebox_service::delivery::{
     SubscriptionAction, WebhookUpdate, is_idle_store_due,
 };
 use onebox_service::identifiers::check_tenant_name;
+use onebox_service::kafka::{ConsumerAction, TOPIC_SCHEME};
 use onebox_service::ordering::{OrderingField, PARALLEL_REQUESTS_MAX, Parallel};
 use onebox_service::{Code, Schema};
 use serde::Deserialize;
@@ -25,6 +26,7 @@ use crate::bounds::limits::{
     EVENTS_DEFAULT, EVENTS_MAX, EVENTS_PAGE_BYTES, EVENTS_WAIT_SECONDS_MAX, LEASE_SECONDS_MAX,
     WEBHOOK_URL_BYTES_MAX,
 };
+use crate::platform_routes::consumers::check_topic;
 use crate::platform_routes::events;
 use crate::platform_routes::tenant_request::{Permission, TenantRequest};
 use crate::protocols::json::RoutedRequest;
@@ -45,6 +47,7 @@ struct NewSubscription {
     types: Vec<String>,
     start: Option<String>,
     url: Option<String>,
+    topic: Option<String>,
     park_after: u32,
     park_after_seconds: u32,
     pause_if_gone: bool,
@@ -199,6 +202,7 @@ fn describe(schema: &Schema, row: &Subscription) -> Value {
 
 async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, Box<Problem>> {
     let NewSubscription {
+        topic,
         order_by,
         parallel,
         types,
@@ -229,11 +233,20 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
         .map(|name| OrderingField::find(request.gateway.schema, &types, &name))
         .transpose()
         .map_err(|problem| Problem::invalid(format!("field orderBy: {problem}")))?;
+    if let Some(topic) = &topic {
+        if url.is_some() {
+            return Err(Problem::invalid("field topic: send a url or a topic, but not both"));
+        }
+        check_topic(topic)?;
+        // The leader of an older release refuses this command. It would take a topic for a webhook.
+        request.execute(ConsumerAction::List(()).command("")).await?;
+    }
     Ok(Subscription {
-        parallel: order_by.is_some().then(|| Parallel { requests_max, ..Parallel::default() }),
+        parallel: (order_by.is_some() && topic.is_none())
+            .then(|| Parallel { requests_max, ..Parallel::default() }),
         order_by,
         types,
-        url: url.unwrap_or_default(),
+        url: topic.map(|topic| format!("{TOPIC_SCHEME}{topic}")).or(url).unwrap_or_default(),
         park_after,
         park_after_seconds,
         pauses_if_gone: pause_if_gone,

@@ -45,6 +45,20 @@ pub(crate) enum MessageRoute {
     SeekSource,
 }
 
+/// A route below `/onebox/v1/consumers`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConsumerRoute {
+    List,
+    Create,
+    Get,
+    Delete,
+    Pause,
+    Resume,
+    Seek,
+    Retry,
+    Discard,
+}
+
 /// The handler of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -75,6 +89,8 @@ pub(crate) enum Target {
     Subscription(SubscriptionRoute),
     /// A route of messages and followed services.
     Message(MessageRoute),
+    /// A route of Kafka consumers.
+    Consumer(ConsumerRoute),
     /// A route of the admin API.
     Admin,
     /// `GET /onebox/v1/specs` and `POST /onebox/v1/specs:run`
@@ -121,6 +137,18 @@ const MESSAGES: [(Verb, &str, MessageRoute); 9] = [
     (Verb::Post, "/onebox/v1/sources/{name}:seek", MessageRoute::SeekSource),
 ];
 
+const CONSUMERS: [(Verb, &str, ConsumerRoute); 9] = [
+    (Verb::Get, "/onebox/v1/consumers", ConsumerRoute::List),
+    (Verb::Put, "/onebox/v1/consumers/{name}", ConsumerRoute::Create),
+    (Verb::Get, "/onebox/v1/consumers/{name}", ConsumerRoute::Get),
+    (Verb::Delete, "/onebox/v1/consumers/{name}", ConsumerRoute::Delete),
+    (Verb::Post, "/onebox/v1/consumers/{name}:pause", ConsumerRoute::Pause),
+    (Verb::Post, "/onebox/v1/consumers/{name}:resume", ConsumerRoute::Resume),
+    (Verb::Post, "/onebox/v1/consumers/{name}:seek", ConsumerRoute::Seek),
+    (Verb::Post, "/onebox/v1/consumers/{name}:retry", ConsumerRoute::Retry),
+    (Verb::Post, "/onebox/v1/consumers/{name}:discard", ConsumerRoute::Discard),
+];
+
 /// The platform routes of a node that accepts specs.
 const SPECS: [(Verb, &str, Target); 2] = [
     (Verb::Get, "/onebox/v1/specs", Target::Spec(SpecMethod::About)),
@@ -133,6 +161,7 @@ pub(crate) fn platform_routes(specs: bool) -> impl Iterator<Item = (Verb, &'stat
         .into_iter()
         .chain(SUBSCRIPTIONS.map(|(verb, path, route)| (verb, path, Target::Subscription(route))))
         .chain(MESSAGES.map(|(verb, path, route)| (verb, path, Target::Message(route))))
+        .chain(CONSUMERS.map(|(verb, path, route)| (verb, path, Target::Consumer(route))))
         .chain([Verb::Get, Verb::Post].map(|verb| (verb, ADMIN_PATH, Target::Admin)))
         .chain(SPECS.into_iter().filter(move |_| specs))
 }

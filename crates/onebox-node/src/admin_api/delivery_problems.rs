@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use onebox_replica::capabilities::deliveries::census::{Counted, Stuck};
 use onebox_service::delivery::{Source, Subscription, is_parked};
+use onebox_service::kafka::Consumer;
 use onebox_service::message::Outbox;
 use onebox_service::outside_call::DueCall;
 use onebox_service::timer::{Timer, TimerId};
@@ -23,8 +24,17 @@ pub(super) fn find(all: &[Arc<Stuck>], program: &str, (listen, at): (&str, &str)
         examples(all, |it| &it.webhooks).map(|(of, it)| of_webhook(program, listen, of, it));
     let runs = examples(all, |it| &it.workflows).map(|(of, it)| of_run(program, at, of, it.id));
     let calls = examples(all, |it| &it.calls).map(|(of, it)| of_call(program, at, of, it));
+    let consumers =
+        examples(all, |it| &it.consumers).map(|(of, it)| of_consumer(program, listen, of, it));
     let timers = examples(all, |it| &it.timers).map(|(of, it)| of_timer(program, at, of, it));
-    outboxes.chain(sources).chain(hooks).chain(calls).chain(timers).chain(runs).collect()
+    outboxes
+        .chain(sources)
+        .chain(hooks)
+        .chain(calls)
+        .chain(consumers)
+        .chain(timers)
+        .chain(runs)
+        .collect()
 }
 
 fn examples<'s, R: 's>(
@@ -80,6 +90,23 @@ fn of_call(program: &str, at: &str, tenant: &str, row: &DueCall) -> Problem {
     )
 }
 
+fn of_consumer(program: &str, at: &str, tenant: &str, row: &Consumer) -> Problem {
+    let Consumer { name, error, parked, .. } = row;
+    let command = |words| format!("{program} consumer {words} --tenant {tenant} --at {at}");
+    let consumer = format!("The Kafka consumer {name} of the tenant {tenant}");
+    if error.is_empty() {
+        let title = format!("{consumer} has parked records: {parked}");
+        let advice = "Use `consumer retry` or `consumer discard`. This command shows the reasons:";
+        return Problem::new("recordsParked", title, advice, &command(format!("parked {name}")));
+    }
+    let (remedy, words) = match is_parked(error) {
+        true => ("Deploy the corrected build, and then continue:", format!("resume {name}")),
+        false => ("onebox retries. This command shows the offsets:", "list".to_owned()),
+    };
+    let advice = format!("Last error: {error}. {remedy}");
+    Problem::new("consumerStuck", format!("{consumer} fails"), &advice, &command(words))
+}
+
 fn of_timer(program: &str, at: &str, tenant: &str, row: &Timer) -> Problem {
     let request = row.request.clone().unwrap_or_default();
     let (state, remedy) = match row.due {
@@ -111,7 +138,8 @@ fn of_webhook(program: &str, at: &str, tenant: &str, row: &Subscription) -> Prob
     let Subscription { name, error, parked, .. } = row;
     let command =
         |verb| format!("{program} subscription {verb} {name} --tenant {tenant} --at {at}");
-    let webhook = format!("The webhook {name} of the tenant {tenant}");
+    let kind = if row.topic().is_some() { "Kafka subscription" } else { "webhook" };
+    let webhook = format!("The {kind} {name} of the tenant {tenant}");
     if error.is_empty() {
         let title = format!("{webhook} has parked events: {parked}");
         let advice = "Correct the receiver, then send the events again:";

@@ -190,10 +190,12 @@ impl Backend for NodeBackend {
         let partitions = Arc::clone(&self.partitions);
         Box::pin(async move {
             let internal = |error| Refusal::platform(Code::Internal, error);
+            crate::kafka::check_build(command.operation.as_ref())?;
             if let Some(Operation::Subscription(SubscriptionCommand { action })) =
                 &mut command.operation
                 && let Some(SubscriptionAction::Create(new)) = action
                 && !new.url.is_empty()
+                && new.topic().is_none()
             {
                 new.secret = new_secret().map_err(internal)?;
             }

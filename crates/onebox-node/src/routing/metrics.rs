@@ -61,7 +61,7 @@ const ARCHIVE_GAUGES: [StatusGauge; 3] = [
 /// A result of the census of a partition, with its name and its description.
 type CensusGauge = (&'static str, &'static str, fn(&Stuck) -> u64);
 
-const CENSUS_GAUGES: [CensusGauge; 11] = [
+const CENSUS_GAUGES: [CensusGauge; 14] = [
     ("messages_waiting", "Messages in all outboxes", |it| it.waiting_messages),
     ("outboxes_stuck", "Outboxes whose last delivery failed", |it| it.outboxes.count),
     ("followers_stuck", "Tenants that cannot follow a service, per service", |it| it.sources.count),
@@ -73,6 +73,9 @@ const CENSUS_GAUGES: [CensusGauge; 11] = [
     ("outside_calls_unknown", "Calls that have ended with an unknown outcome", |it| {
         it.unknown_calls
     }),
+    ("kafka_records_waiting", "Lag of all consumers at their last fetch", |it| it.waiting_records),
+    ("kafka_records_parked", "Records that consumers could not read", |it| it.parked_records),
+    ("kafka_consumers_stuck", "Consumers with an error or parked records", |it| it.consumers.count),
     ("timers_stuck", "Timers that fail, or wait for an operator", |it| it.timers.count),
     ("workflows_stuck", "Parked runs of workflows", |it| it.workflows.count),
 ];

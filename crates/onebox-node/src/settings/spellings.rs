@@ -8,7 +8,7 @@ use std::time::Duration;
 use toml::Value;
 
 /// The settings that are paths.
-const PATHS: [&str; 8] = [
+const PATHS: [&str; 11] = [
     "data",
     "keyring",
     "peer_tls.authority",
@@ -17,9 +17,12 @@ const PATHS: [&str; 8] = [
     "gateway.tls_certificate",
     "gateway.tls_key",
     "gateway.jwt_keys",
+    "kafka.tls_authority",
+    "kafka.tls_certificate",
+    "kafka.tls_key",
 ];
 /// The settings that are lists in one text, with the separator of their items.
-const JOINED_LISTS: [(&str, &str); 13] = [
+const JOINED_LISTS: [(&str, &str); 14] = [
     ("peers", ","),
     ("services", ","),
     ("service_tokens", ","),
@@ -33,6 +36,7 @@ const JOINED_LISTS: [(&str, &str); 13] = [
     ("gateway.cors_origins", ","),
     ("gateway.jwt_audience", ","),
     ("gateway.oidc_scope", " "),
+    ("kafka.brokers", ","),
 ];
 /// The settings whose value is one of a few words.
 const WORDS: [&str; 4] = ["ack_policy", "durability", "log_format", "gateway.authentication"];

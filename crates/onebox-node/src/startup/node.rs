@@ -20,6 +20,7 @@ use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::exit::{Exit, StartError};
+use crate::kafka::Kafka;
 use crate::machine::clocks::Clocks;
 use crate::outgoing_http::OutgoingHttp;
 use crate::partition::threads::{self, PartitionReport, Reports};
@@ -54,6 +55,7 @@ pub fn serve(
 ) -> Result<Exit, StartError> {
     settings.check()?;
     let http = OutgoingHttp::new(settings)?;
+    let kafka = Kafka::new(&settings.kafka)?;
     let url = Some(&settings.archive).filter(|url| !url.is_empty());
     let store = url.map(|url| crate::archive_store::open_store(url)).transpose()?;
     let keyring = crate::Keyring::open(service.schema(), settings)?;
@@ -150,7 +152,7 @@ pub fn serve(
         authentication,
     });
     partitions.forwarded_requests.set_backend(&backend);
-    let destinations = Destinations { own: Arc::clone(&backend), port, http };
+    let destinations = Destinations { own: Arc::clone(&backend), port, http, kafka };
     start_dispatchers(destinations, &partitions, &runtime, &events_sender);
     runtime.spawn(crate::tasks::compiler::run(Arc::clone(&partitions)));
     for source in partitions.all().filter(|handle| handle.partitions > 1) {

@@ -13,6 +13,7 @@ use onebox_replica::capabilities::deliveries::dispatcher::{
 use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
 use tokio::runtime::Handle;
 
+use crate::kafka::Kafka;
 use crate::outgoing_http::OutgoingHttp;
 use crate::partition::handle::PartitionHandle;
 use crate::tasks::census::CensusTaker;
@@ -30,6 +31,7 @@ pub(crate) struct Destinations {
     /// The other services of this process.
     pub(crate) port: Option<Arc<SharedPort>>,
     pub(crate) http: OutgoingHttp,
+    pub(crate) kafka: Kafka,
 }
 
 /// Dispatches until the node stops.
@@ -61,7 +63,8 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
                     name = id.name,
                     tenant = id.tenant.0,
                     error,
-                    "a delivery failed; see `subscription list`, `messages` and `outside-calls`"
+                    "a delivery failed; see `subscription list`, `consumer list`, `messages` and \
+                     `outside-calls`"
                 );
             }
             // The body is left out, because it can contain data of the tenant.
@@ -99,6 +102,10 @@ impl Destinations {
                 let (schema, left) =
                     (self.own.service().schema(), Duration::from_micros(micros_left));
                 return self.http.call_endpoint(schema, *call, left).await;
+            }
+            Action::Produce(batch) => return self.kafka.produce(batch).await,
+            Action::Fetch(fetch) => {
+                return self.kafka.fetch(Arc::clone(self.own.service()), fetch).await;
             }
             Action::Post { url, secret, old_secret, event } => {
                 return self.http.post(&url, &secret, old_secret, event).await;

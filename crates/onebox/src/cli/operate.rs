@@ -1,6 +1,7 @@
 //! The verbs that show or change a running cluster.
 
 pub(super) mod cluster;
+mod consumer;
 mod imports;
 mod keyring;
 mod keys;
@@ -26,6 +27,7 @@ pub(super) enum Verb {
     Keyring(keyring::Args),
     Migrate(migrate::Args),
     Subscription(subscription::Args),
+    Consumer(consumer::Args),
     Messages(messages::Args),
     OutsideCalls(outside_calls::Args),
     Timers(timers::Args),
@@ -44,6 +46,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
         Verb::Keyring(arguments) => keyring::run(context, arguments),
         Verb::Migrate(arguments) => migrate::run(context, arguments),
         Verb::Subscription(arguments) => subscription::run(context, arguments),
+        Verb::Consumer(arguments) => consumer::run(context, arguments),
         Verb::Messages(arguments) => messages::run(context, arguments),
         Verb::OutsideCalls(arguments) => outside_calls::run(context, arguments),
         Verb::Timers(arguments) => timers::run(context, arguments),

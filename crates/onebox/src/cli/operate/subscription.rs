@@ -36,6 +36,9 @@ enum Action {
         /// The webhook [default: none, workers pull the events]
         #[arg(long)]
         url: Option<String>,
+        /// Writes the events to this Kafka topic; --order-by selects their key
+        #[arg(long, conflicts_with = "url")]
+        topic: Option<String>,
         /// Only events of this type; can be repeated
         #[arg(long = "type", value_name = "NAME", value_delimiter = ',', value_parser = values::item())]
         types: Vec<String>,
@@ -164,9 +167,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Failing { name, form } => {
             return failing(&api, name, *form).map(|()| ExitCode::SUCCESS);
         }
-        Action::Create { name, url, types, start, order_by, parallel, failures } => {
+        Action::Create { name, url, topic, types, start, order_by, parallel, failures } => {
             let body = failures.add_to(json!({
                 "url": url,
+                "topic": topic,
                 "types": types,
                 "start": start,
                 "orderBy": order_by,

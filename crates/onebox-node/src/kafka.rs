@@ -1,0 +1,87 @@
+//! Performs the actions of the dispatchers that concern Kafka.
+//!
+//! The modules of this folder need the cargo feature `kafka`. They move and convert records, and
+//! store nothing: all positions are in the log.
+
+#[cfg(feature = "kafka")]
+mod clients;
+#[cfg(feature = "kafka")]
+mod connection;
+#[cfg(feature = "kafka")]
+mod reader;
+#[cfg(feature = "kafka")]
+mod records;
+#[cfg(feature = "kafka")]
+mod writer;
+
+use std::sync::Arc;
+
+use onebox_replica::capabilities::deliveries::dispatcher::{Completion, Fetch, Produce};
+use onebox_service::delivery::{Operation, SubscriptionAction};
+use onebox_service::kafka::{ConsumerAction, FetchedRecords};
+use onebox_service::{Code, Refusal, Service};
+
+use crate::settings::kafka::KafkaSettings;
+
+const NO_FEATURE: &str =
+    "this build cannot reach Kafka; build the service with the cargo feature `kafka` of onebox";
+const NO_BROKERS: &str = "the leader has no Kafka brokers; set kafka.brokers on all nodes";
+
+/// The Kafka cluster of a node, if it has one.
+pub(crate) struct Kafka(Option<Arc<dyn Brokers>>);
+
+/// Both methods block for some seconds at most.
+trait Brokers: Send + Sync {
+    fn produce(&self, batch: &Produce) -> Result<(), String>;
+    fn fetch(&self, service: &dyn Service, fetch: &Fetch) -> Result<FetchedRecords, String>;
+}
+
+impl Kafka {
+    /// Checks the settings. The first action connects.
+    pub(crate) fn new(settings: &KafkaSettings) -> Result<Kafka, String> {
+        if *settings == KafkaSettings::default() {
+            return Ok(Kafka(None));
+        }
+        settings.check()?;
+        #[cfg(feature = "kafka")]
+        let kafka = clients::Clients::start(settings).map(|clients| Kafka(Some(clients)));
+        #[cfg(not(feature = "kafka"))]
+        let kafka = Err(format!("kafka.brokers is set, but {NO_FEATURE}"));
+        kafka
+    }
+
+    pub(crate) async fn produce(&self, batch: Produce) -> Completion {
+        self.run(move |brokers| brokers.produce(&batch).map(|()| Completion::Posted)).await
+    }
+
+    pub(crate) async fn fetch(&self, service: Arc<dyn Service>, fetch: Fetch) -> Completion {
+        self.run(move |brokers| brokers.fetch(&*service, &fetch).map(Completion::Fetched)).await
+    }
+
+    async fn run(
+        &self,
+        work: impl FnOnce(&dyn Brokers) -> Result<Completion, String> + Send + 'static,
+    ) -> Completion {
+        let Some(brokers) = self.0.clone() else {
+            let error = if cfg!(feature = "kafka") { NO_BROKERS } else { NO_FEATURE };
+            return Completion::Failed(error.to_owned());
+        };
+        let result = tokio::task::spawn_blocking(move || work(&*brokers)).await;
+        result.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(Completion::Failed)
+    }
+}
+
+/// Refuses the creation of a subscription or a consumer that this build could never serve.
+pub(crate) fn check_build(operation: Option<&Operation>) -> Result<(), Refusal> {
+    let needs_kafka = match operation {
+        Some(Operation::Consumer(it)) => matches!(it.action, Some(ConsumerAction::Create(_))),
+        Some(Operation::Subscription(it)) => {
+            matches!(&it.action, Some(SubscriptionAction::Create(new)) if new.topic().is_some())
+        }
+        _ => false,
+    };
+    if needs_kafka && !cfg!(feature = "kafka") {
+        return Err(Refusal::platform(Code::FailedPrecondition, NO_FEATURE));
+    }
+    Ok(())
+}

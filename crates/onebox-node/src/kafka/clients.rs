@@ -1,0 +1,112 @@
+//! Keeps the clients of librdkafka between actions, and closes those that are no longer used.
+//!
+//! Invariant: one action at a time uses a client, and a client that has failed is closed.
+
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use onebox_replica::capabilities::deliveries::dispatcher::{Fetch, Produce};
+use onebox_service::Service;
+use onebox_service::kafka::FetchedRecords;
+use prost_reflect::DescriptorPool;
+use rdkafka::ClientConfig;
+
+use super::reader::Reader;
+use super::records::Decoder;
+use super::writer::Writer;
+use super::{Brokers, connection};
+use crate::machine::mutex::lock;
+use crate::settings::kafka::KafkaSettings;
+
+/// Kafka consumers, and also producers, that a node keeps connected between two batches.
+const IDLE_KAFKA_CLIENTS_MAX: usize = 128;
+/// The time after which an unused client is closed, for example on a former leader.
+const IDLE_TIME: Duration = Duration::from_secs(60);
+
+pub(super) struct Clients {
+    config: ClientConfig,
+    descriptors: OnceLock<DescriptorPool>,
+    /// By topic.
+    writers: Idle<Writer>,
+    /// By consumer.
+    readers: Idle<Reader>,
+}
+
+impl Clients {
+    pub(super) fn start(settings: &KafkaSettings) -> Result<Arc<Clients>, String> {
+        let clients = Arc::new(Clients {
+            config: connection::config(settings)?,
+            descriptors: OnceLock::new(),
+            writers: Idle(Mutex::default()),
+            readers: Idle(Mutex::default()),
+        });
+        let weak = Arc::downgrade(&clients);
+        let close_unused = move || {
+            while let Some(clients) = weak.upgrade() {
+                clients.writers.close_unused();
+                clients.readers.close_unused();
+                drop(clients);
+                thread::sleep(IDLE_TIME / 4);
+            }
+        };
+        let spawned = thread::Builder::new().name("kafka".to_owned()).spawn(close_unused);
+        spawned.map(|_| clients).map_err(|error| format!("cannot start a thread: {error}"))
+    }
+}
+
+impl Brokers for Clients {
+    fn produce(&self, batch: &Produce) -> Result<(), String> {
+        let Produce { topic, records, .. } = batch;
+        let failed = |error: String| {
+            let first = records.first().map(|(_, event)| event.position()).unwrap_or_default();
+            format!("cannot write the event {first} to {topic}: {error}")
+        };
+        let writer = match self.writers.take(topic) {
+            Some(writer) => writer,
+            None => Writer::open(self.config.clone(), topic).map_err(failed)?,
+        };
+        writer.write(batch).map_err(failed)?;
+        self.writers.put(topic, writer);
+        Ok(())
+    }
+
+    fn fetch(&self, service: &dyn Service, fetch: &Fetch) -> Result<FetchedRecords, String> {
+        let failed = |error: String| format!("cannot read {}: {error}", fetch.topic);
+        let descriptors = self.descriptors.get_or_init(|| {
+            DescriptorPool::decode(service.schema().descriptors).unwrap_or_default()
+        });
+        let decoder = Decoder::new(service, descriptors, &fetch.methods)?;
+        let mut reader = match self.readers.take(&fetch.consumer).filter(|it| it.can_serve(fetch)) {
+            Some(reader) => reader,
+            None => Reader::open(self.config.clone(), fetch).map_err(failed)?,
+        };
+        let fetched = reader.read(fetch, &decoder).map_err(failed)?;
+        self.readers.put(&fetch.consumer, reader);
+        Ok(fetched)
+    }
+}
+
+/// Clients with their keys and the times of their last use. Closing a client blocks, so it happens
+/// outside of the lock.
+struct Idle<C>(Mutex<Vec<(String, Instant, C)>>);
+
+impl<C> Idle<C> {
+    fn take(&self, key: &str) -> Option<C> {
+        let mut all = lock(&self.0);
+        let position = all.iter().rposition(|(other, ..)| other == key)?;
+        Some(all.remove(position).2)
+    }
+
+    fn put(&self, key: &str, client: C) {
+        let mut all = lock(&self.0);
+        if all.len() < IDLE_KAFKA_CLIENTS_MAX {
+            all.push((key.to_owned(), Instant::now(), client));
+        }
+    }
+
+    fn close_unused(&self) {
+        let unused = Vec::from_iter(lock(&self.0).extract_if(.., |it| it.1.elapsed() > IDLE_TIME));
+        drop(unused);
+    }
+}
