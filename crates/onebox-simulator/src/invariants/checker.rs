@@ -239,7 +239,7 @@ impl Checker {
         (record, private): (&Record<'_>, &Private<'_>),
         tenant: &mut Tenant,
     ) -> Result<(), Violation> {
-        let Tenant { history, accepted, role, .. } = tenant;
+        let Tenant { history, accepted, topic, role, .. } = tenant;
         history.commits.push(commit);
         history.calls.extend((record.kind == RecordKind::Call).then_some(commit));
         history.add((commit, retention), record, private)?;
@@ -247,7 +247,7 @@ impl Checker {
         self.events.extend(private.events().map(|event| (record.tenant, position(event.number))));
         if record.kind == RecordKind::Delivery {
             let rows = RowChanges::decode(private.request).expect("a replica has applied it");
-            history.add_delivery(record.tenant, &rows, accepted)?;
+            history.add_delivery(record.tenant, &rows, (accepted, &topic.written))?;
         }
         if record.kind == RecordKind::Call {
             self.committed.add(commit.index, record, private)?;

@@ -6,6 +6,7 @@
 pub(crate) mod history;
 pub(crate) mod keys_live_their_time;
 pub(crate) mod messages_execute_once;
+pub(crate) mod records_execute_once;
 pub(crate) mod timers_fire_once;
 pub(crate) mod webhooks_get_all_events;
 
@@ -17,6 +18,7 @@ use onebox_service::timer::AnyRequest;
 use onebox_service::{Address, MethodId, TenantId};
 
 use crate::invariants::tenants::history::History;
+use crate::invariants::tenants::records_execute_once::Topic;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::workload::{CallResult, Operation, SentMessage, TENANTS, Workload, announce_caller};
@@ -77,6 +79,7 @@ pub(crate) struct Tenant {
     pub(crate) receipts: BTreeMap<(Address, u64), Receipt>,
     /// The events that the receiver of the webhook has accepted.
     pub(crate) accepted: BTreeSet<u64>,
+    pub(crate) topic: Topic,
     /// The partition that creates the tenant, if it is not the home partition.
     pub(crate) placement: Option<u32>,
     pub(crate) next_creation_at: u64,
@@ -174,6 +177,7 @@ impl Tenants {
             sources: BTreeMap::new(),
             receipts: BTreeMap::new(),
             accepted: BTreeSet::new(),
+            topic: Topic::default(),
             placement: None,
             next_creation_at: 0,
         });

@@ -8,6 +8,7 @@ pub(crate) mod deliveries;
 pub(crate) mod erasures;
 pub(crate) mod event_feed;
 pub(crate) mod functions;
+pub(crate) mod kafka;
 pub(crate) mod migrations;
 pub(crate) mod moves;
 pub(crate) mod releases;
@@ -56,6 +57,7 @@ impl Simulation {
         self.operate_tenants(new_workload);
         self.add_followed_events();
         self.operate_webhooks();
+        self.operate_topics();
         self.return_messages();
         self.send_listed_commands();
         self.operate_erasures();

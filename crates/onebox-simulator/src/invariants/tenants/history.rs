@@ -10,6 +10,7 @@ use onebox_replica::capabilities::events::EventCursor;
 use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::delivery::{ParkedEvent, Subscription};
 use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::kafka::Consumer;
 use onebox_service::message::Outbox;
 use onebox_service::{Address, TenantId, Time, keyspace};
 use onebox_store::LogIndex;
@@ -57,6 +58,9 @@ pub(crate) struct History {
     pub(crate) timers: Timers,
     pub(crate) messages: Messages,
     pub(crate) webhook: Webhook,
+    /// The subscription that writes to the topic of the tenant.
+    pub(crate) producer: Webhook,
+    pub(crate) consumer: Option<Consumer>,
     pub(crate) outboxes: BTreeMap<Address, Outbox>,
 }
 
@@ -118,7 +122,7 @@ impl History {
         &mut self,
         id: TenantId,
         rows: &RowChanges,
-        accepted: &BTreeSet<u64>,
+        (accepted, written): (&BTreeSet<u64>, &BTreeSet<u64>),
     ) -> Result<(), Violation> {
         const VALID: &str = "a replica has applied the row";
         for change in &rows.changes {
@@ -138,7 +142,12 @@ impl History {
             } else if parts.index == Subscription::INDEX {
                 let row = Subscription::decode(value).expect(VALID);
                 let position = EventCursor::parse(&row.position).map_or(0, |it| self.passed(it));
-                self.webhook.store(row, position, accepted)?;
+                match row.topic().is_some() {
+                    true => self.producer.store(row, position, written)?,
+                    false => self.webhook.store(row, position, accepted)?,
+                }
+            } else if parts.index == Consumer::INDEX {
+                self.consumer = Some(Consumer::decode(value).expect(VALID));
             }
         }
         Ok(())

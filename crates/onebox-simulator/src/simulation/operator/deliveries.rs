@@ -99,13 +99,16 @@ impl Simulation {
             }
             Action::Read(from, read) => self.read_source(sender, &from.service, &read),
             Action::Call { .. } => Completion::Failed("no provider".to_owned()),
+            Action::Produce(batch) => self.receive_batch(sender, &batch),
+            Action::Fetch(fetch) => self.serve_fetch(sender, &fetch),
             Action::Post { event, .. } => self.receive_post(sender, event.sequence),
         };
         self.schedule_completion(origin, completion);
     }
 
     pub(crate) fn schedule_completion(&mut self, origin: Origin, completion: Completion) {
-        let is_idle = matches!(&completion, Completion::Read(page) if page.events.is_empty());
+        let is_idle = matches!(&completion, Completion::Read(page) if page.events.is_empty())
+            || matches!(&completion, Completion::Fetched(it) if it.records.is_empty());
         let when = self.now + if is_idle { IDLE_READ } else { ACTION_DELAY };
         self.at(when, Event::ActionCompleted(Box::new((origin, completion))));
     }
@@ -261,14 +264,17 @@ impl Simulation {
         }
     }
 
-    fn command_deliveries(&mut self, tenant: usize, command: &DeliveryCommand) {
+    pub(crate) fn command_deliveries(&mut self, tenant: usize, command: &DeliveryCommand) {
         let (tenant, body) = (self.tenants.all[tenant].name.clone(), command.encode_to_vec());
         self.send_command(Command::Delivery { tenant, body }, None);
     }
 
     /// Checks that everything is delivered, at the end of a run.
     pub(crate) fn check_deliveries(&self) -> Result<(), Violation> {
-        for Tenant { history, accepted, .. } in self.tenants.all.iter().filter(|it| !it.is_doomed) {
+        for Tenant { history, accepted, topic, .. } in
+            self.tenants.all.iter().filter(|it| !it.is_doomed)
+        {
+            topic.check_complete(history)?;
             history.webhook.check_complete(accepted.len(), history.events.len())?;
         }
         messages_execute_once::check(&self.tenants, self.service.schema())

@@ -63,6 +63,7 @@ impl Simulation {
         let Tenants { all, operations, .. } = &mut self.tenants;
         for (tenant, lost_at) in all.iter_mut().zip(lost_at) {
             tenant.retell(lost_at, operations);
+            tenant.topic.rewind(tenant.history.events.len() as u64);
             tenant.accepted.retain(|event| *event <= tenant.history.events.len() as u64);
         }
         Ok(())

@@ -1,0 +1,103 @@
+//! A topic receives all events of its subscription, each for the first time in order. Its consumer
+//! executes each event and each other record once, in the order of its partition unless it was
+//! parked.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use onebox_service::kafka::SeriesMark;
+
+use crate::invariants::tenants::history::History;
+use crate::register::notes;
+use crate::report::verdict::Violation;
+
+const INVARIANT: &str = "records of a topic execute once, in order";
+/// The name of each topic, of its subscription and of its consumer.
+pub(crate) const TOPIC: &str = "topic";
+const PARTITIONS: usize = 3;
+
+/// The topic of one tenant. It survives a disaster.
+#[derive(Debug, Default)]
+pub(crate) struct Topic {
+    pub(crate) partitions: [Vec<TopicRecord>; PARTITIONS],
+    /// The events of the current timeline that the topic has.
+    pub(crate) written: BTreeSet<u64>,
+    /// The number of each event, by its series, sequence and time.
+    numbers: BTreeMap<(u64, u64, u64), u64>,
+    last_number: u64,
+    /// The number of events that each disaster has left.
+    kept: Vec<u64>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TopicRecord {
+    /// Only the records of the same event have the same number.
+    number: u64,
+    pub(crate) mark: Option<SeriesMark>,
+}
+
+impl TopicRecord {
+    /// Most events have no method, because each execution records a further event.
+    pub(crate) fn request(self) -> Option<Vec<u8>> {
+        let has_method = self.mark.is_none_or(|mark| mark.sequence.is_multiple_of(4));
+        has_method.then(|| notes::of_hash(self.number << 16))
+    }
+
+    /// Returns true if the record is unreadable in some fetches.
+    pub(crate) fn is_fragile(self) -> bool {
+        self.number.is_multiple_of(23)
+    }
+}
+
+impl Topic {
+    pub(crate) fn add_event(&mut self, series: &str, sequence: u64) {
+        // The number of disasters before the event stands for its time.
+        let time =
+            self.kept.iter().rposition(|kept| sequence > *kept).map_or(0, |it| it as u64 + 1);
+        let (series, timeline) = (SeriesMark::hash(series.as_bytes()), self.kept.len() as u32);
+        self.last_number += 1;
+        let number = *self.numbers.entry((series, sequence, time)).or_insert(self.last_number);
+        let mark = Some(SeriesMark { series, sequence, timeline, time });
+        self.partitions[sequence as usize % PARTITIONS].push(TopicRecord { number, mark });
+        self.written.insert(sequence);
+    }
+
+    /// Adds a record of another producer.
+    pub(crate) fn add_other(&mut self) {
+        self.last_number += 1;
+        let number = self.last_number;
+        self.partitions[number as usize % PARTITIONS].push(TopicRecord { number, mark: None });
+    }
+
+    /// Records that a disaster has left only so many events.
+    pub(crate) fn rewind(&mut self, events: u64) {
+        self.kept.push(events);
+        self.written.retain(|event| *event <= events);
+    }
+
+    /// Checks that everything is written and executed, at the end of a run.
+    pub(crate) fn check_complete(&self, history: &History) -> Result<(), Violation> {
+        history.producer.check_complete(self.written.len(), history.events.len())?;
+        let Some(consumer) = &history.consumer else { return Ok(()) };
+        let failed = |problem: String| Err((INVARIANT, format!("{problem}: {consumer:?}")));
+        let received = history.messages.received.get(&consumer.sender().caller().name);
+        let mut positions = BTreeMap::new();
+        for (position, (_, request)) in received.into_iter().flatten().enumerate() {
+            if positions.insert(request, position).is_some() {
+                return failed(format!("the request {request:?} has executed twice"));
+            }
+        }
+        for partition in &self.partitions {
+            let (mut seen, mut last) = (BTreeSet::new(), 0);
+            for record in partition.iter().filter(|record| seen.insert(record.number)) {
+                let Some(request) = record.request() else { continue };
+                match positions.get(&request) {
+                    None => return failed(format!("{record:?} has not executed")),
+                    Some(_) if record.is_fragile() => {}
+                    Some(position) if *position >= last => last = *position,
+                    Some(_) => return failed(format!("{record:?} has executed too early")),
+                }
+            }
+        }
+        Ok(())
+    }
+}
