@@ -153,7 +153,7 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 51] = [
+const SETTINGS: [&str; 59] = [
     "services",
     "service_tokens",
     "endpoints",
@@ -205,4 +205,12 @@ const SETTINGS: [&str; 51] = [
     "gateway.request_timeout_max_ms",
     "gateway.connection_idle_ms_max",
     "gateway.drain_ms_max",
+    "kafka.brokers",
+    "kafka.tls",
+    "kafka.tls_authority",
+    "kafka.tls_certificate",
+    "kafka.tls_key",
+    "kafka.sasl_mechanism",
+    "kafka.sasl_username",
+    "kafka.sasl_password",
 ];

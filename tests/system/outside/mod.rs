@@ -1,5 +1,6 @@
 //! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
 mod calls;
+mod kafka;
 mod parallel_subscriptions;
 mod structs;
 mod webhooks;

@@ -36,6 +36,8 @@ const SECTIONS: [(&str, &[(&str, &str)]); 8] = [
             ("replica", "SUBSCRIPTIONS_MAX PARKED_EVENTS_MAX RETRY_AFTER_MAX"),
             ("replica", "OPEN_VALUES_MAX PARALLEL_ACTIONS_MAX"),
             ("service", "message:MESSAGE_BYTES_MAX OUTBOX_MESSAGES_MAX OUTBOXES_MAX"),
+            ("service", "CONSUMERS_MAX CONSUMER_TYPES_MAX TOPIC_PARTITIONS_MAX"),
+            ("service", "KAFKA_RECORD_BYTES_MAX PARKED_RECORDS_MAX CONSUMER_SERIES_MAX"),
             ("service", "OUTSIDE_CALL_BYTES_MAX WAITING_OUTSIDE_CALLS_MAX"),
             ("", "CALL_PATH_BYTES_MAX"),
             ("node", "CALL_RESPONSE_BYTES_MAX"),
