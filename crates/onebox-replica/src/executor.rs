@@ -185,7 +185,10 @@ impl Executor {
     }
 
     /// Activates a newer format, in the open entry.
-    pub(crate) fn activate_format(&mut self, format: Format) -> Result<(), Fault> {
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn activate_format(&mut self, format: Format) -> Result<(), Fault> {
         self.entry().log(TenantId::PLATFORM, &ActivateFormat(format))
     }
 

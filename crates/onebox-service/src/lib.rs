@@ -56,7 +56,7 @@ pub use platform::timer::Missed;
 pub use platform::{
     canvas, delivery, delivery_rows, journal, kafka, message, ordering, outside_call, script, timer,
 };
-pub use runtime::{execute, expected_keys, function, migration, prefetch, workflow};
+pub use runtime::{dialogue, execute, expected_keys, function, migration, prefetch, workflow};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;

@@ -4,8 +4,9 @@
 //! reading, and `function` runs a pushed module instead of a feature. `execute` runs one request
 //! with these parts, and `prefetch` runs a request only to load its rows. `expected_keys`
 //! announces the rows that a request will use. `workflow` replays a function over its journal, in a
-//! `nested` transaction.
+//! `nested` transaction. `dialogue` adds calls and workflows to specs.
 
+pub mod dialogue;
 pub mod execute;
 pub mod expected_keys;
 pub mod function;

@@ -2,6 +2,7 @@
 //! `google.protobuf.Any`.
 
 use onebox_service::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
+use onebox_service::dialogue::SpecStep;
 use onebox_service::journal::{WorkflowAdvanced, WorkflowExpired};
 use onebox_service::message::{DeliveryRefused, MessageSent};
 use onebox_service::outside_call::EndpointCalled;
@@ -20,7 +21,8 @@ static PLATFORM_EVENTS_FILE: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/onebox.platform_events.descriptors"));
 
 /// The ids and names of these events.
-const PLATFORM_EVENTS: [(EventId, &str); 14] = [
+const PLATFORM_EVENTS: [(EventId, &str); 15] = [
+    (SpecStep::ID, SpecStep::NAME),
     (WorkflowAdvanced::ID, WorkflowAdvanced::NAME),
     (WorkflowExpired::ID, WorkflowExpired::NAME),
     (CanvasWritten::ID, CanvasWritten::NAME),
@@ -152,6 +154,23 @@ impl Catalogue {
     #[must_use]
     pub fn response(&self, method: MethodId) -> MessageDescriptor {
         self.message(self.schema.info(method).response)
+    }
+
+    /// Returns the response to a request of this service, an imported one, or an endpoint.
+    pub(crate) fn response_to(&self, request: &MessageDescriptor) -> Option<MessageDescriptor> {
+        let of_method = self.pool.services().find_map(|service| {
+            service.methods().find(|it| it.input() == *request).map(|it| it.output())
+        });
+        of_method.or_else(|| {
+            let options = request.options();
+            let call = options.get_extension(&self.pool.get_extension_by_name("onebox.call")?);
+            self.find(call.as_message()?.get_field_by_name("returns")?.as_str()?)
+        })
+    }
+
+    /// Returns the result of a workflow.
+    pub(crate) fn output(&self, workflow: MethodId) -> Option<MessageDescriptor> {
+        self.response(workflow).get_field_by_name("response")?.kind().as_message().cloned()
     }
 
     /// Returns the message with this full name.

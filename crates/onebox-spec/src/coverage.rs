@@ -3,17 +3,24 @@
 use std::collections::BTreeSet;
 
 use onebox_service::Spec;
+use onebox_service::dialogue::{SpecStep, StepKind};
 use onebox_service::spec::Then;
 
-use crate::Catalogue;
+use crate::{Catalogue, dialogue};
 
 /// Describes everything that no spec covers, in the order of the schema.
 #[must_use]
 pub fn uncovered(catalogue: &Catalogue, specs: &[Spec]) -> Vec<String> {
     let schema = catalogue.schema;
-    let requested: BTreeSet<_> = specs.iter().map(|spec| spec.method).collect();
+    let mut requested: BTreeSet<_> = specs.iter().map(|spec| spec.method).collect();
     let (mut recorded, mut refused) = (BTreeSet::new(), BTreeSet::new());
     for spec in specs {
+        for step in dialogue::events(&spec.then).iter().filter_map(SpecStep::of) {
+            let request = step.request.as_ref().filter(|_| step.kind() == StepKind::Request);
+            requested.extend(request.and_then(|it| schema.feature_of_request(it.name())));
+            let refusal = schema.refusals.iter().find(|it| it.name == step.refusal);
+            refused.extend(refusal.filter(|_| !step.is_input()).map(|it| it.name));
+        }
         match &spec.then {
             Then::Returns { events, .. } => recorded.extend(events.iter().map(|event| event.event)),
             Then::Refused(refusal) => drop(refused.insert(refusal.kind)),
@@ -36,7 +43,7 @@ pub fn uncovered(catalogue: &Catalogue, specs: &[Spec]) -> Vec<String> {
     methods.chain(events).chain(refusals).collect()
 }
 
-/// Returns true if a method has the option `get` or `list`, and therefore no code to test.
+/// Returns true if a method has the option `get`, `list` or `get_run`, and therefore no code to test.
 fn is_declared(catalogue: &Catalogue, name: &str) -> bool {
     let pool = catalogue.pool();
     let service = pool.get_service_by_name(catalogue.schema.service);
@@ -48,5 +55,5 @@ fn is_declared(catalogue: &Catalogue, name: &str) -> bool {
     let options = options.get_extension(&extension);
     options
         .as_message()
-        .is_some_and(|it| it.has_field_by_name("get") || it.has_field_by_name("list"))
+        .is_some_and(|it| ["get", "list", "get_run"].iter().any(|name| it.has_field_by_name(name)))
 }

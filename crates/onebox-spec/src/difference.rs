@@ -2,14 +2,15 @@
 
 use std::fmt;
 
+use onebox_service::dialogue::SpecStep;
 use onebox_service::spec::{Spec, Then};
-use onebox_service::{EncodedEvent, EventId, Refusal, canvas};
+use onebox_service::{EncodedEvent, Event, EventId, Refusal, canvas};
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 
 use crate::catalogue::{Catalogue, decode};
-use crate::{sandbox, text};
+use crate::{dialogue, sandbox, text};
 
 /// Maximum number of event pairs to compare when aligning two lists. Longer lists are compared by
 /// position.
@@ -205,7 +206,11 @@ impl Comparison<'_> {
     fn event_lists(&mut self, expected: &[EncodedEvent], got: &[EncodedEvent]) {
         for pair in aligned(expected, got) {
             match pair {
-                Pair::Both(left, right) if expected[left].event == got[right].event => {
+                Pair::Both(left, right) if dialogue::is_same(&expected[left], &got[right]) => {}
+                Pair::Both(left, right)
+                    if expected[left].event == got[right].event
+                        && got[right].event != SpecStep::ID =>
+                {
                     if let Some(descriptor) = self.catalogue.event(expected[left].event) {
                         self.encodings(
                             &format!("events[{left}]"),
@@ -216,16 +221,16 @@ impl Comparison<'_> {
                     }
                 }
                 Pair::Both(left, right) => {
-                    let shown = |event| Some(text::event(self.catalogue, event));
+                    let shown = |event| Some(event_text(self.catalogue, event));
                     let (expected, got) = (shown(&expected[left]), shown(&got[right]));
                     self.add(&format!("events[{left}]"), expected, got);
                 }
                 Pair::Missing(left) => {
-                    let shown = text::event(self.catalogue, &expected[left]);
+                    let shown = event_text(self.catalogue, &expected[left]);
                     self.add(&format!("events[{left}]"), Some(shown), None);
                 }
                 Pair::Extra(right) => {
-                    let shown = text::event(self.catalogue, &got[right]);
+                    let shown = event_text(self.catalogue, &got[right]);
                     self.add(&format!("events[{right}]"), None, Some(shown));
                 }
             }
@@ -244,6 +249,15 @@ fn same(expected: &Value, got: &Value) -> bool {
 
 fn shown(value: &Value, field: &FieldDescriptor) -> String {
     text::value(value, &field.kind())
+}
+
+/// Formats an event, or a step on one line.
+fn event_text(catalogue: &Catalogue, event: &EncodedEvent) -> String {
+    let text = text::event(catalogue, event);
+    match event.event == SpecStep::ID {
+        true => Vec::from_iter(text.lines().map(str::trim)).join(" "),
+        false => text,
+    }
 }
 
 /// Formats a refusal with its status code.

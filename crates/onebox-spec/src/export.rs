@@ -13,7 +13,7 @@ use onebox_service::timer::TimerSet;
 use onebox_service::{Refusal, ScriptInstalled, Service};
 
 use crate::rows::given_row;
-use crate::{Catalogue, Difference, Modes, Runner, difference, text};
+use crate::{Catalogue, Difference, Modes, Runner, dialogue, difference, text};
 
 /// Returns the differences between the recorded result and the result of this build.
 #[must_use]
@@ -92,6 +92,6 @@ fn without_text(result: &Then) -> Then {
         Then::Refused(refusal) => {
             Then::Refused(Refusal { message: String::new(), ..refusal.clone() })
         }
-        Then::Returns { .. } => result.clone(),
+        Then::Returns { .. } => dialogue::stated(result.clone()),
     }
 }

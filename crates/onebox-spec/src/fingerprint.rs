@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
+use onebox_service::dialogue::SpecStep;
 use onebox_service::execute::{self, Context, RecordedEvents};
 use onebox_service::keyspace::{EachRow, tenant_of};
 use onebox_service::spec::{Given, Then};
@@ -96,7 +97,8 @@ impl Run<'_> {
             }
         }
         if let Then::Returns { events, .. } = &self.spec.then {
-            let _ = events.iter().try_for_each(|event| self.apply(event, into));
+            let mut events = events.iter().filter(|event| SpecStep::of(event).is_none());
+            let _ = events.try_for_each(|event| self.apply(event, into));
         }
     }
 

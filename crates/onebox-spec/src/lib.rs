@@ -13,6 +13,7 @@
 pub mod catalogue;
 pub mod compaction;
 pub mod coverage;
+mod dialogue;
 pub mod difference;
 pub mod export;
 pub mod fingerprint;

@@ -10,8 +10,8 @@ use onebox_service::migration::step::{self, Action, PastEvent, Quantum, Replay, 
 use onebox_service::migration::{Kind, Migration, Origin};
 use onebox_service::spec::Given;
 use onebox_service::{
-    Budget, Caller, EventId, Failure, Fault, Keyspace, MethodId, Service, Spec, TableInfo,
-    TenantId, keyspace, version,
+    Budget, Caller, EventId, Failure, Fault, Format, Keyspace, MethodId, Service, Spec, TableInfo,
+    TenantId, format, keyspace, version,
 };
 
 use crate::fingerprint::Rows;
@@ -21,8 +21,13 @@ const TENANT: TenantId = TenantId::DEFAULT;
 const IN_MEMORY: &str = "rows in memory can be read and written";
 
 /// Checks a spec. Skips it if the service has no migration, or if the given part cannot run with
-/// the old version.
-pub(crate) fn check(service: &dyn Service, spec: &Spec, budget: Budget) -> Result<(), String> {
+/// the old version. `later` has the requests of its dialogue.
+pub(crate) fn check(
+    service: &dyn Service,
+    spec: &Spec,
+    later: &[(Caller, MethodId, Vec<u8>)],
+    budget: Budget,
+) -> Result<(), String> {
     let schema = service.schema();
     let Some(migration) = Migration::after(schema, *service.versions().start()) else {
         return Ok(());
@@ -39,11 +44,11 @@ pub(crate) fn check(service: &dyn Service, spec: &Spec, budget: Budget) -> Resul
         return Ok(());
     }
     let (mut lazy, mut complete) = (old.clone(), old.clone());
-    let expected = direct.call(spec.method, &spec.request);
+    let expected = direct.call_all(later);
     lazy.switch(migration, Some(Work::Convert))?;
     complete.switch(migration, None)?;
     for run in [&mut lazy, &mut complete] {
-        if run.call(spec.method, &spec.request) != expected || run.events != direct.events {
+        if run.call_all(later) != expected || run.events != direct.events {
             return Err("the request has another result after the switch".to_owned());
         }
         let mut back = run.clone();
@@ -71,6 +76,7 @@ struct Run<'s> {
 impl Run<'_> {
     /// Runs the given part with a version. Returns `None` if that fails, or needs timers or rows.
     fn given(mut self, version: u32) -> Option<Self> {
+        format::set_active(&mut self.rows, Format::NEWEST).expect(IN_MEMORY);
         version::set_active(&mut self.rows, version).expect(IN_MEMORY);
         for (position, given) in self.spec.given.iter().enumerate() {
             match given {
@@ -96,8 +102,10 @@ impl Run<'_> {
             .all(|event| self.apply(EventId(event.id), &event.data).is_ok())
     }
 
-    fn call(&mut self, method: MethodId, request: &[u8]) -> Result<Vec<u8>, Failure> {
-        self.call_as(&self.spec.sender(), method, request)
+    fn call_all(&mut self, later: &[(Caller, MethodId, Vec<u8>)]) -> Vec<Result<Vec<u8>, Failure>> {
+        let first = [(self.spec.sender(), self.spec.method, self.spec.request.clone())];
+        let all = first.iter().chain(later);
+        all.map(|(caller, method, request)| self.call_as(caller, *method, request)).collect()
     }
 
     fn call_as(

@@ -7,8 +7,8 @@
 use std::borrow::Cow;
 
 use onebox_replica::copies::event_replay::events_of;
-use onebox_service::EncodedEvent;
 use onebox_service::spec::{Spec, Then};
+use onebox_service::{Caller, EncodedEvent, MethodId};
 use prost::bytes::Buf;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use prost_reflect::{Kind, MessageDescriptor};
@@ -28,7 +28,10 @@ const UNKNOWN_TEXT: u32 = 19_999;
 /// must result in the same state.
 struct SpecRun {
     given_entries: Vec<Vec<u8>>,
-    request_entry: Option<Vec<u8>>,
+    /// The entries of the request and of its dialogue.
+    request_entries: Vec<Vec<u8>>,
+    /// The requests of the dialogue.
+    later: Vec<(Caller, MethodId, Vec<u8>)>,
     digests: (u128, u128),
     rows: TenantRows,
 }
@@ -50,7 +53,7 @@ pub(crate) fn run(runner: &mut Runner, spec: &Spec, got: &Then) -> SpecResult {
         runner.sandbox.clear();
         in_second_tenant?;
     }
-    let migrated = migrated::check(&*runner.service, spec, runner.sandbox.budgets().0);
+    let migrated = migrated::check(&*runner.service, spec, &run.later, runner.sandbox.budgets().0);
     migrated.map_err(|message| Box::new(SpecFailure::new(Mode::Migrated, message)))?;
     let compacted = compacted(runner, spec, &run);
     runner.replay_sandbox.clear();
@@ -62,7 +65,7 @@ fn compacted(runner: &mut Runner, spec: &Spec, run: &SpecRun) -> SpecResult {
     let mode = Mode::Compacted;
     let (invalid, Runner { service, catalogue, sandbox, replay_sandbox }) =
         (SpecFailure::invalid(mode), runner);
-    let [given, recorded] = [&run.given_entries[..], run.request_entry.as_slice()].map(|entries| {
+    let [given, recorded] = [&run.given_entries[..], &run.request_entries[..]].map(|entries| {
         let records = entries.iter().flat_map(|it| events_of(it).expect("a sandbox has sealed it"));
         Vec::from_iter(records.flat_map(|record| record.events))
     });
@@ -72,7 +75,7 @@ fn compacted(runner: &mut Runner, spec: &Spec, run: &SpecRun) -> SpecResult {
         return Ok(());
     }
     let tenant = set_up_from(replay_sandbox, spec, &run.given_entries).map_err(&invalid)?;
-    run.request_entry.iter().try_for_each(|it| replay_sandbox.replay(it)).map_err(&invalid)?;
+    run.request_entries.iter().try_for_each(|it| replay_sandbox.replay(it)).map_err(&invalid)?;
     for lists in [&[&all[..]][..], &[&given[..], &recorded[..]]] {
         let states = (sandbox.state_mut(), replay_sandbox.state() as _);
         compaction::check(&**service, states, tenant.id, lists)
@@ -88,18 +91,22 @@ fn retried(runner: &mut Runner, spec: &Spec, got: &Then) -> Result<SpecRun, Box<
     let (invalid, fault) = (SpecFailure::invalid(mode), SpecFailure::fault(mode));
     let tenant = runner.sandbox.set_up(spec, EVENTS_UNCHANGED).map_err(&invalid)?;
     let given_entries = runner.sandbox.seal().map_err(&fault)?;
-    let first = runner.sandbox.run_request(spec, &tenant).map_err(&invalid)?;
-    runner.compare(mode, spec, got, first)?;
+    let first = runner.sandbox.send_request(spec, &tenant).map_err(&invalid)?;
     let rows = runner.sandbox.rows(tenant.id).map_err(&fault)?;
-    let expected = repeated(runner, spec, got);
-    let again = runner.sandbox.run_request(spec, &tenant).map_err(&invalid)?;
+    let expected = repeated(runner, spec, &first);
+    let again = runner.sandbox.send_request(spec, &tenant).map_err(&invalid)?;
     runner.compare(mode, spec, &expected, again)?;
-    let request_entry = runner.sandbox.seal().map_err(&fault)?.pop();
-    let digests = runner.sandbox.digests();
-    let again = runner.sandbox.run_request(spec, &tenant).map_err(&invalid)?;
+    let mut request_entries = runner.sandbox.seal().map_err(&fault)?;
+    let again = runner.sandbox.send_request(spec, &tenant).map_err(&invalid)?;
     runner.compare(mode, spec, &expected, again)?;
     check_rows(runner, mode, &rows, &runner.sandbox.rows(tenant.id).map_err(&fault)?)?;
-    Ok(SpecRun { given_entries, request_entry, digests, rows })
+    let whole = runner.sandbox.run_dialogue(spec, &tenant, first).map_err(&invalid)?;
+    runner.compare(mode, spec, got, whole)?;
+    let sandbox = &mut runner.sandbox;
+    request_entries.extend(sandbox.seal().map_err(&fault)?);
+    let (digests, rows) = (sandbox.digests(), sandbox.rows(tenant.id).map_err(&fault)?);
+    let later = std::mem::take(&mut sandbox.sequel.requests);
+    Ok(SpecRun { given_entries, request_entries, later, digests, rows })
 }
 
 /// Returns the expected result of a retry: the same response without secret fields, and no events.
@@ -124,12 +131,12 @@ fn replayed(runner: &mut Runner, spec: &Spec, got: &Then, run: &SpecRun) -> Spec
     let invalid = SpecFailure::invalid(mode);
     let tenant =
         set_up_from(&mut runner.replay_sandbox, spec, &run.given_entries).map_err(&invalid)?;
-    match &run.request_entry {
-        Some(entry) => runner.replay_sandbox.replay(entry).map_err(&invalid)?,
-        None => {
-            let result = runner.replay_sandbox.run_request(spec, &tenant).map_err(&invalid)?;
-            runner.compare(mode, spec, got, result)?;
-        }
+    for entry in &run.request_entries {
+        runner.replay_sandbox.replay(entry).map_err(&invalid)?;
+    }
+    if run.request_entries.is_empty() {
+        let result = runner.replay_sandbox.run_request(spec, &tenant).map_err(&invalid)?;
+        runner.compare(mode, spec, got, result)?;
     }
     if runner.replay_sandbox.digests() != run.digests {
         return Err(Box::new(SpecFailure::new(
@@ -223,11 +230,13 @@ fn in_second_tenant(
     }
     let [tenant, other] = &tenants;
     let others_before = sandbox.rows(other.id).map_err(&fault)?;
-    let result = sandbox.run_request(spec, tenant).map_err(&invalid)?;
+    let result = sandbox.send_request(spec, tenant).map_err(&invalid)?;
     let others_after = sandbox.rows(other.id).map_err(&fault)?;
     // The result of this request is not compared, because `random()` returns other numbers in the
     // other tenant.
-    sandbox.run_request(spec, other).map_err(&invalid)?;
+    sandbox.send_request(spec, other).map_err(&invalid)?;
+    // Both tenants share the time, so the calls and runs of the other one keep waiting.
+    let result = sandbox.run_dialogue(spec, tenant, result).map_err(&invalid)?;
     let rows = sandbox.rows(tenant.id).map_err(&fault)?;
     runner.compare(mode, spec, got, result)?;
     check_rows(runner, mode, &others_before, &others_after)?;

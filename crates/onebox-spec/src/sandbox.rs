@@ -4,6 +4,8 @@
 //! and state digest. Given events are applied as in a replay. After each spec the sandbox undoes
 //! all entries, like a leader that lost its leadership, and checks that the state is empty again.
 
+mod inputs;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::{ControlFlow, Range};
@@ -11,21 +13,23 @@ use std::sync::Arc;
 
 use onebox_replica::{ExecutionOutcome, Executor, FiredTimer, Limits, StopReason};
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
+use onebox_service::dialogue::SpecStep;
 use onebox_service::execute::{self, Context};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::row_numbers::ID_COUNTER;
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::{
-    Budget, Caller, Code, EncodedEvent, Entropy, Failure, Fault, Keyspace, KeyspaceMut, MethodId,
-    Outcome, Refusal, Service, Signer, TenantId, Time,
+    Budget, Caller, Code, EncodedEvent, Entropy, Failure, Fault, Format, Keyspace, KeyspaceMut,
+    MethodId, Outcome, Refusal, Service, Signer, TenantId, Time,
 };
 use onebox_store::memory::MemoryDisk;
 use onebox_store::names::NodeId;
 use onebox_store::state::{State, StateOptions, View};
 use onebox_store::{Disk, LogIndex, Term};
 
-use crate::text;
+use self::inputs::{Place, Sequel};
+use crate::{dialogue, text};
 
 /// The seed of `random()` in all specs.
 const SEED: u64 = 1;
@@ -38,6 +42,8 @@ pub const GIVEN_MAX: usize = 10_000;
 pub const GIVEN_BYTES_MAX: usize = 64 << 20;
 /// The requests that create tenants use the sequence numbers below this one.
 const TENANT_SEQUENCES: u64 = 10;
+/// Microseconds for which the key of a reply is kept: 100 years.
+const KEY_RETENTION: u64 = 36_500 * 86_400_000_000;
 
 /// The error for a spec that cannot be run, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,6 +98,7 @@ pub struct Sandbox {
     has_direct_writes: bool,
     /// The entries sealed since the last call of [`Sandbox::seal`].
     sealed: Vec<Vec<u8>>,
+    pub(crate) sequel: Sequel,
 }
 
 impl Sandbox {
@@ -101,7 +108,11 @@ impl Sandbox {
     /// Returns a fault only in case of a bug in onebox.
     pub fn new(service: Arc<dyn Service>) -> Result<Sandbox, Fault> {
         // The session must not expire, even if a spec sets a much later time.
-        let limits = Limits { session_idle_max: u64::MAX, ..Limits::default() };
+        let limits = Limits {
+            session_idle_max: u64::MAX,
+            idempotency_retention: KEY_RETENTION,
+            ..Limits::default()
+        };
         let disk = MemoryDisk::new();
         let mut sandbox = Sandbox::over(service, disk, limits, SessionId(0))?;
         sandbox.executor.begin_entry(Time(0), SEED)?;
@@ -119,6 +130,7 @@ impl Sandbox {
             panic!("opening a session on an empty state cannot fail");
         };
         sandbox.session = session;
+        sandbox.executor.activate_format(Format::NEWEST)?;
         sandbox.executor.seal_entry()?;
         sandbox.executor.state_mut().commit_entry(LogIndex(1), Term(1), Time(0));
         sandbox.empty = (sandbox.executor.state().digest().0, sandbox.executor.state().rows());
@@ -151,6 +163,7 @@ impl Sandbox {
             tenants: 0,
             has_direct_writes: false,
             sealed: Vec::new(),
+            sequel: Sequel::default(),
         })
     }
 
@@ -188,7 +201,15 @@ impl Sandbox {
             .and_then(|tenant| self.execute_request(spec, &tenant));
         let passed = result.is_ok_and(|result| self.matches(&result, &spec.then));
         self.clear();
+        // Only a dialogue differs from the recorded events.
         passed
+            || match (self.run(spec), &spec.then) {
+                (Ok(got), Then::Returns { response: expected, events }) => {
+                    matches!(&got, Then::Returns { response, .. } if response == expected)
+                        && has_events(&got, events)
+                }
+                (Ok(_), Then::Refused(_)) | (Err(_), _) => false,
+            }
     }
 
     fn matches(&self, result: &RequestResult, then: &Then) -> bool {
@@ -296,23 +317,36 @@ impl Sandbox {
             }
             let id = self.request_id(tenant.sequence_from + at as u64);
             match &spec.given[at] {
-                Given::Event(_) => {}
+                Given::Event(event) => {
+                    if let Some(step) = SpecStep::of(event) {
+                        self.deliver(tenant, step, (at, &format_args!("given[{at}]")))?;
+                        at += 1;
+                        continue;
+                    }
+                }
                 Given::Request(method, body) => {
                     self.check_token(*method, spec.given_caller(at)).map_err(|refusal| {
                         InvalidSpec(format!("given[{at}]: {}", refusal.message))
                     })?;
-                    self.given_request((tenant, spec.sender_at(at)), *method, body, at)?;
+                    self.given_request(
+                        (tenant, spec.sender_at(at)),
+                        *method,
+                        body,
+                        (at, &format_args!("given[{at}]")),
+                    )?;
                     at += 1;
                     continue;
                 }
                 Given::Wait(_) => {
                     at += 1;
-                    self.pass_time(spec.time_at(at))?;
+                    self.pass_time(spec.time_at(at), None)?;
                     continue;
                 }
             }
             let events = spec.given[at..range.end].iter().map_while(|given| match given {
-                Given::Event(event) => Some((event.event, transform(event))),
+                Given::Event(event) => {
+                    SpecStep::of(event).is_none().then(|| (event.event, transform(event)))
+                }
                 Given::Request(..) | Given::Wait(_) => None,
             });
             let events: Vec<_> = events.collect();
@@ -333,8 +367,9 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Lets time pass. Timers that are due fire, each in an entry of its own.
-    fn pass_time(&mut self, until: Time) -> Result<(), InvalidSpec> {
+    /// Lets time pass. Timers that are due fire, each in an entry of its own. In the dialogue of a
+    /// tenant, only the timers of that tenant count.
+    fn pass_time(&mut self, until: Time, dialogue: Option<TenantId>) -> Result<(), InvalidSpec> {
         for _ in 0..GIVEN_MAX {
             let due = self.executor.next_due_timer(until)?;
             let time = due.map_or(until, |first| first.due).max(self.executor.entry_time());
@@ -343,9 +378,13 @@ impl Sandbox {
             if due.is_none() {
                 return Ok(());
             }
-            if let Some(FiredTimer { method, failure: Some(refusal), .. }) =
-                self.executor.fire_timer()?
-            {
+            let fired = self.executor.fire_timer()?;
+            let fired = fired.filter(|it| dialogue.is_none_or(|tenant| it.tenant == tenant));
+            let Some(FiredTimer { method, failure, .. }) = fired else { continue };
+            if dialogue.is_some() {
+                self.add_timer_to_sequel();
+            }
+            if let Some(refusal) = failure {
                 return Err(InvalidSpec(format!(
                     "the timer of {method} at {} was refused: {}: {}",
                     text::timestamp(time),
@@ -354,7 +393,7 @@ impl Sandbox {
                 )));
             }
         }
-        Err(InvalidSpec(format!("more than {GIVEN_MAX} timers fire before the request")))
+        Err(InvalidSpec(format!("more than {GIVEN_MAX} timers fire in one wait")))
     }
 
     fn check_access(&self, spec: &Spec) -> Result<(), Refusal> {
@@ -372,23 +411,24 @@ impl Sandbox {
         Err(Refusal::platform(Code::Unauthenticated, message))
     }
 
+    /// Returns true if the request has recorded events.
     fn given_request(
         &mut self,
         (tenant, caller): (&SpecTenant, Caller),
         method: MethodId,
         body: &[u8],
-        at: usize,
-    ) -> Result<(), InvalidSpec> {
+        (at, name): Place<'_>,
+    ) -> Result<bool, InvalidSpec> {
         let info = self.service.schema().info(method);
         if info.read_only {
             return Err(InvalidSpec(format!(
-                "given[{at}] is a request of {}, which is read-only and has no effect; remove it",
+                "{name} is a request of {}, which is read-only and has no effect; remove it",
                 info.name
             )));
         }
         if !caller.has_all_roles {
             let allowed = info.check_caller(&caller);
-            allowed.map_err(|refusal| InvalidSpec(format!("given[{at}]: {}", refusal.message)))?;
+            allowed.map_err(|refusal| InvalidSpec(format!("{name}: {}", refusal.message)))?;
         }
         let body =
             self.prepare((tenant, &caller), method, body, Entropy::new(&(at as u64).to_le_bytes()));
@@ -396,25 +436,25 @@ impl Sandbox {
             tenant: tenant.name.clone(),
             method,
             body: body
-                .map_err(|refusal| InvalidSpec(format!("given[{at}]: {}", refusal.message)))?
+                .map_err(|refusal| InvalidSpec(format!("{name}: {}", refusal.message)))?
                 .into(),
             key: None,
             caller,
         };
         match self.execute(tenant.sequence_from + at as u64, call)? {
-            ExecutionOutcome::TookEffect(_)
-            | ExecutionOutcome::NoEffect(Reply::Done { .. } | Reply::NoChange(_)) => Ok(()),
+            ExecutionOutcome::TookEffect(_) => Ok(true),
+            ExecutionOutcome::NoEffect(Reply::Done { .. } | Reply::NoChange(_)) => Ok(false),
             ExecutionOutcome::NoEffect(Reply::Refused(refusal))
             | ExecutionOutcome::Bug { reply: Reply::Refused(refusal), .. } => {
                 Err(InvalidSpec(format!(
-                    "given[{at}], a request of {}, was refused: {}: {}",
+                    "{name}, a request of {}, was refused: {}: {}",
                     info.name,
                     refusal.code.name(),
                     refusal.message
                 )))
             }
             other => Err(InvalidSpec(format!(
-                "given[{at}], a request of {}, had an unexpected result: {other:?}",
+                "{name}, a request of {}, had an unexpected result: {other:?}",
                 info.name
             ))),
         }
@@ -444,24 +484,34 @@ impl Sandbox {
         Ok(self.executor.state_mut().put(&key, &last.to_be_bytes())?)
     }
 
-    /// Runs the request of a spec after [`Sandbox::set_up`] and returns its result. A second call
-    /// is a retry with the same request id: it returns the same response and records no events.
+    /// Runs the request of a spec after [`Sandbox::set_up`] and its dialogue. Returns the result.
     ///
     /// # Errors
-    /// Returns an error only in case of a bug in onebox.
+    /// Returns an error if an input of the dialogue fails.
     pub fn run_request(&mut self, spec: &Spec, tenant: &SpecTenant) -> Result<Then, InvalidSpec> {
+        let first = self.send_request(spec, tenant)?;
+        self.run_dialogue(spec, tenant, first)
+    }
+
+    fn recorded_events(&self) -> Vec<EncodedEvent> {
+        let recorded = self.executor.recorded().iter();
+        recorded.map(|(event, bytes)| EncodedEvent { event, bytes: bytes.to_vec() }).collect()
+    }
+
+    /// Runs only the request. A second call is a retry with the same request id: it returns the same
+    /// response and records no events.
+    pub(crate) fn send_request(
+        &mut self,
+        spec: &Spec,
+        tenant: &SpecTenant,
+    ) -> Result<Then, InvalidSpec> {
         Ok(match self.execute_request(spec, tenant)? {
             RequestResult::Refused(refusal) => Then::Refused(refusal),
             RequestResult::Done { response, recorded: false } => {
                 Then::Returns { response, events: Vec::new() }
             }
             RequestResult::Done { response, recorded: true } => {
-                let events = self
-                    .executor
-                    .recorded()
-                    .iter()
-                    .map(|(event, bytes)| EncodedEvent { event, bytes: bytes.to_vec() });
-                Then::Returns { response, events: events.collect() }
+                Then::Returns { response, events: self.recorded_events() }
             }
         })
     }
@@ -703,6 +753,7 @@ impl Sandbox {
         }
         (self.tenants, self.has_direct_writes) = (0, false);
         self.sealed.clear();
+        self.sequel = Sequel::default();
         let left = (self.executor.state().digest().0, self.executor.state().rows());
         assert_eq!(left, self.empty, "undoing a spec must restore the empty state");
     }
@@ -712,6 +763,14 @@ impl Sandbox {
 enum RequestResult {
     Done { response: Vec<u8>, recorded: bool },
     Refused(Refusal),
+}
+
+/// Returns true if a result has exactly the expected events and steps.
+fn has_events(got: &Then, expected: &[EncodedEvent]) -> bool {
+    let is_compared = crate::difference::compared_events(expected);
+    let mut got = dialogue::events(got).iter().filter(|it| is_compared(it.event));
+    expected.iter().all(|it| got.next().is_some_and(|got| dialogue::is_same(it, got)))
+        && got.next().is_none()
 }
 
 /// Returns true if a refusal equals the expected one. Texts are compared only for refusals by

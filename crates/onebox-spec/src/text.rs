@@ -30,9 +30,11 @@
 
 mod message;
 mod parse;
+mod step;
 
 use std::fmt::Write;
 
+use onebox_service::dialogue::SpecStep;
 use onebox_service::spec::{Given, GivenRow, SPEC_TIME, Spec, Then};
 use onebox_service::{EncodedEvent, EventId, Refusal, Time};
 use prost::Message;
@@ -134,6 +136,9 @@ pub fn given(catalogue: &Catalogue, given: &Given) -> String {
 /// Formats an event.
 #[must_use]
 pub fn event(catalogue: &Catalogue, event: &EncodedEvent) -> String {
+    if let Some(text) = SpecStep::of(event).and_then(|it| step::print(catalogue, &it)) {
+        return text;
+    }
     match catalogue.event(event.event) {
         Some(descriptor) => encoded(catalogue, descriptor, &event.bytes),
         None => unknown_event(event.event),

@@ -3,15 +3,18 @@
 
 use std::sync::Arc;
 
+use onebox_service::dialogue::SpecStep;
 use onebox_service::spec::{Given, SPEC_TIME, Spec, Then};
-use onebox_service::{BadRequest, Code, Duration, EncodedEvent, Fault, MethodId, Refusal, Service};
+use onebox_service::{
+    BadRequest, Code, Duration, EncodedEvent, Event, Fault, MethodId, Refusal, Service,
+};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, ReflectMessage};
 use prost_types::Any;
 
 use crate::catalogue::{Catalogue, DURATION, Role};
 use crate::run::{Runner, SpecFailure, SpecResult, compare};
-use crate::{Mode, text};
+use crate::{Mode, dialogue, text};
 
 /// The generated messages of the protocol.
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub)]
@@ -135,6 +138,7 @@ impl Codec {
         });
         RunRequest {
             given: given.collect(),
+            inputs: dialogue::inputs(&spec.then).map(|(_, it)| self.event(&it.into())).collect(),
             when: Some(of_request(spec.method, &spec.request)),
             next_id: spec.next_id,
             tenant: if spec.tenant == "default" { String::new() } else { spec.tenant.clone() },
@@ -151,7 +155,7 @@ impl Codec {
         any(&name, &event.bytes)
     }
 
-    /// Converts a request to a spec. The expected result is empty and must not be used.
+    /// Converts a request to a spec. The expected result has only the inputs of the dialogue.
     fn spec(&self, request: RunRequest) -> Result<Spec, BadRequest> {
         let bad = |field: String, problem: String| BadRequest { problem, field, at: None };
         let mut given = Vec::with_capacity(request.given.len());
@@ -187,6 +191,19 @@ impl Codec {
                 format!("{} is not the request of a method", name_of(&when)),
             ));
         };
+        let input = |(position, input): (usize, &Any)| match SpecStep::decode(&input.value[..]) {
+            Ok(step) if name_of(input) == SpecStep::NAME && step.is_input() => Ok(step.into()),
+            Ok(_) | Err(_) => Err(bad(
+                format!("inputs[{position}]"),
+                "expected a onebox.SpecStep that is an input".to_owned(),
+            )),
+        };
+        let events = request
+            .inputs
+            .iter()
+            .enumerate()
+            .map(input)
+            .collect::<Result<Vec<EncodedEvent>, _>>()?;
         let at = match request.at {
             None => SPEC_TIME,
             Some(at) => text::log_time(at).ok_or_else(|| {
@@ -206,7 +223,7 @@ impl Codec {
             given,
             method,
             request: when.value,
-            then: Then::Returns { response: Vec::new(), events: Vec::new() },
+            then: Then::Returns { response: Vec::new(), events },
         })
     }
 

@@ -204,7 +204,10 @@ impl Spec {
         self.caller += &("\n".repeat(missing_lines) + caller);
     }
 
-    fn parse_caller(text: &str) -> Caller {
+    /// Parses a line of [`Spec::caller`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn parse_caller(text: &str) -> Caller {
         if let Some((name, roles)) = text.strip_suffix(']').and_then(|t| t.rsplit_once('[')) {
             let mut roles: Vec<_> =
                 roles.split_terminator(',').map(|role| role.trim().to_owned()).collect();
@@ -351,7 +354,7 @@ impl SpecGiven {
 }
 
 /// Without a list of roles, [`Spec::caller`] would take the name for a role.
-fn with_roles(user: &str) -> String {
+pub(crate) fn with_roles(user: &str) -> String {
     if user.is_empty() {
         return Spec::NO_TOKEN.to_owned();
     }

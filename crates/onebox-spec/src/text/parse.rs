@@ -1,5 +1,7 @@
 //! Parses specs from text. Errors contain the line, the column, the message and the field.
 
+mod step;
+
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -180,9 +182,7 @@ impl<'t> Reader<'t> {
             "THEN" => sections.response = Some(self.single_message("THEN")?),
             "EVENTS" => {
                 sections.events_at = Some(at);
-                for (at, message, bytes) in self.messages()? {
-                    sections.events.push(EncodedEvent { event: self.event(at, &message)?, bytes });
-                }
+                sections.events = self.events_section()?;
             }
             "REFUSED" => sections.refused = Some(self.refused()?),
             _ => {
@@ -236,11 +236,33 @@ impl<'t> Reader<'t> {
         Ok(spec)
     }
 
+    /// Reads events, and the steps of a dialogue.
+    fn events_section(&mut self) -> Result<Vec<EncodedEvent>, TextError> {
+        let mut events = Vec::new();
+        self.next_line();
+        self.skip_blank();
+        while self.peek_line().is_some_and(|line| line.starts_with([' ', '\t'])) {
+            if let Some(step) = self.step()? {
+                events.push(step.into());
+            } else {
+                let (at, message, bytes) = self.message()?;
+                events.push(EncodedEvent { event: self.event(at, &message)?, bytes });
+            }
+            self.skip_blank();
+        }
+        Ok(events)
+    }
+
     /// Reads events and requests. A line `CALLER` can precede each request.
     fn given_section(&mut self, spec: &mut Spec) -> Result<(), TextError> {
         self.next_line();
         self.skip_blank();
         while let Some(line) = self.peek_line().filter(|line| line.starts_with([' ', '\t'])) {
+            if let Some(step) = self.step()? {
+                spec.given.push(Given::Event(step.into()));
+                self.skip_blank();
+                continue;
+            }
             let caller = line.trim().strip_prefix("CALLER ").map(|it| it.trim().to_owned());
             if caller.is_some() {
                 self.next_line();

@@ -306,6 +306,14 @@ impl Describer<'_> {
 
     fn spec(&self, spec: &Spec) -> Value {
         let event = |event: &onebox_service::EncodedEvent| {
+            if onebox_service::dialogue::SpecStep::of(event).is_some() {
+                let text = onebox_spec::text::event(&self.catalogue, event);
+                let mut lines = text.lines().map(str::trim);
+                let keywords = lines.next();
+                return Some(
+                    json!({ "event": keywords, "value": Vec::from_iter(lines).join(" ") }),
+                );
+            }
             let message = self.catalogue.event(event.event)?;
             let name = self.catalogue.short_name(&message).to_owned();
             Some(json!({ "event": name, "value": json_of(message, &event.bytes) }))

@@ -41,7 +41,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     sqlite::write(Path::new(file), &tables)?;
     let mut out = format!("{}\n\n", spec.name);
     match &then {
-        Then::Returns { .. } if then == spec.then => {}
+        Then::Returns { .. }
+            if onebox_spec::difference::between(&catalogue, &spec, &spec.then, &then)
+                .is_empty() => {}
         Then::Refused(refusal) if matches!(spec.then, Then::Refused(_)) => {
             let _ = writeln!(
                 out,
