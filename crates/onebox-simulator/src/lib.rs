@@ -41,5 +41,7 @@ pub use report::{panics, timeline_view, trace, trace_page};
 pub use simulation::run::run;
 #[doc(hidden)]
 pub use workload::legacy;
-pub use workload::{Call, CallResult, Operation, SentMessage, Workload};
+pub use workload::{
+    Call, CallResult, Operation, ProviderCall, ProviderResponse, SentMessage, Workload,
+};
 pub use workload::{endless, linearizability, specs};

@@ -3,12 +3,13 @@
 //! The simulator checks the invariants of onebox for every service.
 //!
 //! The folder has the tools for writing a workload: a checker of `linearizability`, features that
-//! are `endless`, and a workload made of `specs`.
+//! are `endless`, the calls to a `provider`, and a workload made of `specs`.
 
 pub mod endless;
 #[doc(hidden)]
 pub mod legacy;
 pub mod linearizability;
+mod provider;
 pub mod specs;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use onebox_service::{
 };
 use prost::Message;
 
+pub use self::provider::{ProviderCall, ProviderResponse};
 use crate::random::Random;
 
 /// The names of the callers of each tenant.
@@ -98,6 +100,18 @@ pub trait Workload {
         Err(Refusal::platform(Code::Unimplemented, "the workload does not respond to messages"))
     }
 
+    /// Executes an outside call as its provider, once for each idempotency key. The simulator adds
+    /// delays, hangs and failures. By default, the provider refuses all calls.
+    fn provide(&mut self, call: &mut ProviderCall, _random: &mut Random) -> ProviderResponse {
+        call.unprovided()
+    }
+
+    /// Returns true if a run of a workflow may stay parked with this problem, although the operator
+    /// retries it.
+    fn may_park(&self, _problem: &str) -> bool {
+        false
+    }
+
     /// Returns true if the service may reach a state in which it refuses every request of this
     /// workload. In this case, a refusal by a feature also counts as proof that the cluster has
     /// recovered.
@@ -114,7 +128,8 @@ pub trait Workload {
     fn set_time(&mut self, _now: Time) {}
 
     /// Called for each successful request of the tenant, in the order of the log, for comparison with
-    /// a reference model. The response is empty for timers, and for messages without a reply.
+    /// a reference model. The response is empty for timers, and for messages without a reply. Of a
+    /// workflow, only the start is such a request.
     ///
     /// # Errors
     /// A description of the difference.
@@ -128,6 +143,15 @@ pub trait Workload {
     /// A description of the violated condition.
     fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
         self.holds(state)
+    }
+
+    /// Checks the last state of the tenant, when no message, outside call or webhook is under way.
+    /// Runs of workflows may still sleep, or wait for a signal.
+    ///
+    /// # Errors
+    /// A description of the violated condition.
+    fn check_end(&self, _state: &Reader<'_>) -> Result<(), String> {
+        Ok(())
     }
 
     /// Checks that the linearizable operations of a whole run can be put in one order that explains

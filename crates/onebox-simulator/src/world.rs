@@ -1,5 +1,5 @@
 //! The simulated environment: machines with their disks and keyrings, the network, the object
-//! store, and the gateways of clients.
+//! store, the provider, and the gateways of clients.
 //!
 //! These types have state but no schedule. The simulation calls them, and decides when things
 //! happen.
@@ -15,5 +15,6 @@ pub(crate) mod network;
 pub(crate) mod object_store;
 pub(crate) mod prepared_calls;
 pub(crate) mod promises_are_kept;
+pub(crate) mod provider;
 pub(crate) mod slow_requests;
 pub(crate) mod turn_effects;

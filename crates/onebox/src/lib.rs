@@ -26,7 +26,9 @@ pub use onebox_service::{
     RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service, Signer,
     Spec, Struct, StructValue, Table, TenantId, Time, Timestamp, To, Tx, refuse, spec,
 };
-pub use onebox_simulator::{Call, CallResult, Operation, Random, SentMessage, Workload};
+pub use onebox_simulator::{
+    Call, CallResult, Operation, ProviderCall, ProviderResponse, Random, SentMessage, Workload,
+};
 pub use web::WebFile;
 
 mod api;

@@ -12,7 +12,8 @@ use onebox_replica::{AppliedEntry, RowChanges};
 use onebox_service::attempt::{RequestId, RequestStatus};
 use onebox_service::message::DeliveryRefused;
 use onebox_service::timer::TimerFailed;
-use onebox_service::{Event, TenantId, Time, keyspace};
+use onebox_service::workflow::Wake;
+use onebox_service::{Address, Event, TenantId, Time, keyspace};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
@@ -272,6 +273,7 @@ impl Checker {
         Tenant { workload, modules, .. }: &mut Tenant,
     ) -> Result<(), String> {
         if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
+            || Wake::of(private.request).is_some()
             || private.events().any(|it| [TimerFailed::ID, DeliveryRefused::ID].contains(&it.id))
         {
             return Ok(());
@@ -305,6 +307,21 @@ impl Checker {
             RequestStatus::Pending | RequestStatus::Forgotten => Ok(()),
         }
     }
+}
+
+/// Passes a request that a tenant has received from itself to the model of its outside calls.
+fn add_reply(
+    (record, private): (&Record<'_>, &Private<'_>),
+    tenant: &mut Tenant,
+) -> Result<(), Violation> {
+    if record.kind != RecordKind::Received {
+        return Ok(());
+    }
+    let schema = tenant.workload.service().schema();
+    let is_own = record.caller == Address::new(schema.name, &tenant.name).caller().name;
+    let Some(method) = schema.method(record.method).filter(|_| is_own) else { return Ok(()) };
+    let request = (schema.info(method).request, private.request);
+    tenant.history.outside_calls.add_reply(request, &tenant.provider)
 }
 
 /// Returns the tenant that an entry names, and its position.

@@ -33,6 +33,8 @@ pub(crate) struct TenantRows<'r> {
     pub(crate) tenant: &'r Tenant,
     pub(crate) schema: &'r Schema,
     pub(crate) query_budget: Budget,
+    /// This is the last state of a cluster that has finished its work.
+    pub(crate) is_final: bool,
     pub(crate) is_migrating: bool,
     /// Log time has just leapt, so timers may be overdue.
     pub(crate) is_late: bool,

@@ -1,12 +1,15 @@
 //! The model of the tenants, with their workloads and the operations of their clients.
 //!
 //! The folder has the `history` of each tenant through the logs of all partitions, and the
-//! invariants that the history checks: about idempotency keys, timers, messages and webhooks.
+//! invariants that the history checks: about idempotency keys, timers, messages, webhooks, outside
+//! calls and workflows.
 
+pub(crate) mod calls_have_one_result;
 pub(crate) mod history;
 pub(crate) mod keys_live_their_time;
 pub(crate) mod messages_execute_once;
 pub(crate) mod records_execute_once;
+pub(crate) mod runs_continue;
 pub(crate) mod timers_fire_once;
 pub(crate) mod webhooks_get_all_events;
 
@@ -21,7 +24,10 @@ use crate::invariants::tenants::history::History;
 use crate::invariants::tenants::records_execute_once::Topic;
 use crate::plan::Plan;
 use crate::random::Random;
-use crate::workload::{CallResult, Operation, SentMessage, TENANTS, Workload, announce_caller};
+use crate::workload::{
+    CallResult, Operation, ProviderCall, SentMessage, TENANTS, Workload, announce_caller,
+};
+use crate::world::provider::Provider;
 
 /// Returns a new workload.
 pub(crate) type NewWorkload<'w> = dyn FnMut() -> Box<dyn Workload> + 'w;
@@ -69,6 +75,7 @@ pub(crate) struct Tenant {
     /// The modules that the workload knows as active.
     pub(crate) modules: BTreeMap<MethodId, usize>,
     pub(crate) history: History,
+    pub(crate) provider: Provider,
     /// The operator has decided to erase the tenant.
     pub(crate) is_doomed: bool,
     /// The number of idempotency keys so far. All tenants use the same keys.
@@ -91,6 +98,8 @@ pub(crate) enum Told {
     NextCall(usize, usize, Random),
     Completed(usize),
     Respond((Address, u64), SentMessage, Random),
+    /// The idempotency key, and the call.
+    Provide(String, ProviderCall, Random),
 }
 
 impl Tenant {
@@ -101,8 +110,14 @@ impl Tenant {
 
     /// Continues with a new workload, which knows nothing from `lost_at` on.
     pub(crate) fn retell(&mut self, lost_at: u64, operations: &[Operation]) {
-        // The workload must not draw the unique values of earlier calls again.
-        self.journal.retain(|(at, told)| *at < lost_at || matches!(told, Told::NextCall(..)));
+        self.journal.retain(|(at, told)| match told {
+            // The workload must not draw the unique values of earlier calls again.
+            Told::NextCall(..) => true,
+            // The restored cluster repeats this call, and must get the first response.
+            Told::Provide(key, ..) => self.history.outside_calls.has(key),
+            Told::Completed(_) | Told::Respond(..) => *at < lost_at,
+        });
+        self.provider = Provider::default();
         let mut receipts = std::mem::take(&mut self.receipts);
         for (_, told) in &self.journal {
             if let Told::NextCall(_, operation, _) | Told::Completed(operation) = told {
@@ -121,6 +136,13 @@ impl Tenant {
                     }
                     Operation { result: Some((_, CallResult::Unknown)) | None, .. } => {}
                 },
+                Told::Provide(key, call, random) => {
+                    self.provider.execute(
+                        &mut *self.workload,
+                        (key, call.clone()),
+                        &mut random.clone(),
+                    );
+                }
                 Told::Respond(number, message, random) => {
                     drop(self.workload.respond(message, &mut random.clone()));
                     self.receipts.extend(receipts.remove_entry(number));
@@ -172,6 +194,7 @@ impl Tenants {
             journal: Vec::new(),
             modules: BTreeMap::new(),
             history: History::default(),
+            provider: Provider::default(),
             is_doomed: false,
             keys_used: 0,
             sources: BTreeMap::new(),

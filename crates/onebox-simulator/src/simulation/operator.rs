@@ -11,10 +11,12 @@ pub(crate) mod functions;
 pub(crate) mod kafka;
 pub(crate) mod migrations;
 pub(crate) mod moves;
+pub(crate) mod provider;
 pub(crate) mod releases;
 pub(crate) mod second_service;
 pub(crate) mod tenant_creation;
 pub(crate) mod workers;
+pub(crate) mod workflows;
 
 use std::collections::BTreeMap;
 
@@ -59,6 +61,8 @@ impl Simulation {
         self.operate_webhooks();
         self.operate_topics();
         self.return_messages();
+        self.operate_provider();
+        self.operate_workflows();
         self.send_listed_commands();
         self.operate_erasures();
         self.operate_moves();

@@ -68,6 +68,8 @@ pub(crate) struct ReadRequest {
 pub(crate) enum Purpose {
     Operation(SentOperation),
     Action(Origin),
+    /// The provider of this tenant, and the key of its webhook.
+    Webhook(usize, String),
     /// The operator, who sees the effect in the log.
     Operator,
 }

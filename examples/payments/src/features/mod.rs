@@ -2,6 +2,7 @@
 
 mod annotate_dispute;
 mod approve_payout;
+mod book;
 mod charge_replied;
 mod check_card;
 mod count;
@@ -9,6 +10,7 @@ mod pay;
 mod payout;
 mod receive_dispute;
 mod receive_payout;
+mod receive_settlement;
 mod receive_sponsorship;
 mod remind;
 mod set_freeze;

@@ -3,7 +3,7 @@
 use onebox::prelude::*;
 use onebox::workflow::{Flow, FlowResult, Workflow};
 
-use crate::{Count, CountRequest, Counter, Remind, RemindRequest};
+use crate::{Count, CountRequest, Counted, Counter, CounterRun, Remind, RemindRequest};
 
 impl Workflow for Remind {
     async fn run(flow: &Flow<'_>, request: RemindRequest) -> FlowResult<Counter> {
@@ -12,6 +12,13 @@ impl Workflow for Remind {
     }
 
     fn specs() -> Vec<Spec> {
-        Vec::new()
+        vec![
+            spec("a reminder counts after its sleep")
+                .when(RemindRequest { after: Some(Duration::from_days(30)) })
+                .returns(CounterRun { run: 1, ..Default::default() })
+                .then_wait(Duration::from_days(30))
+                .records([Counted { name: "reminded".into() }])
+                .completes::<Remind>(Counter { name: "reminded".into(), value: 1 }),
+        ]
     }
 }

@@ -3,7 +3,7 @@
 use onebox::prelude::*;
 use onebox::workflow::{Flow, FlowResult, Workflow};
 
-use crate::{Count, CountRequest, Counted, Counter, Tally, TallyRequest};
+use crate::{Count, CountRequest, Counted, Counter, CounterRun, Tally, TallyRequest};
 
 impl Workflow for Tally {
     async fn run(flow: &Flow<'_>, request: TallyRequest) -> FlowResult<Counter> {
@@ -19,6 +19,17 @@ impl Workflow for Tally {
     }
 
     fn specs() -> Vec<Spec> {
-        Vec::new()
+        let count = || CountRequest { name: "a".into() };
+        let counter = |value| Counter { name: "a".into(), value };
+        vec![
+            spec("equal calls have their own results")
+                .when(TallyRequest { account: "a".into(), by_calls: true })
+                .returns(CounterRun { run: 1, ..Default::default() })
+                .calls_and_gets(count(), counter(1))
+                .calls_and_gets(count(), counter(2))
+                .calls_and_gets(count(), counter(3))
+                .records([Counted { name: "done".into() }])
+                .completes::<Tally>(counter(3)),
+        ]
     }
 }

@@ -12,6 +12,8 @@ use crate::report::verdict::Violation;
 const NAME: &str = "formats wait for their activation";
 /// The highest kind of record that the builds of format 3 apply.
 const LAST_KIND_OF_V3: u8 = 23;
+/// The highest id of an event that they apply.
+const LAST_EVENT_OF_V3: u32 = (1 << 27) + 14;
 
 #[derive(Default)]
 pub(crate) struct Formats {
@@ -35,6 +37,11 @@ impl Formats {
                 self.active = Format::NEWEST;
             } else if self.active == Format::V3 && record.kind as u8 > LAST_KIND_OF_V3 {
                 return violated(format!("has a record {:?} in format 3", record.kind));
+            } else if self.active == Format::V3
+                && let Ok(private) = record.private()
+                && let Some(event) = private.events().find(|it| it.id.0 > LAST_EVENT_OF_V3)
+            {
+                return violated(format!("has the event {} in format 3", event.id.0));
             }
         }
         let (format, active) = (entry.header.format, self.active);

@@ -16,7 +16,11 @@ pub(super) fn check(rows: &TenantRows<'_>) -> Result<(), Violation> {
         Budget { rows_read_max: u32::MAX, scan_steps_max: u32::MAX, bytes_max: u32::MAX, ..budget };
     let (now, caller) = (view.position().time, &onebox_service::ANONYMOUS);
     let context = Context { tenant: id, now, seed: 0, budget, caller };
-    let check = |reader: &Reader<'_>| tenant.workload.check_state(reader);
+    let check = |reader: &Reader<'_>| {
+        tenant.workload.check_state(reader)?;
+        let is_settled = rows.is_final && !tenant.provider.has_given_up;
+        if is_settled { tenant.workload.check_end(reader) } else { Ok(()) }
+    };
     let checked = match execute::with_reader(&*tenant.workload.service(), view, &context, check) {
         Ok(checked) => checked,
         Err(Failure::Fault(_)) => Ok(()),

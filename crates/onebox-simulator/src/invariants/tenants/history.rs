@@ -17,8 +17,10 @@ use onebox_store::LogIndex;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::invariants::tenants::calls_have_one_result::OutsideCalls;
 use crate::invariants::tenants::keys_live_their_time::KeyUses;
 use crate::invariants::tenants::messages_execute_once::Messages;
+use crate::invariants::tenants::runs_continue::Runs;
 use crate::invariants::tenants::timers_fire_once::Timers;
 use crate::invariants::tenants::webhooks_get_all_events::Webhook;
 use crate::report::verdict::Violation;
@@ -57,6 +59,8 @@ pub(crate) struct History {
     pub(crate) keys: KeyUses,
     pub(crate) timers: Timers,
     pub(crate) messages: Messages,
+    pub(crate) outside_calls: OutsideCalls,
+    pub(crate) runs: Runs,
     pub(crate) webhook: Webhook,
     /// The subscription that writes to the topic of the tenant.
     pub(crate) producer: Webhook,
@@ -113,6 +117,8 @@ impl History {
         }
         self.keys.add(commit, retention, record, private)?;
         self.timers.add(time, record, private)?;
+        self.outside_calls.add(private)?;
+        self.runs.add(private)?;
         self.messages.add(record, private);
         Ok(())
     }

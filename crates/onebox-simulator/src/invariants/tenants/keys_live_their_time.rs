@@ -18,7 +18,7 @@ use crate::invariants::tenants::history::Commit;
 use crate::report::verdict::Violation;
 
 const INVARIANT: &str = "idempotency keys live as long as promised";
-const RECEIVED_ONCE: &str = "webhooks take effect once";
+pub(crate) const RECEIVED_ONCE: &str = "webhooks take effect once";
 const IMPORTED_ONCE: &str = "rows of imports take effect once";
 
 /// The outcomes of each key of a tenant in the committed logs, the oldest first.

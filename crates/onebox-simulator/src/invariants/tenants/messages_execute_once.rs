@@ -42,7 +42,11 @@ pub(crate) fn check(tenants: &Tenants, schema: &Schema) -> Result<(), Violation>
     for ((tenant, caller), (sequences, is_complete)) in expected(tenants, schema.name) {
         let (name, history) = (&tenants.all[tenant].name, &tenants.all[tenant].history);
         let received = history.messages.received.get(&caller).map_or(&[][..], Vec::as_slice);
-        let (count, sent) = (received.len(), sequences.iter().map(Vec::len).sum::<usize>());
+        // The replies to outside calls have their own invariant.
+        let is_own = caller == Address::new(schema.name, name).caller().name;
+        let results = if is_own { history.outside_calls.results } else { 0 };
+        let (count, sent) =
+            (received.len() - results, sequences.iter().map(Vec::len).sum::<usize>());
         if count > sent || (count < sent && is_complete) {
             let outboxes = Vec::from_iter(
                 tenants

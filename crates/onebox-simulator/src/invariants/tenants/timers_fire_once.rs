@@ -15,7 +15,7 @@ use crate::report::verdict::Violation;
 const INVARIANT: &str = "timers fire once and in time";
 
 /// Microseconds that a timer may be late at the end of a run.
-const LATE_MAX: u64 = 3_000_000;
+pub(super) const LATE_MAX: u64 = 3_000_000;
 
 /// A timer that waits for an operator.
 const NEVER: Time = Time(u64::MAX);

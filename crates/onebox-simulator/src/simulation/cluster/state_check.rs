@@ -41,6 +41,7 @@ impl Simulation {
                 tenant,
                 schema: self.service.schema(),
                 query_budget: self.plan.limits.query_budget,
+                is_final,
                 is_migrating,
                 is_late,
                 tally: &self.tally,

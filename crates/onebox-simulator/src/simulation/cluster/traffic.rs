@@ -364,6 +364,9 @@ impl Simulation {
                     };
                     self.schedule_completion(origin, completion);
                 }
+                GatewayAction::Complete(Purpose::Webhook(tenant, key), completion) => {
+                    self.complete_webhook(tenant, &key, &completion.result);
+                }
                 GatewayAction::Complete(Purpose::Operator, _) => {}
             }
         }

@@ -4,9 +4,8 @@
 //! Commands pass through a simulated gateway, with the faults of its network. While faults are
 //! injected, any action can also fail, or time out and take effect later.
 
-use onebox_replica::Input;
 use onebox_replica::capabilities::deliveries::dispatcher::{Action, Completion};
-use onebox_service::Address;
+use onebox_replica::{Clock, Input};
 use onebox_service::attempt::Command;
 use onebox_service::delivery::{
     CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, MessageBatch, Operation,
@@ -15,6 +14,7 @@ use onebox_service::delivery::{
 use onebox_service::message::Receipt;
 use onebox_service::ordering::Parallel;
 use onebox_service::timer::AnyRequest;
+use onebox_service::{Address, Time};
 use prost::Message;
 
 use crate::invariants::tenants::webhooks_get_all_events::ordering_field;
@@ -45,11 +45,13 @@ impl Simulation {
     pub(crate) fn poll_dispatcher(&mut self, replica: ReplicaId) {
         let machine = &mut self.machines[replica.machine];
         let incarnation = machine.incarnation;
+        let clock =
+            Clock { wall: Time(machine.wall_time(self.now)), uptime: machine.uptime(self.now) };
         let running = machine.running_mut(replica.partition);
         let Some(running) = running.filter(|it| it.replica.status().is_leader) else { return };
         let mut actions = Vec::new();
         let mut collect = |task, action| actions.push((task, action));
-        running.dispatcher.set_log_time(running.replica.status().time);
+        running.dispatcher.set_log_time(running.replica.log_time(clock));
         let polled = running.dispatcher.poll(self.now, running.replica.view(), &mut collect);
         if machine.has_lost_power() {
             return self.power_loss(replica.machine);
@@ -98,7 +100,7 @@ impl Simulation {
                 return self.begin_search(Reader::Webhook(origin), machine, &from.tenant, read);
             }
             Action::Read(from, read) => self.read_source(sender, &from.service, &read),
-            Action::Call { .. } => Completion::Failed("no provider".to_owned()),
+            Action::Call { call, .. } => return self.receive_call(origin, sender, &call),
             Action::Produce(batch) => self.receive_batch(sender, &batch),
             Action::Fetch(fetch) => self.serve_fetch(sender, &fetch),
             Action::Post { event, .. } => self.receive_post(sender, event.sequence),
@@ -277,6 +279,8 @@ impl Simulation {
             topic.check_complete(history)?;
             history.webhook.check_complete(accepted.len(), history.events.len())?;
         }
-        messages_execute_once::check(&self.tenants, self.service.schema())
+        self.check_provider()?;
+        messages_execute_once::check(&self.tenants, self.service.schema())?;
+        self.check_workflows()
     }
 }

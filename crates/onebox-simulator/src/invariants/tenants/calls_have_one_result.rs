@@ -1,0 +1,114 @@
+//! Each outside call has one idempotency key, and exactly one result. The result is that of the
+//! provider, unless it states that the outcome is unknown.
+//!
+//! The model reads only events and executed replies, and none of the rows of the calls.
+
+use std::collections::BTreeMap;
+
+use onebox_replica::entry::Private;
+use onebox_service::Event;
+use onebox_service::message::Receipt;
+use onebox_service::outside_call::EndpointCalled;
+use prost::Message;
+
+use crate::report::verdict::Violation;
+use crate::world::provider::Provider;
+
+const ONE_KEY: &str = "an outside call has one key";
+const ONE_RESULT: &str = "an outside call has one result";
+const TRUE_RESULT: &str = "the result of an outside call is true";
+const UNKNOWN_OUTCOMES: [&str; 2] = ["DEADLINE_EXCEEDED", "UNKNOWN"];
+
+/// The calls of a tenant in the committed logs.
+#[derive(Debug, Default)]
+pub(crate) struct OutsideCalls {
+    by_key: BTreeMap<String, EndpointCalled>,
+    /// By the type and the bytes of their reply without a result.
+    by_reply: BTreeMap<String, BTreeMap<Vec<u8>, Group>>,
+    /// The number of executed replies.
+    pub(crate) results: usize,
+}
+
+/// Calls whose replies differ only in their results.
+#[derive(Debug, Default)]
+struct Group {
+    keys: Vec<String>,
+    results: usize,
+}
+
+impl OutsideCalls {
+    /// Adds the calls of a committed request.
+    pub(crate) fn add(&mut self, private: &Private<'_>) -> Result<(), Violation> {
+        for event in private.events().filter(|event| event.id == EndpointCalled::ID) {
+            let call = EndpointCalled::decode(event.data).expect("a replica has applied the event");
+            let reply = &call.reply.request;
+            let groups = self.by_reply.entry(reply.name().to_owned()).or_default();
+            groups.entry(reply.value.clone()).or_default().keys.push(call.key.clone());
+            if let Some(other) = self.by_key.insert(call.key.clone(), call) {
+                return Err((ONE_KEY, format!("two calls have the key {}", other.key)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a request that the tenant has received from itself, if it is the reply to a call.
+    pub(crate) fn add_reply(
+        &mut self,
+        (name, body): (&str, &[u8]),
+        provider: &Provider,
+    ) -> Result<(), Violation> {
+        let Some(groups) = self.by_reply.get_mut(name) else { return Ok(()) };
+        let mut prefixes = (0..body.len()).rev().map(|length| &body[..length]);
+        let prefix = prefixes.find(|prefix| groups.contains_key(*prefix));
+        let Some(group) = prefix.and_then(|it| groups.get_mut(it)) else { return Ok(()) };
+        (self.results, group.results) = (self.results + 1, group.results + 1);
+        let key = &group.keys[0];
+        if group.results > group.keys.len() {
+            return Err((ONE_RESULT, format!("{name} has executed again for the call {key}")));
+        }
+        if group.keys.iter().rev().any(|key| is_true(&self.by_key[key], body, provider)) {
+            return Ok(());
+        }
+        let (got, given) = (String::from_utf8_lossy(body), provider.responses.get(key));
+        Err((TRUE_RESULT, format!("{key} has the reply {got:?}, but the provider has {given:?}")))
+    }
+
+    /// Checks an attempt that leaves the cluster.
+    pub(crate) fn check_attempt(&self, sent: &EndpointCalled) -> Result<(), Violation> {
+        let (name, key) = (sent.request.name(), &sent.key);
+        match self.by_key.get(key) {
+            Some(call) if (&call.request, &call.http) == (&sent.request, &sent.http) => Ok(()),
+            Some(_) => Err((ONE_KEY, format!("{name} is sent with the key {key} of another call"))),
+            None => {
+                Err((ONE_KEY, format!("{name} is sent with {key}, which is in no committed event")))
+            }
+        }
+    }
+
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.by_key.contains_key(key)
+    }
+
+    /// Checks that each call has its result.
+    pub(crate) fn check_complete(&self) -> Result<(), Violation> {
+        match self.by_key.len() - self.results {
+            0 => Ok(()),
+            open => Err((ONE_RESULT, format!("{open} calls have no result"))),
+        }
+    }
+}
+
+/// Returns true if the provider's records allow this reply to a call.
+fn is_true(call: &EndpointCalled, body: &[u8], provider: &Provider) -> bool {
+    let reply = |receipt| call.clone().into_reply("", &receipt).request.value;
+    let has_refusal = |name: &str| {
+        let expected = reply(Receipt { refusal: name.to_owned(), ..Receipt::default() });
+        // The last byte is the length of the empty reason, if the reply has that field.
+        body.starts_with(expected.strip_suffix(&[0]).unwrap_or(&expected))
+    };
+    let is_given = provider.responses.get(&call.key).is_some_and(|given| match &given.0 {
+        Ok(response) => body == reply(Receipt::of(0, Ok(response.clone()))),
+        Err((status, _)) => has_refusal(&format!("http.{status}")),
+    });
+    is_given || UNKNOWN_OUTCOMES.into_iter().any(has_refusal)
+}

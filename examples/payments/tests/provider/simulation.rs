@@ -1,0 +1,55 @@
+//! Simulates outside calls, webhooks and workflows, with and without mutants.
+
+use onebox_service::mutant::enable_mutant;
+use onebox_simulator::Capability::{Disaster, Erasures, FormatUpgrade, Moves};
+use onebox_simulator::{Capability, Counts, Options, Report, Verdict, run};
+use payments::PaymentsWorkload;
+
+fn simulate(seed: u64, capabilities: &[Capability]) -> Report {
+    let options =
+        Options { micros: 8_000_000, machines: Some(3), ..Options::only(seed, capabilities) };
+    run(&options, &mut || Box::<PaymentsWorkload>::default())
+}
+
+#[test]
+fn payments_survive_the_provider_moves_restores_erasures_and_upgrades() {
+    let mixes =
+        [&[Moves, Erasures][..], &[Moves, Disaster], &[FormatUpgrade], &[Disaster, Erasures]];
+    let mut paths = Counts::new();
+    for (seed, mix) in (1..).zip(mixes) {
+        let report = simulate(seed, mix);
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed} with {mix:?}");
+        paths.extend(report.paths);
+    }
+    for path in [
+        "provider: failures after the effect",
+        "provider: hangs before the effect",
+        "provider: repeated keys",
+        "provider: repeated webhooks",
+        "provider: webhooks before the response",
+        "workflows: cancellations",
+    ] {
+        assert!(paths.contains_key(path), "{path} is not among {paths:?}");
+    }
+}
+
+#[test]
+fn the_simulation_finds_the_mutants_of_calls_webhooks_and_workflows() {
+    for (name, invariant) in [
+        ("call result delivered twice", "an outside call has one result"),
+        ("new key after a failover", "an outside call has one key"),
+        ("any client error is a refusal", "the result of an outside call is true"),
+        ("webhook id ignored", "webhooks take effect once"),
+        ("compensation skipped", "compensations complete in reverse order"),
+    ] {
+        enable_mutant(name);
+        let found = (1..=30).find_map(|seed| match simulate(seed, &[]).verdict {
+            Verdict::Passed => None,
+            Verdict::Violated(failed) | Verdict::Stuck(failed) => Some((seed, failed)),
+        });
+        enable_mutant("");
+        let (seed, failed) = found.expect(name);
+        assert_eq!(failed.invariant, invariant, "{name}, seed {seed}: {}", failed.message);
+        assert_eq!(simulate(seed, &[]).verdict, Verdict::Passed, "seed {seed} without {name}");
+    }
+}

@@ -1,8 +1,0 @@
-//! Runs the specs of all methods, also with retries, restarts and replays.
-
-use payments::Payments;
-
-#[test]
-fn specs() {
-    onebox::check_specs(Payments);
-}
