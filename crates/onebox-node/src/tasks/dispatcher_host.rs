@@ -69,7 +69,7 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
             }
             // The body is left out, because it can contain data of the tenant.
             if let Completion::Answered(Answer {
-                status: status @ (300..400 | 401 | 403 | 429 | 500..),
+                status: status @ (300..=399 | 401 | 403 | 429 | 500..),
                 ..
             }) = completion
                 && may_warn()
