@@ -72,7 +72,9 @@ impl AwaitingCluster<'_> {
             commands: sender,
         });
         let clone_error = |error| format!("cannot duplicate a listening socket: {error}");
-        let close = waiting.backend.serve(clients, self.settings.gateway.clone())?;
+        let mut gateway = self.settings.gateway.clone();
+        onebox_gateway::load_webhooks(&mut gateway, &**self.service)?;
+        let close = waiting.backend.serve(clients, gateway)?;
         let peer_listener = try_clone(peer_listener).map_err(clone_error)?;
         let serving = peers::serve(
             peer_listener,
