@@ -21,7 +21,7 @@ const DISPUTES: &str = "/webhooks/disputes";
 const BANK_SECRET: &str = "whsec_dGhlIHNlY3JldCBvZiB0aGUgYmFuayEh";
 const SENDERS: &str = r#"[
     { method = "ReceiveDispute", secrets = ["whsec_new", "whsec_old"] },
-    { method = "payments.ReceiveDispute", secrets = ["whsec_acme"], tenant = "acme" },
+    { method = "payments.ReceiveDispute", secrets = "whsec_acme", tenant = "acme" },
     { method = "ReceivePayout", secrets = ["env:BANK_SECRET"], tenant_field = "data.shop" },
     { method = "ReceiveSponsorship", secrets = ["It's a Secret to Everybody"] },
 ]"#;

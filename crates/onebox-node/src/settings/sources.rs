@@ -73,6 +73,8 @@ fn convert_table(prefix: &str, defaults: &Table, given: Table) -> Result<Table, 
                     value => value,
                 }
             }
+            // One secret of a webhook needs no list. The error for a wrong type would quote it.
+            (None, secret @ Value::String(_)) if key == "secrets" => Value::Array(vec![secret]),
             (None, value) => value,
         };
         Ok((key, value))
