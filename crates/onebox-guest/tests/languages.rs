@@ -19,7 +19,8 @@ const REQUEST: &str = r#"
     s64: -256 f32: 4294967295 f64: 1 sf32: -2 sf64: -3 float: 1.5 double: -2.25 bool: true
     text: "ä\0" raw: "\0\xff" colour: COLOUR_RED children: [{}, { right: false }, { left: "" }]
     nested { nested { text: "LONG" } } packed: [0, -1, 300] floats: [0, 0.5] texts: ["", "b"]
-    maybe: 0 counts { key: "a" value: -1 } at { seconds: 256 } type { nanos: 1 }"#;
+    maybe: 0 counts { key: "a" value: -1 } at { seconds: 256 } type { nanos: 1 }
+    extra { fields { key: "a" value { list_value { values { null_value: NULL_VALUE } } } } }"#;
 
 #[test]
 fn c_builds_and_runs() {

@@ -49,7 +49,7 @@ fn a_struct_is_plain_json_for_all_readers() {
     let path = |name: &str| folder.join(name).display().to_string();
     verb(&server, &["client", "python", "--out", &path("")]).unwrap();
     let program = "import json, sys, payments\n\
-                   client, sent = payments.Payments(sys.argv[1]), json.loads(sys.argv[2])\n\
+                   client, sent = payments.PaymentsClient(sys.argv[1]), json.loads(sys.argv[2])\n\
                    assert client.annotate_dispute(id='dp_1', metadata=sent).metadata == sent\n\
                    assert not hasattr(client, 'receive_dispute')";
     let words = ["-c", program, &format!("http://{}", server.address()), &metadata.to_string()];

@@ -309,8 +309,8 @@ fn an_id_outlives_idempotency_keys_a_failover_and_a_move() {
     first.kill();
     await_condition("an ordinary key has expired", || !is_repeated(&others[0], &keyed));
     assert!(is_repeated(&others[0], &webhook()));
-    let peer = others[0].peer_address().to_string();
-    verb(&others[0], &["tenant", "move", "acme", "--to-partition", "1", "--at", &peer]).unwrap();
+    let at = others[0].address().to_string();
+    verb(&others[0], &["tenant", "move", "acme", "--to-partition", "1", "--at", &at]).unwrap();
     assert!(is_repeated(&others[1], &webhook()));
     assert_eq!(read(&others[1], "acme", "/v1/disputes/dp_1")["notices"], 1);
 }

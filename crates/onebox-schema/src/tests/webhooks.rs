@@ -31,7 +31,7 @@ fn a_struct_is_locked_and_is_no_key() {
     let compile = |kind: &str, key: &str, lock: Option<&str>| {
         let text = format!(
             "import 'google/protobuf/struct.proto'; message Row {{ string id = 1; {kind} more = 2; \
-             option (onebox.table) = {{ id: 1 name: 'rows' key: ['{key}'] }}; }}"
+             option (onebox.table) = {{ id: 1 name: 'items' key: ['{key}'] }}; }}"
         );
         compile_text(&text, lock).map(|it| it.lock).map_err(|errors| errors.to_string())
     };

@@ -13,7 +13,7 @@ use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, Member, SECOND, assert_refused, was_repeated};
 
 /// Returns a partition that a build of format 3 has created, with a timer, under this build.
-fn upgraded() -> Harness {
+pub(super) fn upgraded() -> Harness {
     let member = Member::single(Format::V3);
     let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
     harness.run_until_idle();
@@ -33,7 +33,7 @@ fn command(harness: &mut Harness, input: impl FnOnce(Token) -> Input) -> Reply {
     harness.reply(token).expect("every command gets a reply").clone()
 }
 
-fn activate(harness: &mut Harness, format: Format) -> Reply {
+pub(super) fn activate(harness: &mut Harness, format: Format) -> Reply {
     command(harness, |token| {
         Input::command(token, PartitionCommand::ActivateFormat(ActivateFormat(format)))
     })
