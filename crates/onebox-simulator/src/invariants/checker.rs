@@ -240,6 +240,7 @@ impl Checker {
         (record, private): (&Record<'_>, &Private<'_>),
         tenant: &mut Tenant,
     ) -> Result<(), Violation> {
+        add_reply((record, private), tenant)?;
         let Tenant { history, accepted, topic, role, .. } = tenant;
         history.commits.push(commit);
         history.calls.extend((record.kind == RecordKind::Call).then_some(commit));

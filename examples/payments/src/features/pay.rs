@@ -3,7 +3,8 @@
 use onebox::prelude::*;
 
 use crate::{
-    ChargeRepliedRequest, CreateCharge, Pay, PayRequest, PayResponse, Payment, PaymentBegun,
+    Charge, ChargeRepliedRequest, Counted, CreateCharge, Pay, PayRequest, PayResponse, Payment,
+    PaymentBegun, PaymentEnded,
 };
 
 impl Feature for Pay {
@@ -16,12 +17,16 @@ impl Feature for Pay {
     }
 
     fn specs() -> Vec<Spec> {
+        let charge = || CreateCharge { amount: 500, card: "visa".into(), reference: "1".into() };
         vec![
             spec("a payment charges the card")
                 .when(PayRequest { amount: 500, card: "visa".into() })
                 .returns(PayResponse { payment: 1 })
                 .records([PaymentBegun { payment: 1, amount: 500 }])
-                .calls(CreateCharge { amount: 500, card: "visa".into(), reference: "1".into() }),
+                .calls(charge())
+                .then_response(charge(), Charge { id: "ch_1".into() })
+                .records([PaymentEnded { payment: 1, charge: "ch_1".into(), ..Default::default() }])
+                .records([Counted { name: "payments".into() }]),
         ]
     }
 }
