@@ -78,7 +78,7 @@ impl RunFormat {
         let message = match entry.kind() {
             Kind::Start => self.catalogue.find(&run.workflow),
             Kind::Call => self.catalogue.find(name),
-            Kind::Result => self.method(name).map(|method| method.output()),
+            Kind::Result => self.response_to(name),
             Kind::Signal => self.catalogue.event(EventId(entry.event)),
             Kind::Sleep => return json!({ "until": time(entry.until) }),
             Kind::Transaction => match (name, u64::decode(&entry.data[..])) {
@@ -91,7 +91,16 @@ impl RunFormat {
         self.decode(message, &entry.data)
     }
 
-    /// Finds a method of this service, of an imported one, or of an endpoint.
+    /// Returns the type of the response to a message or an outside call.
+    fn response_to(&self, request: &str) -> Option<MessageDescriptor> {
+        self.method(request).map(|method| method.output()).or_else(|| {
+            let options = self.catalogue.find(request)?.options();
+            let (_, call) = options.extensions().find(|(it, _)| it.full_name() == "onebox.call")?;
+            self.catalogue.find(call.as_message()?.get_field_by_name("returns")?.as_str()?)
+        })
+    }
+
+    /// Finds a method of this service or of an imported one.
     fn method(&self, request: &str) -> Option<MethodDescriptor> {
         let mut services = self.catalogue.pool().services();
         services.find_map(|it| it.methods().find(|method| method.input().full_name() == request))

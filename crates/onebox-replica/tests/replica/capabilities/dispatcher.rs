@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use onebox_replica::Limits;
-use onebox_replica::capabilities::deliveries::census::{Census, Stuck};
+use onebox_replica::capabilities::deliveries::census::{Census, Part, Stuck};
 use onebox_replica::capabilities::deliveries::dispatcher::{
     Action, Completion, Dispatcher, DispatcherConfig,
 };
@@ -318,4 +318,7 @@ fn a_census_counts_each_row_once_although_it_needs_several_steps() {
     let Stuck { timers: found, outboxes, waiting_messages, .. } = courier.census();
     assert_eq!((found.count, outboxes.count, waiting_messages), (timers as u64, 2, 3));
     assert_eq!((found.examples.len(), &found.examples[0].0[..]), (1, "default"));
+    let others = Census::of(Part::Others).step(courier.harness.replica.view()).unwrap();
+    let others = others.expect("timers do not delay the census of the other rows");
+    assert_eq!((others.timers.count, others.outboxes.count), (0, 2));
 }
