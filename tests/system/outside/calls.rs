@@ -242,7 +242,7 @@ fn a_call_keeps_its_key_in_a_move_and_a_restore_and_ends_with_an_erasure() {
     let attempts = || site.provider.attempts("hangs").len();
     await_condition("both calls are in progress", || attempts() >= 2);
     site.run("tenant erase gone --at old --yes --rows-only");
-    site.run("tenant move acme --to-partition 1 --at old");
+    site.run(&format!("tenant move acme --to-partition 0 --at {}", server.address()));
     await_condition("the destination repeats the call", || attempts() >= 3);
     site.run("backup --to copy --at old");
     server.kill();
