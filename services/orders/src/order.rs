@@ -19,6 +19,9 @@ use crate::{
 
 /// The account in the ledger that receives the money of all orders.
 pub const SHOP_ACCOUNT: &str = "shop";
+/// The account in the ledger that pays for the orders of `Checkout`. It must allow a negative
+/// balance, which is the amount that the payment provider owes to the shop.
+pub const CARDS_ACCOUNT: &str = "cards";
 /// The resource in the service `capacity` of which each order takes one unit.
 pub const SLOT_RESOURCE: &str = "van";
 /// Stock, slot and money.

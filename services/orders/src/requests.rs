@@ -34,3 +34,29 @@ pub(crate) fn hold_money(order: u64, purchase: &Purchase) -> ledger::TransferReq
         note: String::new(),
     }
 }
+
+pub(crate) fn hold_card_payment(order: u64, purchase: &Purchase) -> ledger::TransferRequest {
+    ledger::TransferRequest { from: order::CARDS_ACCOUNT.into(), ..hold_money(order, purchase) }
+}
+
+/// A posted transfer is final, so only a transfer in the other direction undoes it.
+pub(crate) fn return_card_payment(order: u64, amount: i64) -> ledger::TransferRequest {
+    ledger::TransferRequest {
+        id: format!("{}-return", order::code(order)),
+        from: order::SHOP_ACCOUNT.into(),
+        to: order::CARDS_ACCOUNT.into(),
+        amount,
+        ..Default::default()
+    }
+}
+
+/// Returns the name of a payment at the provider. The id alone could reverse the charge of another
+/// order, because tenants share the provider, and ids repeat after a restore.
+pub(crate) fn reference(order: u64, random: u64) -> String {
+    format!("{}-{random:016x}", order::code(order))
+}
+
+/// Returns the order that a reference in the provider's records belongs to.
+pub fn order_of_reference(reference: &str) -> Option<u64> {
+    reference.strip_prefix("order-")?.split('-').next()?.parse().ok()
+}

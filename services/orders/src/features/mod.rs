@@ -1,6 +1,9 @@
 //! One file for each method.
 
+mod cancel_checkout;
 mod charge_order;
+mod checkout;
+mod checkout_specs;
 mod confirm_order;
 mod get_order;
 mod get_summary;
