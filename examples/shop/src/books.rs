@@ -1,32 +1,39 @@
-//! Compares the data of the four services with each other, and with the journal of the load.
+//! Compares the data of the four services with each other, with the journal of the load, and with
+//! the records of the payment provider.
 //!
 //! Each check compares single orders, products, slots or accounts, so that the errors of two
 //! accounts cannot cancel each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use capacity::{Capacity, GetOverview, GetOverviewRequest, Pool};
 use inventory::{GetStock, GetStockRequest, Inventory, StockItem};
 use ledger::{Balance, GetBalances, GetBalancesRequest, Ledger};
 use onebox::{Check, ServiceClients};
-use orders::{ListOrders, ListOrdersRequest, Order, Orders, Purchase, SHOP_ACCOUNT, State};
+use orders::{
+    CARDS_ACCOUNT, ListOrders, ListOrdersRequest, Order, Orders, Purchase, SHOP_ACCOUNT, State,
+    order_of_reference,
+};
+use provider::{Calls, Charge, Provider, Status};
 
-use crate::load::{self, BANK, Journal};
+use crate::load::{self, Journal};
 
 const PAID: &[State] = &[State::Confirmed, State::Shipped];
 const DECIDED: &[State] = &[State::Confirmed, State::Shipped, State::Rejected];
 
-/// The data of all services.
+/// The data of all services and of the provider.
 pub(crate) struct Books {
     orders: Vec<Order>,
     stock: Vec<StockItem>,
     pools: Vec<Pool>,
     balances: Vec<Balance>,
+    charges: Vec<Charge>,
+    calls: Calls,
 }
 
 impl Books {
-    pub(crate) fn read(services: &ServiceClients) -> Result<Books, String> {
+    pub(crate) fn read(services: &ServiceClients, provider: &Provider) -> Result<Books, String> {
         let mut orders = Vec::new();
         for &state in [State::Pending].iter().chain(DECIDED) {
             let mut request = ListOrdersRequest { state: state.into(), ..Default::default() };
@@ -38,7 +45,10 @@ impl Books {
             }
         }
         let accounts = GetBalancesRequest { accounts: load::accounts() };
+        let (charges, calls) = provider.statement();
         Ok(Books {
+            charges,
+            calls,
             orders,
             stock: services.of(Inventory).call::<GetStock>(&GetStockRequest::default())?.items,
             pools: services.of(Capacity).call::<GetOverview>(&GetOverviewRequest::default())?.pools,
@@ -47,13 +57,14 @@ impl Books {
     }
 
     pub(crate) fn check(&self, journal: &Journal) -> Vec<Check> {
+        [self.check_services(journal), self.check_provider()].concat()
+    }
+
+    fn check_services(&self, journal: &Journal) -> Vec<Check> {
         let ids = |states| self.orders_in(states).map(|order| (order.id, 1));
         let pieces =
             |states| self.purchases(states).map(|one| (journal.products[&one.sku], one.quantity));
         let shipped = pieces(&[State::Shipped]).map(|(product, quantity)| (product, -quantity));
-        let deposits = journal.deposits.iter().map(|(to, amount)| (BANK, &to[..], *amount));
-        let payments =
-            self.purchases(PAID).map(|one| (&one.customer[..], SHOP_ACCOUNT, one.amount));
         vec![
             compare(
                 ("Each acknowledged order exists once", "orders"),
@@ -82,10 +93,9 @@ impl Books {
                 self.pools.iter().map(|pool| ((&pool.area, pool.slot), pool.taken)),
             ),
             compare(
-                ("Each balance matches deposits and paid orders", "cents in total"),
-                deposits
-                    .chain(payments)
-                    .flat_map(|(from, to, cents)| [(from, -cents), (to, cents)]),
+                ("Each balance matches the paid orders", "cents in total"),
+                self.purchases(PAID)
+                    .flat_map(|one| [(CARDS_ACCOUNT, -one.amount), (SHOP_ACCOUNT, one.amount)]),
                 self.balances.iter().map(|one| (&one.account[..], one.balance)),
             ),
             compare(
@@ -94,6 +104,48 @@ impl Books {
                 self.balances.iter().map(|one| (&one.account, one.held)),
             ),
         ]
+    }
+
+    fn check_provider(&self) -> Vec<Check> {
+        let ids = |states| self.orders_in(states).map(|order| Some(order.id));
+        let rejected: BTreeSet<_> = ids(&[State::Rejected]).collect();
+        let taken = || self.charges_in(Status::Paid).chain(self.charges_in(Status::Refunded));
+        let amount = |order: &Order| order.purchase.as_ref().map_or(0, |one| one.amount);
+        let count = |status| self.charges_in(status).count();
+        let once = |(order, _)| (order, 1);
+        let Calls { received, ended, failed, hung } = self.calls;
+        let mut refunds = compare(
+            ("Each other order is not charged, or refunded", "refunds"),
+            // The map has each order once, so a second charge is a difference even with a refund.
+            BTreeMap::from_iter(taken().filter(|(order, _)| rejected.contains(order)).map(once)),
+            self.charges_in(Status::Refunded).map(once),
+        );
+        let (declined, blocked) = (count(Status::Declined), count(Status::Blocked));
+        refunds.detail += &format!(", {declined} declined, {blocked} after their reversal");
+        vec![
+            compare(
+                ("Each confirmed order is charged once", "charges"),
+                ids(PAID).map(|order| (order, 1)),
+                taken().filter(|(order, _)| !rejected.contains(order)).map(once),
+            ),
+            refunds,
+            compare(
+                ("The provider keeps the amount of each paid order", "cents"),
+                self.orders_in(PAID).map(|order| (Some(order.id), amount(order))),
+                self.charges_in(Status::Paid),
+            ),
+            Check {
+                name: "No call is still open at the provider",
+                has_passed: ended == received,
+                detail: format!("{ended} of {received} ended, {failed} failed, {hung} hung"),
+            },
+        ]
+    }
+
+    /// Returns the order and the amount of the charges with this status.
+    fn charges_in(&self, status: Status) -> impl Iterator<Item = (Option<u64>, i64)> {
+        let charges = self.charges.iter().filter(move |charge| charge.status == status);
+        charges.map(|one| (order_of_reference(&one.request.reference), one.request.amount.into()))
     }
 
     fn orders_in(&self, states: &'static [State]) -> impl Iterator<Item = &Order> {

@@ -1,6 +1,7 @@
-//! The load of the demo: customers buy, a warehouse ships, and stock, slots and money are refilled.
+//! The load of the demo: customers buy and cancel, a warehouse ships, and stock and slots are
+//! refilled.
 //!
-//! Refills are late on purpose, so that each of the three services refuses some orders.
+//! Refills are late on purpose, so that some orders lack stock or a slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -13,15 +14,13 @@ use inventory::{
     AddLocations, AddLocationsRequest, AddProducts, AddProductsRequest, Fulfill, FulfillRequest,
     GetStock, GetStockRequest, Inventory, NewLocation, Pick, UpdateStock, UpdateStockRequest,
 };
-use ledger::{
-    GetBalances, GetBalancesRequest, Ledger, NewAccount, OpenAccounts, OpenAccountsRequest,
-    Transfer, TransferRequest,
-};
+use ledger::{Ledger, NewAccount, OpenAccounts, OpenAccountsRequest};
 use onebox::{Random, ServiceClients, Timestamp};
 use orders::{
-    ListOrders, ListOrdersRequest, Orders, PlaceOrder, PlaceOrderRequest, Purchase, SHOP_ACCOUNT,
-    SLOT_RESOURCE, State,
+    CARDS_ACCOUNT, CancelCheckout, CancelCheckoutRequest, Checkout, CheckoutRequest, ListOrders,
+    ListOrdersRequest, Orders, Purchase, SHOP_ACCOUNT, SLOT_RESOURCE, State,
 };
+use provider::{DECLINED_CARD, LATE_CARD, SILENT_CARD};
 
 /// The skus, with their prices in cents. `page.html` lists the skus in the same order.
 const PRODUCTS: [(&str, i64); 6] = [
@@ -36,17 +35,20 @@ const CUSTOMERS: [&str; 12] =
     ["ann", "bob", "cem", "dora", "emil", "fatima", "gus", "hana", "ivan", "june", "kofi", "lena"];
 const AREAS: [&str; 4] = ["Berlin", "Hamburg", "Munich", "Cologne"];
 const SLOT_HOURS: [i64; 4] = [8, 11, 14, 17];
-/// The source of all money.
-pub(crate) const BANK: &str = "bank";
 
 const BUYERS: usize = 3;
 const BUY_EVERY: Duration = Duration::from_millis(100);
+const CANCEL_EVERY: Duration = Duration::from_millis(500);
+/// A cancel hits one of this many newest orders.
+const CANCEL_AMONG: usize = 8;
+/// Cards without a response begin after this number of orders. Their checkouts wait for the
+/// deadline of the charge, which would prolong a short demo.
+const QUICK_ORDERS: usize = 300;
 const PICKERS: usize = 4;
 const SHIP_EVERY: Duration = Duration::from_millis(500);
 const REFILL_EVERY: Duration = Duration::from_secs(1);
 const QUANTITY_MAX: i64 = 3;
 const RESTOCK_PIECES: i64 = 150;
-const DEPOSIT_CENTS: i64 = 1_000_000;
 const SLOT_CAPACITY: i64 = 35;
 /// Customers choose the next delivery day after this number of orders.
 const DAY_ORDERS: usize = 680;
@@ -61,13 +63,11 @@ pub(crate) struct Journal {
     pub(crate) fulfilled: BTreeSet<u64>,
     /// Product ids and pieces.
     pub(crate) restocked: Vec<(u64, i64)>,
-    /// Accounts and cents.
-    pub(crate) deposits: Vec<(String, i64)>,
 }
 
 /// Returns all accounts in the ledger.
 pub(crate) fn accounts() -> Vec<String> {
-    CUSTOMERS.into_iter().chain([BANK, SHOP_ACCOUNT]).map(str::to_owned).collect()
+    vec![CARDS_ACCOUNT.into(), SHOP_ACCOUNT.into()]
 }
 
 /// Opens the shop, and runs each activity on a thread until the demo stops or a request fails.
@@ -86,6 +86,7 @@ pub(crate) fn run(services: &ServiceClients, is_stopped: &AtomicBool) -> Result<
     let mut activities: Vec<Activity> = vec![(BUY_EVERY, |load, random| load.buy(random)); BUYERS];
     activities.resize(BUYERS + PICKERS, (SHIP_EVERY, |load, _| load.ship()));
     activities.push((REFILL_EVERY, |load, random| load.refill(|| random.one_in(2))));
+    activities.push((CANCEL_EVERY, |load, random| load.cancel(random)));
     thread::scope(|scope| {
         let spawn = |(number, activity)| scope.spawn(move || repeat(number, activity));
         let threads: Vec<_> = activities.into_iter().enumerate().map(spawn).collect();
@@ -114,7 +115,8 @@ impl Load<'_> {
         let locations = vec![NewLocation { name: "Warehouse".into(), children: Vec::new() }];
         let added =
             inventory.call::<AddLocations>(&AddLocationsRequest { parent: 0, locations })?;
-        let account = |id| NewAccount { may_be_negative: id == BANK, id, currency: "EUR".into() };
+        let account =
+            |id| NewAccount { may_be_negative: id == CARDS_ACCOUNT, id, currency: "EUR".into() };
         let accounts = accounts().into_iter().map(account).collect();
         services.of(Ledger).call::<OpenAccounts>(&OpenAccountsRequest { accounts })?;
         let journal = Mutex::new(Journal { products, ..Journal::default() });
@@ -136,9 +138,25 @@ impl Load<'_> {
             area: random.choose(&AREAS).into(),
             slot: Some(slot(self.day.load(Ordering::Acquire), random.choose(&SLOT_HOURS))),
         });
-        let placed =
-            self.services.of(Orders).call::<PlaceOrder>(&PlaceOrderRequest { purchase })?;
-        self.journal().placed.push(placed.order);
+        let card = match random.below(100) {
+            0..8 => DECLINED_CARD,
+            8 if self.journal().placed.len() > QUICK_ORDERS => {
+                random.choose(&[SILENT_CARD, LATE_CARD])
+            }
+            _ => "visa",
+        };
+        let checkout = CheckoutRequest { purchase, card: card.into() };
+        let order = self.services.of(Orders).call::<Checkout>(&checkout)?.run;
+        self.journal().placed.push(order);
+        Ok(())
+    }
+
+    /// Cancels a recent checkout, at whichever step it is.
+    fn cancel(&self, random: &mut Random) -> Result<(), String> {
+        let recent = self.journal().placed.iter().nth_back(random.index(CANCEL_AMONG)).copied();
+        if let Some(run) = recent {
+            self.services.of(Orders).call::<CancelCheckout>(&CancelCheckoutRequest { run })?;
+        }
         Ok(())
     }
 
@@ -160,10 +178,9 @@ impl Load<'_> {
         Ok(())
     }
 
-    /// Refills each exhausted product and account for which `is_due` returns true.
-    fn refill(&self, mut is_due: impl FnMut() -> bool) -> Result<(), String> {
-        self.restock(&mut is_due)?;
-        self.deposit(&mut is_due)?;
+    /// Refills each exhausted product for which `is_due` returns true.
+    fn refill(&self, is_due: impl FnMut() -> bool) -> Result<(), String> {
+        self.restock(is_due)?;
         self.open_slots()
     }
 
@@ -177,21 +194,6 @@ impl Load<'_> {
                 let (location, change) = (self.warehouse, RESTOCK_PIECES);
                 inventory.call::<UpdateStock>(&UpdateStockRequest { location, product, change })?;
                 self.journal().restocked.push((product, change));
-            }
-        }
-        Ok(())
-    }
-
-    fn deposit(&self, mut is_due: impl FnMut() -> bool) -> Result<(), String> {
-        let ledger = self.services.of(Ledger);
-        let accounts = CUSTOMERS.map(str::to_owned).to_vec();
-        for customer in ledger.call::<GetBalances>(&GetBalancesRequest { accounts })?.balances {
-            if customer.balance < DEPOSIT_CENTS / 20 && is_due() {
-                let id = format!("deposit-{}", self.journal().deposits.len());
-                let (from, to, amount) = (BANK.into(), customer.account.clone(), DEPOSIT_CENTS);
-                let transfer = TransferRequest { id, from, to, amount, ..Default::default() };
-                ledger.call::<Transfer>(&transfer)?;
-                self.journal().deposits.push((customer.account, amount));
             }
         }
         Ok(())

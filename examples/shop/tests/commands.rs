@@ -6,6 +6,8 @@
 use std::fs;
 use std::process::Command;
 
+use provider::{NewCharge, Records, Status};
+
 #[test]
 fn each_service_has_its_own_commands() {
     for (service, full_name) in [
@@ -32,10 +34,29 @@ fn the_books_balance_after_a_short_demo_and_nothing_remains() {
     assert!(text.ends_with("The books balance.\n"), "{text}");
     assert!(!text.contains("Nodes killed: 0"), "{text}");
     assert!(!text.contains("paid order: 0 slots"), "{text}");
+    assert!(text.contains("ok     Each confirmed order is charged once"), "{text}");
+    assert!(text.contains("ok     Each other order is not charged, or refunded"), "{text}");
+    assert!(!text.contains(" 0 failed"), "{text}");
 
     assert_eq!(fs::read_dir(&folder).expect("the folder exists").count(), 0);
     for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let arguments = fs::read_to_string(process.path().join("cmdline")).unwrap_or_default();
         assert!(!arguments.contains(&*folder.path().to_string_lossy()), "running: {arguments}");
     }
+}
+
+#[test]
+fn the_provider_charges_once_for_each_key_and_never_after_a_reversal() {
+    let mut records = Records::default();
+    let charge = NewCharge { reference: "a".into(), amount: 900, card: "visa".into() };
+    for key in ["1", "1", "2"] {
+        assert_eq!(records.charge(key, &charge).map(|it| it.status), Some(Status::Paid));
+    }
+    let other = NewCharge { reference: "b".into(), ..charge.clone() };
+    assert!(records.charge("1", &other).is_none());
+    records.charge("3", &other);
+    records.reverse("a");
+    records.charge("4", &charge);
+    let statuses = Vec::from_iter(records.charges().iter().map(|it| it.status));
+    assert_eq!(statuses, [Status::Refunded, Status::Refunded, Status::Paid, Status::Blocked]);
 }
