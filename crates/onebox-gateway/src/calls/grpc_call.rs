@@ -29,7 +29,7 @@ pub(crate) async fn call(
         gateway.service.request_from_binary(method, &body).map_err(Problem::bad_request)?;
     drop(body);
     gateway.service.check_times(method, &request).map_err(Problem::bad_request)?;
-    let wait = RunWait::of(gateway, method, (metadata, &headers), started)?;
+    let wait = RunWait::of(gateway, method, (metadata, &headers), started);
     let mut permit = gateway.acquire_call()?;
     let mut answer = gateway.call(method, headers, deadline, request).await?;
     drop(bytes_permit);

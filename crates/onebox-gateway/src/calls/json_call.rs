@@ -39,7 +39,7 @@ pub(crate) async fn call(
     };
     let encoded = encode(gateway, &request.route, method, &query, &body)?;
     drop(body);
-    let wait = RunWait::of(gateway, method, (&request.parts.headers, &headers), request.started)?;
+    let wait = RunWait::of(gateway, method, (&request.parts.headers, &headers), request.started);
     let mut permit = gateway.acquire_call()?;
     let mut answer = gateway.call(method, headers, deadline, encoded).await?;
     drop(bytes_permit);

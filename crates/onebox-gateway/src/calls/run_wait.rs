@@ -14,8 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::backend::{Answer, Call, Consistency};
 use crate::bounds::limiter::Permit;
-use crate::request::headers::{RequestHeaders, has_timeout, shown};
-use crate::request::problem::Problem;
+use crate::request::headers::{RequestHeaders, has_timeout};
 use crate::state::gateway::Gateway;
 
 /// The pause between two reads is a quarter of the wait so far, within these bounds.
@@ -45,15 +44,15 @@ impl RunWait {
         method: MethodId,
         (headers, parsed): (&HeaderMap, &RequestHeaders),
         started: Instant,
-    ) -> Result<Option<RunWait>, Box<Problem>> {
-        let Some(query) = gateway.service.query_of_runs(method) else { return Ok(None) };
+    ) -> Option<RunWait> {
+        let query = gateway.service.query_of_runs(method)?;
         let max = match has_timeout(headers) {
             // The response must arrive before the client gives up.
             true => parsed.timeout * 9 / 10,
             false => gateway.settings.timeout_max(),
         };
-        let until = preferred_wait(headers)?.map(|wait| started + wait.min(max));
-        Ok(until.map(|until| RunWait { query, tenant: parsed.tenant.clone(), until }))
+        let until = started + preferred_wait(headers)?.min(max);
+        Some(RunWait { query, tenant: parsed.tenant.clone(), until })
     }
 
     /// Replaces the answer if the run ends in time. The request counts as a stream from now on, so
@@ -100,18 +99,15 @@ impl RunWait {
     }
 }
 
-/// Returns the first preference `wait`. Ignores other preferences, and all parameters.
-fn preferred_wait(headers: &HeaderMap) -> Result<Option<Duration>, Box<Problem>> {
+/// Returns the first preference `wait`. RFC 7240 forbids an error for an unusable preference.
+fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
     let lines = headers.get_all("prefer").iter().filter_map(|line| line.to_str().ok());
     let mut preferences = lines.flat_map(|line| line.split(',')).map(|preference| {
         let preference = preference.split(';').next().unwrap_or_default();
         preference.split_once('=').unwrap_or((preference, ""))
     });
     let wait = preferences.find(|(name, _)| name.trim().eq_ignore_ascii_case("wait"));
-    let Some((_, value)) = wait else { return Ok(None) };
-    let seconds = value.trim().trim_matches('"').parse().map_err(|_| {
-        let value = shown(value);
-        Problem::invalid(format!("header Prefer: {value:?} is not whole seconds, as in wait=30"))
-    })?;
-    Ok(Some(Duration::from_secs(seconds)))
+    let digits = wait?.1.trim().trim_matches('"');
+    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| digits.parse().map_or(Duration::MAX, Duration::from_secs))
 }

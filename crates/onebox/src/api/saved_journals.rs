@@ -1,6 +1,6 @@
 //! The files of `workflows save`, and the check of a build against journals.
 //!
-//! A file has one line for each run: a [`Journal`] in base64. Lines that begin with `#` are comments.
+//! A file has one line for each run: a [`Journal`] in base64. A comment begins with `#`.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};

@@ -19,7 +19,8 @@ async function inspect(name) {
   for (const [size, width] of [["phone", 390], ["desktop", 1280]]) {
     await page.setViewportSize({ width, height: 860 });
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), size);
-    if (screenshots) await page.screenshot({ path: `${screenshots}/workflows-${name}-${size}.png` });
+    const path = `${screenshots}/workflows-${name}-${size}.png`;
+    if (screenshots) await page.screenshot({ path });
   }
 }
 

@@ -44,12 +44,11 @@ fn callers_wait_for_a_run_or_watch_it() {
     let node = serve(payments(&[]), &folder.join("data"));
     let tenant = Tenant(&node, "default");
     let tally = || Request::post("/v1/tallies", &json!({ "account": "a", "byCalls": true }));
-    let refused = node.connect().request(&tally().with("Prefer", "wait=10s"));
-    assert_contains(refused.json(), "is not whole seconds");
-    assert_eq!(tenant.send(tally().keyed("first"))["done"], false);
+    assert_eq!(tenant.send(tally().keyed("first").with("Prefer", "wait=10s"))["done"], false);
     let repeated = tenant.send(tally().keyed("first").with("Prefer", "wait=60"));
     assert_eq!(repeated["response"]["value"], "3");
-    let among_others = tally().with("Prefer", "handling=lenient, Wait = \"9999\"; x=1");
+    let among_others =
+        tally().with("Prefer", "handling=lenient, Wait = \"999999999999999999999\"; x=1");
     assert_eq!(tenant.send(among_others)["response"]["value"], "6");
     tenant.check(r#"call Tally {"account":"a","byCalls":true} --wait"#, 0, r#""value":"9""#);
     tenant.check(r#"call Remind {"after":"1s"} --wait"#, 1, "cannot wait for Remind");

@@ -3,7 +3,8 @@
 
 import { get, post } from "./api.js";
 import {
-  action, badge, card, fields, h, input, link, note, pager, shown, table, tabs, terms, time, toolbar,
+  action, badge, card, fields, h, input, link, note, pager, shown, table, tabs, terms, time,
+  toolbar,
 } from "./view.js";
 
 /** @typedef {{ refusal: string, reason: string }} Outcome */
@@ -17,7 +18,9 @@ import {
  *   response?: object, entries?: Entry[] }} Run
  */
 
-const TONES = { running: "", compensating: "warn", parked: "bad", completed: "good", failed: "warn" };
+const TONES = {
+  running: "", compensating: "warn", parked: "bad", completed: "good", failed: "warn",
+};
 /** The consequence of each action that needs a confirmation. */
 const ACTIONS = {
   retry: "",
@@ -37,7 +40,8 @@ export async function render({ tenant, state = "", from, run }) {
   const states = Object.keys(TONES).map(name => [name, capitalized(name)]);
   return [
     toolbar(input("tenant", "Tenant", "default"), input("run", "Run", "id"),
-      run ? link("All runs", { page: "workflows" }) : tabs("state", state, [["", "All"], ...states])),
+      run ? link("All runs", { page: "workflows" })
+        : tabs("state", state, [["", "All"], ...states])),
     run ? details(found, tenant) : list(found, tenant),
   ];
 }
@@ -75,7 +79,8 @@ function details(run, tenant) {
     Data: entry => failure(entry) ?? fields(entry.data),
   };
   return [
-    run.problem && h("div.problem.bad", {}, h("h3", {}, "The run is parked"), note(shown(run.problem))),
+    run.problem &&
+      h("div.problem.bad", {}, h("h3", {}, "The run is parked"), note(shown(run.problem))),
     card(`${run.workflow} ${run.run}`, terms("facts", {
       State: badge(run.state, TONES[run.state]),
       Started: time(run.startedAt),
