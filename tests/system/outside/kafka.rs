@@ -190,10 +190,11 @@ fn unreadable_kafka_records_are_parked_and_retried() {
         &"x".repeat(600_000),
     ];
     broker.kcat("-P -p 0 -z zstd", &lines.join("\n"));
+    broker.kcat("-P -p 2 -Z -K :", "tombstone:\n");
     broker.kcat("-P -p 1 -H ce_type=count", r#"{"name":"binary"}"#);
     broker.kcat("-P -p 1 -D ; -H ce_type=count -H content-type=application/protobuf", "\n\x02pb");
     run(&node, "consumer create in --topic counts --method count=Count").unwrap();
-    await_output(&node, "consumer list", "executed 3, repeated 0, ignored 1, parked 4, lag 0");
+    await_output(&node, "consumer list", "executed 3, repeated 0, ignored 2, parked 4, lag 0");
     for reason in ["field name", "no CloudEvents type", "not JSON", "600000 bytes"] {
         await_output(&node, "consumer parked in", reason);
     }
@@ -214,7 +215,7 @@ fn unreadable_kafka_records_are_parked_and_retried() {
 
     run(&node, "consumer delete in").unwrap();
     run(&node, "consumer create in --topic counts --method Count --start end").unwrap();
-    await_output(&node, "consumer list", "0:6 1:2 2:0 3:0\n    records: executed 0");
+    await_output(&node, "consumer list", "0:6 1:2 2:1 3:0\n    records: executed 0");
 }
 
 #[test]

@@ -78,15 +78,14 @@ impl Reader {
     ) -> Result<FetchedRecords, String> {
         self.fetch.clone_from(fetch);
         self.records.retain(|it| it.id.offset >= fetch.offsets[&it.id.partition]);
-        let mut offsets = self.new_partitions().map_err(|error| self.explain(error))?;
+        let offsets = self.new_partitions().map_err(|error| self.explain(error))?;
         if !offsets.is_empty() {
             return Ok(FetchedRecords { offsets, ..FetchedRecords::default() });
         }
         self.fill(decoder)?;
-        if self.records.is_empty() {
-            offsets = self.passed_markers();
-            self.next.extend(&offsets);
-        }
+        let mut offsets = self.passed_markers();
+        offsets.retain(|partition, _| self.records.iter().all(|it| it.id.partition != *partition));
+        self.next.extend(&offsets);
         let ends = lock(&self.client.context().ends);
         let unread = self.next.iter().filter_map(|(it, next)| ends.get(it)?.checked_sub(*next));
         let lag = unread.sum::<u64>() + self.records.len() as u64;

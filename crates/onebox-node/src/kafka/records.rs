@@ -74,6 +74,10 @@ impl<'d> Decoder<'d> {
                 mark: None,
                 data: Err("a header's name is not UTF-8".into()),
             });
+        if kind.is_none() && message.payload().is_none() {
+            // No build could ever read the tombstone of a compacted topic.
+            return FetchedRecord { id, mark, content: None };
+        }
         let method = kind.as_deref().and_then(|kind| self.methods.get(kind));
         let request = match method.or_else(|| self.methods.get(ANY_TYPE)) {
             Some(method) => data.and_then(|data| self.request(method, data)),
@@ -128,7 +132,8 @@ fn split<'m>(message: &'m BorrowedMessage<'_>) -> Parts<'m> {
 }
 
 fn parse<'v>(media_type: &str, value: Option<&'v [u8]>) -> Result<Data<'v>, String> {
-    let value = value.ok_or("it has no value")?;
+    // In the binary mode, a CloudEvent without data has no value.
+    let Some(value) = value else { return Ok(Data::Json(serde_json::json!({}))) };
     check_size(value)?;
     if PROTOBUF.contains(&media_type) {
         return Ok(Data::Protobuf(value));

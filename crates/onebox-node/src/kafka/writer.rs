@@ -34,6 +34,8 @@ impl Writer {
             .set("compression.type", "lz4")
             // The limit of the topic decides.
             .set("message.max.bytes", "100000000")
+            // That limit applies to a whole request, which the client never splits.
+            .set("batch.size", "131072")
             .set("linger.ms", "1");
         let writer =
             Writer(config.create_with_context(Reports::default()).map_err(|it| it.to_string())?);
