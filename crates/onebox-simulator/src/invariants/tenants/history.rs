@@ -20,6 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::invariants::tenants::calls_have_one_result::OutsideCalls;
 use crate::invariants::tenants::keys_live_their_time::KeyUses;
 use crate::invariants::tenants::messages_execute_once::Messages;
+use crate::invariants::tenants::records_execute_once::Consumed;
 use crate::invariants::tenants::runs_continue::Runs;
 use crate::invariants::tenants::timers_fire_once::Timers;
 use crate::invariants::tenants::webhooks_get_all_events::Webhook;
@@ -65,6 +66,7 @@ pub(crate) struct History {
     /// The subscription that writes to the topic of the tenant.
     pub(crate) producer: Webhook,
     pub(crate) consumer: Option<Consumer>,
+    pub(crate) consumed: Consumed,
     pub(crate) outboxes: BTreeMap<Address, Outbox>,
 }
 
@@ -119,6 +121,7 @@ impl History {
         self.timers.add(time, record, private)?;
         self.outside_calls.add(private)?;
         self.runs.add(private)?;
+        self.consumed.add(record, private)?;
         self.messages.add(record, private);
         Ok(())
     }

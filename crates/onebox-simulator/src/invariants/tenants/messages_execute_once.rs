@@ -20,7 +20,7 @@ pub(crate) struct Messages {
     /// By destination.
     pub(crate) sent: BTreeMap<Address, Vec<MessageSent>>,
     /// The name of the method and the encoded request, by caller.
-    pub(crate) received: BTreeMap<String, Vec<(String, Vec<u8>)>>,
+    received: BTreeMap<String, Vec<(String, Vec<u8>)>>,
 }
 
 impl Messages {

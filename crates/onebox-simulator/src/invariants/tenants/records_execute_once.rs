@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use onebox_replica::entry::{Private, Record};
 use onebox_service::kafka::SeriesMark;
 
 use crate::invariants::tenants::history::History;
@@ -14,6 +15,25 @@ const INVARIANT: &str = "records of a topic execute once, in order";
 /// The name of each topic, of its subscription and of its consumer.
 pub(crate) const TOPIC: &str = "topic";
 const PARTITIONS: usize = 3;
+
+/// The requests that a consumer has executed in the committed logs, each with its position.
+#[derive(Debug, Default)]
+pub(crate) struct Consumed(BTreeMap<Vec<u8>, usize>);
+
+impl Consumed {
+    /// Checks a committed request.
+    pub(crate) fn add(
+        &mut self,
+        record: &Record<'_>,
+        private: &Private<'_>,
+    ) -> Result<(), Violation> {
+        let is_consumed = record.caller.strip_prefix("service:kafka/") == Some(TOPIC);
+        if is_consumed && self.0.insert(private.request.to_vec(), self.0.len()).is_some() {
+            return Err((INVARIANT, format!("offset {} repeats a request", record.sequence)));
+        }
+        Ok(())
+    }
+}
 
 /// The topic of one tenant. It survives a disaster.
 #[derive(Debug, Default)]
@@ -79,18 +99,11 @@ impl Topic {
         history.producer.check_complete(self.written.len(), history.events.len())?;
         let Some(consumer) = &history.consumer else { return Ok(()) };
         let failed = |problem: String| Err((INVARIANT, format!("{problem}: {consumer:?}")));
-        let received = history.messages.received.get(&consumer.sender().caller().name);
-        let mut positions = BTreeMap::new();
-        for (position, (_, request)) in received.into_iter().flatten().enumerate() {
-            if positions.insert(request, position).is_some() {
-                return failed(format!("the request {request:?} has executed twice"));
-            }
-        }
         for partition in &self.partitions {
             let (mut seen, mut last) = (BTreeSet::new(), 0);
             for record in partition.iter().filter(|record| seen.insert(record.number)) {
                 let Some(request) = record.request() else { continue };
-                match positions.get(&request) {
+                match history.consumed.0.get(&request) {
                     None => return failed(format!("{record:?} has not executed")),
                     Some(_) if record.is_fragile() => {}
                     Some(position) if *position >= last => last = *position,
