@@ -5,8 +5,8 @@
 
 use std::sync::LazyLock;
 
-use onebox_service::Schema;
 use onebox_service::outside_call::{EndpointRequest, HttpCall};
+use onebox_service::{Schema, Struct};
 use prost_reflect::{DescriptorPool, DynamicMessage, MapKey, ReflectMessage, Value};
 use serde_json::{Map, Value as Json};
 
@@ -126,6 +126,11 @@ impl CallDeclaration {
             Value::F32(it) => Json::Number(float(it.to_string())?),
             Value::F64(it) => Json::Number(float(it.to_string())?),
             Value::String(it) => it.clone().into(),
+            // prost-reflect would write the number 7 as 7.0.
+            Value::Message(it) if it.descriptor().full_name() == "google.protobuf.Struct" => {
+                let fields: Struct = it.transcode_to().map_err(|error| error.to_string())?;
+                serde_json::to_value(fields).map_err(|error| error.to_string())?
+            }
             Value::Message(it) if it.descriptor().package_name() == "google.protobuf" => {
                 serde_json::to_value(it).map_err(|error| error.to_string())?
             }
@@ -223,6 +228,14 @@ mod tests {
         assert_eq!(sent("POST", true, request), format!("/v1/a:do {form}"));
         let query = "/v1/a:do?capture=false&tagNames=x&tagNames=y ";
         assert_eq!(sent("GET", false, "id: 'a' tag_names: ['x', 'y']"), query);
+    }
+
+    #[test]
+    fn a_whole_number_in_a_struct_has_no_fraction() {
+        let kind = DescriptorPool::global().get_message_by_name("google.protobuf.Struct").unwrap();
+        let fields = DynamicMessage::deserialize(kind, serde_json::json!({ "order": 7 })).unwrap();
+        let json = CallDeclaration::default().json(&Value::Message(fields)).unwrap();
+        assert_eq!(json.to_string(), r#"{"order":7}"#);
     }
 
     #[test]
