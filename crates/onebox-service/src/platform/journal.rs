@@ -11,9 +11,18 @@ use crate::storage::row_numbers;
 use crate::{Apply, Caller, Event, EventId, Fault, Keyspace, KeyspaceMut, Read, Rows, TenantId};
 
 /// Entries in the journal of a workflow's run. Compensations may use as many again.
-pub const JOURNAL_ENTRIES_MAX: u64 = 1_000;
+pub const JOURNAL_ENTRIES_MAX: u64 = 2_000;
 /// Bytes in the journal of a workflow's run. Compensations may use as many again.
-pub const JOURNAL_BYTES_MAX: u64 = 1 << 20;
+pub const JOURNAL_BYTES_MAX: u64 = 2 << 20;
+
+/// The part of a journal's limits that each kind of entry may fill, in percent. A flood of signals
+/// must leave room for the steps that handle them.
+#[derive(Clone, Copy)]
+pub(crate) enum Room {
+    Signals = 25,
+    Steps = 100,
+    Compensations = 200,
+}
 
 /// The state of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
@@ -82,6 +91,9 @@ pub struct Run {
     /// True if the run is parked because a compensation has failed.
     #[prost(bool, tag = "16")]
     pub has_failed_compensation: bool,
+    /// The source of the run's random numbers and idempotency keys.
+    #[prost(fixed64, tag = "17")]
+    pub seed: u64,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.
@@ -209,10 +221,9 @@ impl Run {
         Caller { name, roles, has_all_roles: self.has_all_roles }
     }
 
-    /// Returns true if the journal exceeds this multiple of its limits.
-    pub(crate) fn exceeds_limits(&self, factor: u64) -> bool {
-        self.next - self.first > factor * JOURNAL_ENTRIES_MAX
-            || self.bytes > factor * JOURNAL_BYTES_MAX
+    pub(crate) fn exceeds(&self, room: Room) -> bool {
+        self.next - self.first > JOURNAL_ENTRIES_MAX * room as u64 / 100
+            || self.bytes > JOURNAL_BYTES_MAX * room as u64 / 100
     }
 
     fn index_key(&self) -> Option<(bool, u64)> {

@@ -242,15 +242,21 @@ impl Tx<'_> {
         request: &R,
         reply: &Q,
     ) {
-        record_call(self, request, ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS));
+        let key = (self.now(), self.random());
+        record_call(self, request, ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS), key);
     }
 }
 
-/// Records a call, or ends the request with a refusal.
-pub(crate) fn record_call(tx: &mut Tx<'_>, request: &impl EndpointRequest, reply: ReplyTemplate) {
+/// Records a call, or ends the request with a refusal. The time and the number form its key.
+pub(crate) fn record_call(
+    tx: &mut Tx<'_>,
+    request: &impl EndpointRequest,
+    reply: ReplyTemplate,
+    (time, random): (Time, u64),
+) {
     let call = checked_call(tx, request, reply);
     let call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
-    let key = uuid(tx.now(), tx.random());
+    let key = uuid(time, random);
     tx.record(EndpointCalled { key, ..call });
 }
 

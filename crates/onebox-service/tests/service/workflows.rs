@@ -2,9 +2,12 @@
 
 mod world;
 
+use std::collections::BTreeSet;
+
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::execute::with_reader;
 use onebox_service::journal::{Entry, JOURNAL_ENTRIES_MAX, OpenRun};
+use onebox_service::outside_call::{EndpointCalled, EndpointRequest, HttpCall};
 use onebox_service::workflow::{Flow, FlowResult, WakeAction, Workflow, first, get_run, resume};
 use onebox_service::{Caller, Code, Context, Duration, Failure, Reader, Spec, Tx};
 
@@ -206,6 +209,38 @@ fn a_run_that_continues_keeps_its_signals_and_drops_its_journal() {
     world.request(|tx| assert!(!tx.signal_workflow(1, delete(0)))).unwrap();
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+struct Charge(#[prost(uint64, tag = "1")] u64);
+
+impl EndpointRequest for Charge {
+    const FULL_NAME: &'static str = "fixture.v1.Charge";
+    const ENDPOINT: &'static str = "provider";
+    type Response = ();
+    fn http_call(&self) -> Result<HttpCall, String> {
+        Ok(HttpCall::default())
+    }
+}
+
+workflow!(Monthly = 6, |flow, request| {
+    let _unawaited = flow.call(&text("a"));
+    flow.sleep(Duration::from_days(30)).await;
+    let _charges = [5, 5, flow.random()].map(|amount| flow.call(&Charge(amount)));
+    flow.continue_as(&request).await
+});
+
+#[test]
+fn a_restored_run_repeats_its_keys_and_no_two_calls_share_one() {
+    let mut world = World::start::<Monthly>("").unwrap();
+    let restored = world.clone();
+    world.reply("a", Ok(""));
+    let [lost, repeated] = [world, restored].map(|mut world| {
+        (0..3).for_each(|_| world.fire_next_timer());
+        let calls = EndpointCalled::all(&world.rows, TENANT, 99).unwrap();
+        BTreeSet::from_iter(calls.into_iter().map(|call| call.key))
+    });
+    assert_eq!((lost.len(), lost), (6, repeated));
+}
+
 workflow!(Endless = 5, |flow, request| { flow.continue_as(&request).await });
 
 #[test]
@@ -219,11 +254,11 @@ fn a_run_that_never_waits_can_be_cancelled() {
 fn a_full_journal_parks_the_run_and_refuses_signals() {
     let mut world = World::start::<Collector>("").unwrap();
     let signal = |tx: &mut Tx<'_>| assert!(tx.signal_workflow(1, delete(1)));
-    let flood = world.request(move |tx| (0..JOURNAL_ENTRIES_MAX).for_each(|_| signal(tx)));
+    let flood = world.request(move |tx| (0..JOURNAL_ENTRIES_MAX / 4).for_each(|_| signal(tx)));
     assert!(matches!(flood, Err(Failure::Refused(it)) if it.code == Code::ResourceExhausted));
     world.request(signal).unwrap();
     world.fire_next_timer();
-    assert!(world.run().unwrap().problem.contains("exceeds 1000 entries"));
+    assert!(world.run().unwrap().problem.contains("exceeds 2000 entries"));
     assert_eq!(OpenRun::get(&world.rows, TENANT, &(true, 1)), Ok(Some(OpenRun { id: 1 })));
 }
 

@@ -7,7 +7,7 @@ use crate::*;
 
 const SEED: u64 = 1;
 /// The id of the order, and the first random number of `SEED`.
-const REFERENCE: &str = "order-1-85671091eda75eb5";
+const REFERENCE: &str = "order-1-2f9b6e9f358a212e";
 const CANCEL: CancelCheckoutRequest = CancelCheckoutRequest { run: 1 };
 const STOCK: inventory::ReserveResponse = inventory::ReserveResponse { reservation: 7 };
 const SLOT: capacity::ReserveResponse = capacity::ReserveResponse { reservation: 8, until: None };

@@ -8,7 +8,7 @@ use super::{check, header, repository, row, wrapped};
 
 /// The heading of each table, with crates and their limits. A limit is a constant or a field of
 /// `Limits`. `file:NAME` selects one of several constants with the same name.
-const SECTIONS: [(&str, &[(&str, &str)]); 8] = [
+const SECTIONS: [(&str, &[(&str, &str)]); 9] = [
     (
         "Requests",
         &[
@@ -44,6 +44,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 8] = [
             ("replica", "CALL_REASON_BYTES_MAX LISTED_CALLS_MAX"),
         ],
     ),
+    ("Workflows", &[("service", "JOURNAL_ENTRIES_MAX JOURNAL_BYTES_MAX")]),
     (
         "Functions and scripts",
         &[

@@ -153,7 +153,9 @@ fn continued(
     request: Vec<u8>,
     unread: impl Iterator<Item = Entry>,
 ) -> WorkflowAdvanced {
-    let mut event = WorkflowAdvanced::of(Run { first: run.next, bytes: 0, consumed: 0, ..run });
+    let seed = xxhash_rust::xxh3::xxh3_64(&run.seed.to_le_bytes());
+    let mut event =
+        WorkflowAdvanced::of(Run { first: run.next, seed, bytes: 0, consumed: 0, ..run });
     event.append(now, Entry { data: request, ..Entry::new(EntryKind::Start, "") });
     for input in unread.filter(|it| it.kind() == EntryKind::Signal) {
         event.append(Time(input.time), input);

@@ -30,15 +30,15 @@ pub trait Callable<Via>: Message + Sized {
     type Response: Message + Default + 'static;
     /// The full name of the request.
     const CALL_NAME: &'static str;
-    /// Sends the request.
+    /// Sends the request. `key` is for an idempotency key.
     #[doc(hidden)]
-    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate);
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64));
 }
 
 impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
-    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate) {
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, _: (Time, u64)) {
         send_message(tx, To::SameTenant, self, reply);
     }
 }
@@ -46,8 +46,8 @@ impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> f
 impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
-    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate) {
-        record_call(tx, self, reply);
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
+        record_call(tx, self, reply, key);
     }
 }
 
@@ -120,7 +120,11 @@ impl<'a> Flow<'a> {
     /// begins at once, so several can be under way before the first `await`.
     pub fn call<R: Callable<V>, V>(&self, request: &R) -> Step<'_, R::Response> {
         let step = call_entry(R::CALL_NAME, request);
-        self.step(self.take_step(step, |tx, run, _| request.send(tx, Wake::reply(run))).number)
+        let random = self.replay.borrow_mut().draw(R::CALL_NAME, &step.data);
+        let entry = self.take_step(step, |tx, run, _| {
+            request.send(tx, Wake::reply(run), (Time(run.started_at), random));
+        });
+        self.step(entry.number)
     }
 
     /// Like [`Flow::call`], for the tenant with this name.
@@ -178,9 +182,10 @@ impl<'a> Flow<'a> {
         self.number("new_id", Tx::new_id)
     }
 
-    /// Returns a random number, as [`Tx::random`] does.
+    /// Returns a random number, as [`Tx::random`] does. A restored run draws the same numbers.
     pub fn random(&self) -> u64 {
-        self.number("random", Tx::random)
+        let random = self.replay.borrow_mut().draw("random", &[]);
+        self.number("random", |_| random)
     }
 
     /// Waits for a duration, from this call on.
@@ -273,7 +278,7 @@ impl<'a> Flow<'a> {
         self.take_step(step, |_, _, _| {});
     }
 
-    fn number(&self, name: &str, draw: fn(&mut Tx<'a>) -> u64) -> u64 {
+    fn number(&self, name: &str, draw: impl FnOnce(&mut Tx<'a>) -> u64) -> u64 {
         let step = Entry::new(EntryKind::Transaction, name);
         data_of(&self.take_step(step, |tx, _, step| step.data = draw(tx).encode_to_vec()))
     }

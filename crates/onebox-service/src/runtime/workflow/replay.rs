@@ -3,11 +3,13 @@
 //! Invariant: after each input to which an earlier execution has reacted, the function takes exactly
 //! the stored steps. Any difference ends the execution before a step has an effect.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::resume_unwind;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed as hash;
+
 use crate::platform::journal::{
-    Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, RunState, WorkflowAdvanced,
+    Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Room, RunState, WorkflowAdvanced,
 };
 use crate::values::failure::Abort;
 use crate::{Code, Refusal, Time};
@@ -21,18 +23,29 @@ pub(super) struct Replay {
     steps: VecDeque<Entry>,
     /// The number of inputs that the function has received.
     pub(super) received: u64,
+    /// The number of draws for each purpose.
+    draws: BTreeMap<u64, u64>,
 }
 
 impl Replay {
     pub(super) fn new(event: WorkflowAdvanced, stored: Vec<Entry>) -> Replay {
         let entries = stored.into_iter().chain(event.entries.iter().cloned());
         let (inputs, steps) = entries.partition(Entry::is_input);
-        Replay { event, inputs, steps, received: 0 }
+        Replay { event, inputs, steps, received: 0, draws: BTreeMap::new() }
     }
 
     /// Returns true while the function repeats an earlier execution.
     pub(super) fn is_replaying(&self) -> bool {
         self.received <= self.event.run.consumed
+    }
+
+    /// Returns a number that depends only on the run's seed, the purpose, and its earlier draws. A
+    /// restored run therefore repeats its idempotency keys, even if results arrive in another order.
+    pub(super) fn draw(&mut self, name: &str, data: &[u8]) -> u64 {
+        let purpose = hash(data, hash(name.as_bytes(), self.event.run.seed));
+        let draws = self.draws.entry(purpose).or_default();
+        *draws += 1;
+        hash(&draws.to_le_bytes(), purpose)
     }
 
     /// Returns the next input. Call it when the function waits.
@@ -67,7 +80,11 @@ impl Replay {
     pub(super) fn append(&mut self, now: Time, step: Entry) -> Entry {
         self.event.append(now, Entry { inputs: self.received, ..step });
         let run = &self.event.run;
-        if run.exceeds_limits(if run.state() == RunState::Compensating { 2 } else { 1 }) {
+        if run.exceeds(if run.state() == RunState::Compensating {
+            Room::Compensations
+        } else {
+            Room::Steps
+        }) {
             stop(Refusal::platform(Code::FailedPrecondition, journal_is_full(run.id)));
         }
         self.event.entries.last().expect("the step was appended").clone()
@@ -96,7 +113,7 @@ pub(super) fn stop(refusal: Refusal) -> ! {
     resume_unwind(Box::new(Abort::Refused(refusal)))
 }
 
-pub(super) fn journal_is_full(run: u64) -> String {
+fn journal_is_full(run: u64) -> String {
     format!(
         "the journal of run {run} exceeds {JOURNAL_ENTRIES_MAX} entries or {JOURNAL_BYTES_MAX} \
          bytes; a long workflow must use `flow.continue_as`"

@@ -8,12 +8,12 @@ use std::panic::resume_unwind;
 use prost::Message;
 use prost::encoding::{self, bytes, string, uint64};
 
-use super::replay::{journal_is_full, stop};
+use super::replay::stop;
 use super::wake::{Wake, WakeAction};
 use super::{Workflow, WorkflowMethod, driver};
 use crate::author::context::{RecordedEvents, unlimited};
 use crate::platform::journal::{
-    Entry, EntryKind, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
+    Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
 use crate::runtime::prefetch::{Empty, Overlay};
 use crate::runtime::{execute, nested};
@@ -43,6 +43,7 @@ pub fn start<W: Workflow>(tx: &mut Tx<'_>, request: &W::Request) -> Outcome<W::R
         roles: caller.roles.clone(),
         has_all_roles: caller.has_all_roles,
         started_at: tx.now().0,
+        seed: tx.random(),
         ..Run::default()
     });
     let data = request.encode_to_vec();
@@ -62,7 +63,7 @@ pub fn resume<W: Workflow>(tx: &mut Tx<'_>, wake: Wake) {
         WakeAction::Result if wake.step < run.first => return,
         WakeAction::Result => Some(EntryKind::Result),
         WakeAction::Continue => None,
-        WakeAction::Cancel if !run.refusal.is_empty() || run.exceeds_limits(2) => return,
+        WakeAction::Cancel if !run.refusal.is_empty() || run.exceeds(Room::Compensations) => return,
         WakeAction::Cancel => Some(EntryKind::Cancel),
         WakeAction::Retry => run.has_failed_compensation.then_some(EntryKind::Retry),
         WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
@@ -196,8 +197,13 @@ impl Tx<'_> {
         let mut advanced = WorkflowAdvanced::of(run);
         let signal = Entry { event: E::ID.0, data, ..Entry::new(EntryKind::Signal, E::NAME) };
         advanced.append(self.now(), signal);
-        if advanced.run.exceeds_limits(1) {
-            stop(Refusal::platform(Code::ResourceExhausted, journal_is_full(advanced.run.id)));
+        if advanced.run.exceeds(Room::Signals) {
+            let message = format!(
+                "the journal of run {} has no room for a signal; a workflow with many signals must \
+                 use `flow.continue_as`",
+                advanced.run.id
+            );
+            stop(Refusal::platform(Code::ResourceExhausted, message));
         }
         self.record(Wake::timer(&advanced.run, WakeAction::Continue, self.now()));
         self.record(advanced);

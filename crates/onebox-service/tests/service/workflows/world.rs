@@ -6,8 +6,8 @@ use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::timer::{self, Timer, TimerId};
 use onebox_service::workflow::{self, Wake, WakeAction, Workflow, WorkflowMethod};
 use onebox_service::{
-    Event, Failure, Format, Method, MethodId, Outcome, Request, Sendable, TenantId, Time, Tx,
-    format,
+    Context, Event, Failure, Format, Method, MethodId, Outcome, Request, Sendable, TenantId, Time,
+    Tx, format,
 };
 use prost::Message;
 
@@ -54,13 +54,14 @@ pub(super) struct World {
     pub(super) rows: TestKeyspace,
     pub(super) resume: fn(&mut Tx<'_>, Wake),
     sent: Vec<MessageSent>,
+    seed: u64,
 }
 
 impl World {
     pub(super) fn start<W: Workflow<Request = Text>>(request: &str) -> Result<World, Failure> {
         let (mut rows, request) = (TestKeyspace::default(), text(request));
         format::set_active(&mut rows, Format::V4).unwrap();
-        let mut world = World { rows, resume: workflow::resume::<W>, sent: Vec::new() };
+        let mut world = World { rows, resume: workflow::resume::<W>, sent: Vec::new(), seed: 0 };
         world.request(move |tx| drop(workflow::start::<W>(tx, &request).unwrap()))?;
         Ok(world)
     }
@@ -71,7 +72,8 @@ impl World {
         feature: impl Fn(&mut Tx<'_>) + Send + Sync + 'static,
     ) -> Result<(), Failure> {
         let mut leader = self.rows.clone();
-        let ran = run(&mut leader, &context(UNLIMITED), move |tx| {
+        self.seed += 1;
+        let ran = run(&mut leader, &Context { seed: self.seed, ..context(UNLIMITED) }, move |tx| {
             feature(tx);
             Ok(Vec::new())
         });
