@@ -168,12 +168,12 @@ async fn charge_card(provider: Provider, key: String, request: NewCharge) -> Res
         provider.await_reversal(&request.reference).await;
     }
     let Some(charge) = provider.lock().records.charge(&key, &request).cloned() else {
-        return error(StatusCode::UNPROCESSABLE_ENTITY, "another charge has this Idempotency-Key");
+        return error(StatusCode::UNPROCESSABLE_ENTITY, "another charge has this reference");
     };
     if request.card == SILENT_CARD {
         provider.await_reversal(&request.reference).await;
     }
-    // A restored shop can repeat the key of a refunded charge, and must not confirm its order.
+    // A restored shop can repeat a refunded charge, and must not confirm its order.
     match charge.status {
         Status::Paid => respond(StatusCode::OK, &charge),
         Status::Declined => error(StatusCode::PAYMENT_REQUIRED, "the card is declined"),

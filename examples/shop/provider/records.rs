@@ -1,7 +1,7 @@
 //! The provider's own account of its charges and reversals.
 //!
-//! Invariant: only an idempotency key prevents a second charge. A caller that repeats a reference
-//! with another key therefore shows in the records.
+//! Invariant: a reference is charged at most once, and never after its reversal. A caller that
+//! repeats a reference with another idempotency key shows in the records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,18 +44,20 @@ pub struct Charge {
     pub request: NewCharge,
     /// The current state.
     pub status: Status,
+    /// The idempotency keys of its calls.
+    pub keys: BTreeSet<String>,
 }
 
 /// All charges and reversals.
 #[derive(Debug, Default)]
 pub struct Records {
-    /// By idempotency key.
+    /// By reference.
     charges: BTreeMap<String, Charge>,
     reversed: BTreeSet<String>,
 }
 
 impl Records {
-    /// Decides a charge, or returns the one with this key. `None` if the key had another request.
+    /// Decides a charge, or returns the one with its reference. `None` if that one differs.
     pub fn charge(&mut self, key: &str, request: &NewCharge) -> Option<&Charge> {
         let status = if self.is_reversed(&request.reference) {
             Status::Blocked
@@ -65,18 +67,22 @@ impl Records {
             Status::Paid
         };
         let id = format!("ch_{}", self.charges.len() + 1);
-        let new = Charge { id, request: request.clone(), status };
-        let charge = &*self.charges.entry(key.to_owned()).or_insert(new);
-        (charge.request == *request).then_some(charge)
+        let new = Charge { id, request: request.clone(), status, keys: BTreeSet::new() };
+        let charge = self.charges.entry(request.reference.clone()).or_insert(new);
+        if charge.request != *request {
+            return None;
+        }
+        charge.keys.insert(key.to_owned());
+        Some(charge)
     }
 
-    /// Refunds the charges with this reference, and blocks later ones.
+    /// Refunds the charge with this reference, or blocks it if it arrives later.
     pub fn reverse(&mut self, reference: &str) {
         self.reversed.insert(reference.to_owned());
-        for charge in self.charges.values_mut() {
-            if charge.status == Status::Paid && charge.request.reference == reference {
-                charge.status = Status::Refunded;
-            }
+        if let Some(charge) = self.charges.get_mut(reference)
+            && charge.status == Status::Paid
+        {
+            charge.status = Status::Refunded;
         }
     }
 

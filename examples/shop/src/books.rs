@@ -142,9 +142,11 @@ impl Books {
         ]
     }
 
-    /// Returns the order and the amount of the charges with this status.
+    /// Returns the order and the amount of the charges with this status. Each idempotency key counts
+    /// as a charge, so that the provider cannot hide a repetition by recognizing its reference.
     fn charges_in(&self, status: Status) -> impl Iterator<Item = (Option<u64>, i64)> {
         let charges = self.charges.iter().filter(move |charge| charge.status == status);
+        let charges = charges.flat_map(|charge| std::iter::repeat_n(charge, charge.keys.len()));
         charges.map(|one| (order_of_reference(&one.request.reference), one.request.amount.into()))
     }
 

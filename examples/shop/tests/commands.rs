@@ -46,17 +46,17 @@ fn the_books_balance_after_a_short_demo_and_nothing_remains() {
 }
 
 #[test]
-fn the_provider_charges_once_for_each_key_and_never_after_a_reversal() {
+fn the_provider_charges_a_reference_once_and_never_after_a_reversal() {
     let mut records = Records::default();
     let charge = NewCharge { reference: "a".into(), amount: 900, card: "visa".into() };
     for key in ["1", "1", "2"] {
         assert_eq!(records.charge(key, &charge).map(|it| it.status), Some(Status::Paid));
     }
-    let other = NewCharge { reference: "b".into(), ..charge.clone() };
-    assert!(records.charge("1", &other).is_none());
-    records.charge("3", &other);
+    assert!(records.charge("3", &NewCharge { amount: 1, ..charge.clone() }).is_none());
+    records.charge("4", &NewCharge { reference: "b".into(), ..charge.clone() });
     records.reverse("a");
-    records.charge("4", &charge);
-    let statuses = Vec::from_iter(records.charges().iter().map(|it| it.status));
-    assert_eq!(statuses, [Status::Refunded, Status::Refunded, Status::Paid, Status::Blocked]);
+    records.reverse("c");
+    records.charge("5", &NewCharge { reference: "c".into(), ..charge });
+    let found = Vec::from_iter(records.charges().iter().map(|it| (it.status, it.keys.len())));
+    assert_eq!(found, [(Status::Refunded, 2), (Status::Paid, 1), (Status::Blocked, 1)]);
 }

@@ -16,6 +16,10 @@ impl Feature for CancelCheckout {
                 .given([given::placed()])
                 .when(CancelCheckoutRequest { run: 1 })
                 .returns(CancelCheckoutResponse { was_running: false }),
+            spec("a customer cannot cancel the checkouts of others")
+                .as_caller("customer")
+                .when(CancelCheckoutRequest { run: 1 })
+                .refused(Refusal::platform(Code::PermissionDenied, "")),
         ]
     }
 }
