@@ -49,7 +49,7 @@ fn a_page_token_with_any_changed_or_missing_character_is_refused() {
     let locations = json!({ "locations": [{ "name": "A" }, { "name": "B" }] });
     connection.succeed(&Request::post("/v1/locations", &locations));
     let page =
-        |token: &str| Request::get(&format!("/v1/locations/0?page_size=1&page_token={token}"));
+        |token: &str| Request::get(format!("/v1/locations/0?page_size=1&page_token={token}"));
     let first = connection.succeed(&page(""));
     let token = first["nextPageToken"].as_str().unwrap();
     assert_eq!(connection.succeed(&page(token))["locations"][0]["name"], "B");

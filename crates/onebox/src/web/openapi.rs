@@ -307,7 +307,7 @@ impl Describer<'_> {
     fn spec(&self, spec: &Spec) -> Value {
         let event = |event: &onebox_service::EncodedEvent| {
             if onebox_service::dialogue::SpecStep::of(event).is_some() {
-                let text = onebox_spec::text::event(&self.catalogue, event);
+                let text = onebox_spec::text::event(self.catalogue, event);
                 let mut lines = text.lines().map(str::trim);
                 let keywords = lines.next();
                 return Some(
