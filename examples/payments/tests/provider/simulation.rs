@@ -35,6 +35,7 @@ fn payments_survive_the_provider_moves_restores_erasures_and_upgrades() {
 
 #[test]
 fn the_simulation_finds_the_mutants_of_calls_webhooks_and_workflows() {
+    let mut controlled = std::collections::BTreeSet::new();
     for (name, invariant) in [
         ("call result delivered twice", "an outside call has one result"),
         ("new key after a failover", "an outside call has one key"),
@@ -50,6 +51,8 @@ fn the_simulation_finds_the_mutants_of_calls_webhooks_and_workflows() {
         enable_mutant("");
         let (seed, failed) = found.expect(name);
         assert_eq!(failed.invariant, invariant, "{name}, seed {seed}: {}", failed.message);
-        assert_eq!(simulate(seed, &[]).verdict, Verdict::Passed, "seed {seed} without {name}");
+        if controlled.insert(seed) {
+            assert_eq!(simulate(seed, &[]).verdict, Verdict::Passed, "seed {seed} without {name}");
+        }
     }
 }
