@@ -367,7 +367,7 @@ pub enum SubscriptionAction {
     /// Changes a webhook, and keeps its position. Needs format 4.
     #[prost(message, tag = "10")]
     Update(WebhookUpdate),
-    /// Leases values of a parallel subscription to a worker. `Acknowledge` takes the id of the pull.
+    /// Leases values of a parallel subscription to a worker. `Acknowledge` takes the pull's id.
     #[prost(message, tag = "11")]
     Pull(PullValues),
 }

@@ -119,6 +119,7 @@ impl TaskKind {
 
 /// Work for the host. The host must complete each action once, if necessary after a timeout.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "steps box it, and hosts perform it at once")]
 pub enum Action {
     /// Sends a command to the leader of a tenant.
     Execute(Address, DeliveryCommand),

@@ -55,7 +55,8 @@ function order({ name, orderBy, parallel, open, failing }, from) {
   return [
     `by ${orderBy}${parallel ? `, ${parallel} at once` : ""}`,
     open > 0 && note(`open values: ${count(open)}`),
-    failing > 0 && link(`${count(failing)} failing`, { page: "subscriptions", from, failing: name }),
+    failing > 0 &&
+      link(`${count(failing)} failing`, { page: "subscriptions", from, failing: name }),
   ];
 }
 
