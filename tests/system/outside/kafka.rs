@@ -1,4 +1,4 @@
-//! Subscriptions and consumers with the mock cluster of librdkafka, and with kcat as the other side.
+//! Subscriptions and consumers with the mock cluster of librdkafka, and kcat as the other side.
 //!
 //! Most tests need `--features payments/kafka`.
 

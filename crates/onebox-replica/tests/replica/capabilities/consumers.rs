@@ -1,4 +1,4 @@
-//! Kafka consumers in the cases that the simulator rarely or never meets: restored producers, seeks,
+//! Kafka consumers in cases that the simulator rarely or never meets: restored producers, seeks,
 //! panics and limits.
 
 use onebox_replica::Limits;
