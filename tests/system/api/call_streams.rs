@@ -96,7 +96,10 @@ fn streams_on_followers_lose_and_double_nothing_when_the_leader_is_killed() {
     let mut counts: Vec<i64> = first.by_ref().take(1_000).map(on_hand).collect();
     cluster.take(leader).kill();
     add_product_and_location(&mut cluster.server(followers[0]).connect(), "a plain request");
-    counts.extend(first.take(CALLS - 1_000).chain(second.take(CALLS)).map(on_hand));
+    // A node closes a connection that nobody reads, so the second stream cannot wait for the first.
+    let second = thread::spawn(move || Vec::from_iter(second.take(CALLS).map(on_hand)));
+    counts.extend(first.take(CALLS - 1_000).map(on_hand));
+    counts.extend(second.join().expect("the second stream is complete"));
     check_counts(cluster.server(followers[0]), item, counts);
 }
 
