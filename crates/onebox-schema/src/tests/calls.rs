@@ -36,7 +36,7 @@ fn an_invalid_call_is_rejected() {
 fn the_lock_protects_the_stored_messages_and_not_the_form_on_the_wire() {
     let lock = release(&compile_text(SCHEMA, None).unwrap().lock);
     let lock = Some(&lock[..]);
-    check(lock, ("uint64", "string"), "`amount`");
+    check(lock, ("uint64", "string"), "from `uint64 amount` to `string amount`");
     check(lock, ("id = 1", "id = 2"), "changed its number");
     check(lock, ("Charge", "Payment"), "waiting calls expect Charge");
     check(lock, ("post: \"/v1", "form: true put: \"/v2"), "accepted");
