@@ -8,6 +8,7 @@
 //! `driver` polls the function and its compensations, `requests` starts and resumes runs, and `wake`
 //! is the request that resumes one.
 
+mod draws;
 mod driver;
 mod error;
 mod flow;

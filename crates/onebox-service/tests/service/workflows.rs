@@ -8,7 +8,9 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::execute::with_reader;
 use onebox_service::journal::{Entry, JOURNAL_ENTRIES_MAX, OpenRun};
 use onebox_service::outside_call::{EndpointCalled, EndpointRequest, HttpCall};
-use onebox_service::workflow::{Flow, FlowResult, WakeAction, Workflow, first, get_run, resume};
+use onebox_service::workflow::{
+    Flow, FlowResult, Wake, WakeAction, Workflow, first, get_run, resume,
+};
 use onebox_service::{Caller, Code, Context, Duration, Failure, Reader, Spec, Tx};
 
 use self::world::{Build, TENANT, Text, World, text};
@@ -239,6 +241,30 @@ fn a_restored_run_repeats_its_keys_and_no_two_calls_share_one() {
         BTreeSet::from_iter(calls.into_iter().map(|call| call.key))
     });
     assert_eq!((lost.len(), lost), (6, repeated));
+}
+
+workflow!(Refunds = 7, |flow, _| {
+    flow.compensate(async |flow| {
+        flow.call(&Charge(flow.random())).await?;
+        flow.call(&Charge(2)).await
+    });
+    flow.call(&text("a")).await
+});
+
+#[test]
+fn a_retried_compensation_has_a_new_key_only_after_a_refusal() {
+    let (mut world, mut keys) = (World::start::<Refunds>("").unwrap(), Vec::new());
+    world.operate(WakeAction::Cancel).unwrap();
+    for refusal in ["", "UNKNOWN", "DEADLINE_EXCEEDED", "", "http.402", "", ""] {
+        let call = EndpointCalled::all(&world.rows, TENANT, 99).unwrap().pop().unwrap();
+        let wake = Wake::of(&call.reply.request.value).unwrap();
+        keys.push(call.key);
+        world.wake(Wake { refusal: refusal.to_owned(), ..wake }).unwrap();
+        world.operate(WakeAction::Retry).unwrap();
+    }
+    let first_uses = keys.iter().filter_map(|key| keys.iter().position(|it| it == key));
+    assert_eq!(Vec::from_iter(first_uses), [0, 1, 0, 0, 1, 0, 6]);
+    assert_eq!(world.state(), "Failed ABORTED");
 }
 
 workflow!(Endless = 5, |flow, request| { flow.continue_as(&request).await });

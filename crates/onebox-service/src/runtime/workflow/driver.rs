@@ -131,6 +131,7 @@ async fn compensate(flow: &Flow<'_>) {
         if number == 1 && mutant("compensation skipped") {
             continue;
         }
+        flow.replay.borrow_mut().draws.begin_compensation();
         loop {
             flow.mark(Entry::new(EntryKind::Compensation, &number.to_string()));
             let Err(error) = undo(flow).await else { break };
@@ -142,6 +143,8 @@ async fn compensate(flow: &Flow<'_>) {
             if decision.kind() == EntryKind::Skip {
                 break;
             }
+            let was_refused = |step| flow.received.borrow().was_refused(step);
+            flow.replay.borrow_mut().draws.retry_compensation(was_refused);
         }
     }
 }

@@ -3,11 +3,10 @@
 //! Invariant: after each input to which an earlier execution has reacted, the function takes exactly
 //! the stored steps. Any difference ends the execution before a step has an effect.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::panic::resume_unwind;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed as hash;
-
+use super::draws::Draws;
 use crate::platform::journal::{
     Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Room, RunState, WorkflowAdvanced,
 };
@@ -23,15 +22,14 @@ pub(super) struct Replay {
     steps: VecDeque<Entry>,
     /// The number of inputs that the function has received.
     pub(super) received: u64,
-    /// The number of draws for each purpose.
-    draws: BTreeMap<u64, u64>,
+    pub(super) draws: Draws,
 }
 
 impl Replay {
     pub(super) fn new(event: WorkflowAdvanced, stored: Vec<Entry>) -> Replay {
         let entries = stored.into_iter().chain(event.entries.iter().cloned());
         let (inputs, steps) = entries.partition(Entry::is_input);
-        Replay { event, inputs, steps, received: 0, draws: BTreeMap::new() }
+        Replay { event, inputs, steps, received: 0, draws: Draws::default() }
     }
 
     /// Returns true while the function repeats an earlier execution.
@@ -39,13 +37,10 @@ impl Replay {
         self.received <= self.event.run.consumed
     }
 
-    /// Returns a number that depends only on the run's seed, the purpose, and its earlier draws. A
-    /// restored run therefore repeats its idempotency keys, even if results arrive in another order.
+    /// Returns a random number for the next step.
     pub(super) fn draw(&mut self, name: &str, data: &[u8]) -> u64 {
-        let purpose = hash(data, hash(name.as_bytes(), self.event.run.seed));
-        let draws = self.draws.entry(purpose).or_default();
-        *draws += 1;
-        hash(&draws.to_le_bytes(), purpose)
+        let step = self.due_step().map_or(self.event.run.next, |step| step.number);
+        self.draws.draw(self.event.run.seed, step, (name, data))
     }
 
     /// Returns the next input. Call it when the function waits.

@@ -39,6 +39,12 @@ impl Received {
         self.wakers.drain(..).for_each(Waker::wake);
     }
 
+    /// Returns true if a call has certainly had no effect.
+    pub(super) fn was_refused(&self, step: u64) -> bool {
+        let failed = self.results.get(&step).filter(|result| !result.refusal.is_empty());
+        failed.is_some_and(|it| !FlowError::new(&it.refusal, &it.reason).is_outcome_unknown())
+    }
+
     /// Waits for the oldest input that meets a condition, and removes it.
     pub(super) fn take(
         received: &RefCell<Received>,

@@ -129,7 +129,7 @@ impl World {
         Run::get(&self.rows, TENANT, &1).unwrap()
     }
 
-    fn wake(&mut self, wake: Wake) -> Result<(), Failure> {
+    pub(super) fn wake(&mut self, wake: Wake) -> Result<(), Failure> {
         let resume = self.resume;
         self.request(move |tx| resume(tx, wake.clone()))
     }

@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 
 use onebox_replica::entry::Private;
 use onebox_service::Event;
+use onebox_service::journal::{EntryKind, WorkflowAdvanced};
 use onebox_service::message::Receipt;
 use onebox_service::outside_call::EndpointCalled;
+use onebox_service::workflow::Wake;
 use prost::Message;
 
 use crate::report::verdict::Violation;
@@ -25,6 +27,8 @@ pub(crate) struct OutsideCalls {
     by_key: BTreeMap<String, EndpointCalled>,
     /// By the type and the bytes of their reply without a result.
     by_reply: BTreeMap<String, BTreeMap<Vec<u8>, Group>>,
+    /// The entry of the last retry of a compensation, by run.
+    retries: BTreeMap<u64, u64>,
     /// The number of executed replies.
     pub(crate) results: usize,
 }
@@ -32,23 +36,39 @@ pub(crate) struct OutsideCalls {
 /// Calls whose replies differ only in their results.
 #[derive(Debug, Default)]
 struct Group {
-    keys: Vec<String>,
+    calls: Vec<EndpointCalled>,
     results: usize,
 }
 
 impl OutsideCalls {
     /// Adds the calls of a committed request.
     pub(crate) fn add(&mut self, private: &Private<'_>) -> Result<(), Violation> {
+        for event in private.events().filter(|event| event.id == WorkflowAdvanced::ID) {
+            let event = WorkflowAdvanced::decode(event.data).expect("a replica has applied it");
+            let retries = event.entries.iter().filter(|entry| entry.kind() == EntryKind::Retry);
+            self.retries.extend(retries.map(|entry| (event.run.id, entry.number)));
+        }
         for event in private.events().filter(|event| event.id == EndpointCalled::ID) {
             let call = EndpointCalled::decode(event.data).expect("a replica has applied the event");
             let reply = &call.reply.request;
             let groups = self.by_reply.entry(reply.name().to_owned()).or_default();
-            groups.entry(reply.value.clone()).or_default().keys.push(call.key.clone());
-            if let Some(other) = self.by_key.insert(call.key.clone(), call) {
+            groups.entry(reply.value.clone()).or_default().calls.push(call.clone());
+            if let Some(other) = self.by_key.insert(call.key.clone(), call.clone())
+                && !self.is_repetition(&other, &call)
+            {
                 return Err((ONE_KEY, format!("two calls have the key {}", other.key)));
             }
         }
         Ok(())
+    }
+
+    /// Returns true if a run repeats a call after the retry of a compensation.
+    fn is_repetition(&self, earlier: &EndpointCalled, later: &EndpointCalled) -> bool {
+        let wakes = [earlier, later].map(|call| Wake::of(&call.reply.request.value));
+        let [Some(first), Some(second)] = wakes else { return false };
+        let retry = self.retries.get(&first.run);
+        (first.run, &earlier.request) == (second.run, &later.request)
+            && retry.is_some_and(|retry| (first.step..second.step).contains(retry))
     }
 
     /// Checks a request that the tenant has received from itself, if it is the reply to a call.
@@ -62,11 +82,11 @@ impl OutsideCalls {
         let prefix = prefixes.find(|prefix| groups.contains_key(*prefix));
         let Some(group) = prefix.and_then(|it| groups.get_mut(it)) else { return Ok(()) };
         (self.results, group.results) = (self.results + 1, group.results + 1);
-        let key = &group.keys[0];
-        if group.results > group.keys.len() {
+        let key = &group.calls[0].key;
+        if group.results > group.calls.len() {
             return Err((ONE_RESULT, format!("{name} has executed again for the call {key}")));
         }
-        if group.keys.iter().rev().any(|key| is_true(&self.by_key[key], body, provider)) {
+        if group.calls.iter().rev().any(|call| is_true(call, body, provider)) {
             return Ok(());
         }
         let (got, given) = (String::from_utf8_lossy(body), provider.responses.get(key));
@@ -91,7 +111,8 @@ impl OutsideCalls {
 
     /// Checks that each call has its result.
     pub(crate) fn check_complete(&self) -> Result<(), Violation> {
-        match self.by_key.len() - self.results {
+        let groups = self.by_reply.values().flat_map(BTreeMap::values);
+        match groups.map(|group| group.calls.len()).sum::<usize>() - self.results {
             0 => Ok(()),
             open => Err((ONE_RESULT, format!("{open} calls have no result"))),
         }
