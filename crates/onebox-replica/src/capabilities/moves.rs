@@ -45,6 +45,9 @@ pub struct MoveCommand {
     pub state: Move,
     #[prost(message, required, tag = "3")]
     pub(crate) batch: Batch,
+    /// The source's format, in a command with a batch. See `Format::to_field`.
+    #[prost(uint32, tag = "4")]
+    pub(crate) format: u32,
 }
 
 /// The kinds of commands. Operators send the first three.
@@ -188,7 +191,7 @@ pub(crate) struct Context {
 
 impl MoveCommand {
     pub(crate) fn new(step: Step, state: Move) -> MoveCommand {
-        MoveCommand { step: step as i32, state, batch: Batch::default() }
+        MoveCommand { step: step as i32, state, batch: Batch::default(), format: 0 }
     }
 
     /// Returns the command of an operator for the partition `source`.

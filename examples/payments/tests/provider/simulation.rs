@@ -56,3 +56,14 @@ fn the_simulation_finds_the_mutants_of_calls_webhooks_and_workflows() {
         }
     }
 }
+
+#[test]
+#[expect(clippy::disallowed_types, reason = "the test starts the binary")]
+fn runs_do_not_move_to_a_partition_with_an_older_format() {
+    let line = "simulate --seed 1798458737953137 --seeds 1 --duration 10s --rate 60";
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_payments"));
+    let ran = command.args(line.split(' ')).output().unwrap();
+    let report = String::from_utf8_lossy(&ran.stdout);
+    assert!(ran.status.success(), "{report}");
+    assert!(report.contains("has an older format"), "find a seed that tries such a move");
+}

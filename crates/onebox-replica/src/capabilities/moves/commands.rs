@@ -109,7 +109,8 @@ fn execute_move(
         export.track(&entry.writer.state);
     }
     let context = move_context(entry, uptime, is_disk_low)?;
-    let (step, MoveCommand { state, batch, .. }) = (command.step(), command);
+    let (step, MoveCommand { state, batch, format, .. }) = (command.step(), command);
+    let own_format = onebox_service::format::active(&entry.writer.state)?.to_field();
     let mut log = RowChanges::default();
     let space = &mut LoggedKeyspace { space: &mut entry.writer.state, log: &mut log };
     let (tenants, export) = (&mut entry.writer.requests.tenants, &mut entry.memory.moves.export);
@@ -119,9 +120,22 @@ fn execute_move(
             (MoveCommand::new(Step::Status, source.operate(step, state)?), false)
         }
         Step::Resume | Step::Export | Step::Abort | Step::Finish => {
-            (source.step(step, state)?, false)
+            let mut next = source.step(step, state)?;
+            if next.step() == Step::Import {
+                next.format = own_format;
+            }
+            (next, false)
         }
-        Step::Import => destination::admit_batch(space, &entry.writer.requests, context, state)?,
+        Step::Import => {
+            let has_newer_format = format > own_format;
+            destination::admit_batch(
+                space,
+                &entry.writer.requests,
+                context,
+                state,
+                has_newer_format,
+            )?
+        }
         Step::Activate => (destination::activate(space, state)?, false),
         Step::Discard => (destination::discard(space, state)?, false),
     };

@@ -23,6 +23,7 @@ pub(crate) fn admit_batch(
     table: &RequestTable,
     context: Context,
     mut sent: Move,
+    has_newer_format: bool,
 ) -> Result<(MoveCommand, bool), Fault> {
     let last: Move = read(space, row_numbers::ARRIVAL, &sent.source.partition)?;
     let is_open = last.epoch == sent.epoch && last.phase() == Phase::Copying;
@@ -37,6 +38,8 @@ pub(crate) fn admit_batch(
         Some(ERASED)
     } else if context.version != Some(sent.version) {
         Some("the destination has another version of apply, fills an index, or migrates tables")
+    } else if has_newer_format {
+        Some("the destination has an older format; run `cluster format activate` again")
     } else if context.is_disk_low {
         Some("the disk of the destination's leader is nearly full; free some space")
     } else if sent.time > context.now.0 + MOVE_CLOCK_SKEW_MAX {
