@@ -258,6 +258,34 @@ fn a_call_keeps_its_key_in_a_move_and_a_restore_and_ends_with_an_erasure() {
 }
 
 #[test]
+fn calls_and_runs_that_are_under_way_outlive_their_original_events() {
+    let site = Site::new("calls-compaction");
+    let archive = format!("file://{}", site.folder.join("archive").display());
+    let settings = [("ONEBOX_ARCHIVE", &archive[..])];
+    let run = |line: &str| output(site.command(&settings).args(line.split(' '))).unwrap();
+    let server = site.start("old", &settings);
+    server.connect().succeed(&Request::post("/v1/payouts", &json!({ "account": "a" })));
+    let waiting = pay(&server, "fails");
+    await_done(&server, &pay(&server, "declined"));
+    await_condition("the call was repeated", || site.provider.attempts("fails").len() > 1);
+    run(&format!("backup --to {archive} --at old"));
+    server.stop();
+    assert!(run("replay").contains("differences: 0; logged requests: 4;"));
+    assert!(run("archive verify").contains("is correct"));
+    run("archive compact");
+    run("archive drop-originals --yes");
+    run(&format!("restore --from {archive} --data new"));
+    site.provider.is_repaired.store(true, Ordering::SeqCst);
+    let server = site.start("new", &[]);
+    site.run("resume --at new");
+    let charge = text(&await_done(&server, &waiting)["charge"]).to_owned();
+    assert_eq!(site.provider.keys("fails"), BTreeSet::from([charge]));
+    assert_eq!(site.provider.attempts("declined").len(), 1);
+    server.connect().succeed(&Request::post("/v1/payouts/1:approve", &json!({})));
+    assert_eq!(await_done(&server, &Request::get("/v1/payouts/1"))["response"]["value"], "1");
+}
+
+#[test]
 fn an_invalid_setting_stops_the_start_without_showing_a_secret() {
     let site = Site::new("calls-settings");
     let password = site.endpoints.replace("//", &format!("//me:{TOKEN}@"));
