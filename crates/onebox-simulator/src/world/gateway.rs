@@ -106,6 +106,8 @@ pub(crate) type GatewayActions = Vec<(usize, GatewayAction)>;
 pub(crate) struct Completion {
     pub(crate) id: Option<RequestId>,
     pub(crate) result: CallResult,
+    /// The result is unknown, because the write took effect and no majority has confirmed it.
+    pub(crate) is_unconfirmed: bool,
     /// The response after the step `finish`. The log has the response in `result`.
     pub(crate) finished: Option<Vec<u8>>,
     /// The log index of the state behind the response.
@@ -231,6 +233,7 @@ impl Gateway {
         let (time, mut actions) =
             (Now { uptime: now, log: Time(START + self.skipped + now) }, vec![]);
         for effect in input(&mut self.clients[partition], time) {
+            let mut is_unconfirmed = false;
             let (number, id, result) = match effect {
                 NetworkEffect::SendAttempt { to, attempt } => {
                     actions.push((partition, GatewayAction::SendAttempt { to, attempt }));
@@ -242,10 +245,11 @@ impl Gateway {
                 }
                 NetworkEffect::CompleteRead(number, reply) => (number, None, result_of_read(reply)),
                 NetworkEffect::Complete(CallId(number), answer) => {
+                    is_unconfirmed = matches!(&answer.outcome, Outcome::Refused(it) if it.code == Code::DataLoss);
                     (number, answer.id, result_of_write(answer.outcome))
                 }
             };
-            actions.extend(self.complete((now, partition), (number, id), result));
+            actions.extend(self.complete((now, partition), (number, id), (result, is_unconfirmed)));
         }
         actions
     }
@@ -254,7 +258,7 @@ impl Gateway {
         &mut self,
         (now, partition): (u64, usize),
         (number, id): (u64, Option<RequestId>),
-        result: CallResult,
+        (result, is_unconfirmed): (CallResult, bool),
     ) -> GatewayActions {
         let pending = self.pending.get_mut(&number).expect("a request is completed once");
         if let CallResult::Refused(refusal) = &result
@@ -289,7 +293,7 @@ impl Gateway {
         }
         let finished = self.prepared.finish(number, &result);
         let Pending { purpose, .. } = self.pending.remove(&number).expect("it was found above");
-        let completion = Completion { id, result, finished, position };
+        let completion = Completion { id, result, is_unconfirmed, finished, position };
         vec![(partition, GatewayAction::Complete(purpose, completion))]
     }
 }

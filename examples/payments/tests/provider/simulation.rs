@@ -57,13 +57,22 @@ fn the_simulation_finds_the_mutants_of_calls_webhooks_and_workflows() {
     }
 }
 
-#[test]
 #[expect(clippy::disallowed_types, reason = "the test starts the binary")]
-fn runs_do_not_move_to_a_partition_with_an_older_format() {
-    let line = "simulate --seed 1798458737953137 --seeds 1 --duration 10s --rate 60";
+fn assert_passes_through(seed: u64, path: &str) {
+    let line = format!("simulate --seed {seed} --seeds 1 --duration 10s --rate 60");
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_payments"));
     let ran = command.args(line.split(' ')).output().unwrap();
     let report = String::from_utf8_lossy(&ran.stdout);
     assert!(ran.status.success(), "{report}");
-    assert!(report.contains("has an older format"), "find a seed that tries such a move");
+    assert!(report.contains(path), "find a seed that reaches {path:?}");
+}
+
+#[test]
+fn runs_do_not_move_to_a_partition_with_an_older_format() {
+    assert_passes_through(1798458737953137, "has an older format");
+}
+
+#[test]
+fn a_webhook_with_an_unconfirmed_result_takes_effect_once() {
+    assert_passes_through(1798459353867966, "webhooks with an unconfirmed result");
 }

@@ -365,7 +365,7 @@ impl Simulation {
                     self.schedule_completion(origin, completion);
                 }
                 GatewayAction::Complete(Purpose::Webhook(tenant, key), completion) => {
-                    self.complete_webhook(tenant, &key, &completion.result);
+                    self.complete_webhook(tenant, &key, &completion);
                 }
                 GatewayAction::Complete(Purpose::Operator, _) => {}
             }

@@ -15,7 +15,7 @@ use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
 use crate::workload::{Call, CallResult, ProviderCall};
 use crate::world::callers::Origin;
-use crate::world::gateway::{Purpose, Request};
+use crate::world::gateway::{self, Purpose, Request};
 
 /// Microseconds until a usual response.
 const LATENCY_MAX: u64 = 20_000;
@@ -163,19 +163,29 @@ impl Simulation {
     }
 
     /// Checks the result of a webhook, and decides whether the provider sends it again.
-    pub(crate) fn complete_webhook(&mut self, tenant: usize, key: &str, result: &CallResult) {
+    pub(crate) fn complete_webhook(
+        &mut self,
+        tenant: usize,
+        key: &str,
+        ended: &gateway::Completion,
+    ) {
         let repeats = self.fails_one_in(3);
         let Tenant { provider, history, .. } = &mut self.tenants.all[tenant];
         let Some(pending) = provider.webhooks.get_mut(key) else { return };
         pending.due = self.now + self.random.below(WEBHOOK_RETRY);
         let has_results = matches!(self.phase, Phase::CatchingUp { .. })
             && history.outside_calls.check_complete().is_ok();
-        match result {
+        match &ended.result {
             CallResult::Done(_) if history.keys.of(key).is_empty() => {
                 self.violated(RECEIVED_ONCE, format!("{key:?} is acknowledged, and is in no log"));
             }
             CallResult::Done(_) if repeats => self.tally.reach("provider: repeated webhooks"),
             CallResult::Done(_) => drop(provider.webhooks.remove(key)),
+            // The leader repeats this error for each attempt.
+            CallResult::Unknown if ended.is_unconfirmed && !history.keys.of(key).is_empty() => {
+                self.tally.reach("provider: webhooks with an unconfirmed result");
+                provider.webhooks.remove(key);
+            }
             CallResult::Refused(refusal) if has_results => {
                 let is_quota = refusal.kind.is_empty() && refusal.code == Code::ResourceExhausted;
                 pending.refusals += u32::from(is_quota || !refusal.kind.is_empty());
