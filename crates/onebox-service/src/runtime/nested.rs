@@ -9,6 +9,7 @@ use crate::storage::keyspace::EachRow;
 use crate::{Bytes, Caller, Fault, Keyspace, KeyspaceMut, Tx};
 
 struct Buffered<'a> {
+    below: &'a dyn Keyspace,
     rows: Overlay<'a>,
     writes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
@@ -20,7 +21,8 @@ pub(super) fn run<T, E>(
     caller: &Caller,
     work: impl for<'n> FnOnce(Tx<'n>) -> Result<(Tx<'n>, T), E>,
 ) -> Result<T, E> {
-    let mut rows = Buffered { rows: Overlay::new(tx.keyspace()), writes: Vec::new() };
+    let below = tx.keyspace();
+    let mut rows = Buffered { below, rows: Overlay::new(below), writes: Vec::new() };
     let mut recorded = RecordedEvents::default();
     let (nested, result) = work(tx.fork(&mut rows, &mut recorded).with_caller(caller))?;
     let progress = nested.into_progress();
@@ -48,15 +50,21 @@ impl Keyspace for Buffered<'_> {
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         self.rows.scan_backward(from, to, each)
     }
+
+    fn rehearse_write(&self, key: &[u8]) -> Result<(), Fault> {
+        self.below.rehearse_write(key)
+    }
 }
 
 impl KeyspaceMut for Buffered<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+        self.rehearse_write(key)?;
         self.writes.push((key.to_vec(), Some(value.to_vec())));
         self.rows.put(key, value)
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
+        self.rehearse_write(key)?;
         self.writes.push((key.to_vec(), None));
         self.rows.delete(key)
     }

@@ -55,6 +55,16 @@ pub trait Keyspace {
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         reversed(|each| self.scan(from, to, each), each)
     }
+
+    /// Runs the code of the service that a write of `key` would run, and changes nothing. A buffer
+    /// of writes calls this method, so that a panic happens before its commit.
+    ///
+    /// # Errors
+    /// Returns a fault if a row cannot be read.
+    #[doc(hidden)]
+    fn rehearse_write(&self, _key: &[u8]) -> Result<(), Fault> {
+        Ok(())
+    }
 }
 
 /// Collects all rows of a scan, and passes them to `each` from the last to the first.

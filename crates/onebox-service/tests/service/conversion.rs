@@ -51,7 +51,7 @@ impl Convert for Number<1> {
     }
 }
 
-const fn info<R: Row>() -> TableInfo {
+pub(crate) const fn info<R: Row>() -> TableInfo {
     TableInfo {
         id: R::TABLE,
         name: R::NAME,

@@ -1,5 +1,6 @@
 //! The replay of workflows: races, compensations, changed builds and limits.
 
+mod migrations;
 mod world;
 
 use std::collections::BTreeSet;

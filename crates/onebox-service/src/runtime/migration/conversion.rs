@@ -237,6 +237,11 @@ impl<S: Deref<Target: Keyspace>> Keyspace for Converting<'_, S> {
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         self.scan_in(Direction::Backward, (from, to), each)
     }
+
+    fn rehearse_write(&self, key: &[u8]) -> Result<(), Fault> {
+        // A read converts the same old row as the first write.
+        self.split(key).map_or(Ok(()), |_| self.get(key).map(drop))
+    }
 }
 
 impl<S: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Converting<'_, S> {
