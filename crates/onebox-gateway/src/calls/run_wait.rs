@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use http::HeaderMap;
 use onebox_service::{ANONYMOUS, MethodId};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::backend::{Answer, Call, Consistency};
@@ -33,8 +34,17 @@ pub(crate) struct RunWait {
 /// The fields of a workflow's response that a wait needs.
 #[derive(Deserialize)]
 struct Progress {
+    #[serde(deserialize_with = "digits")]
     run: String,
     done: bool,
+}
+
+/// Reads an id, which is a number in a service with the option `json_numbers`.
+fn digits<'de, D: Deserializer<'de>>(json: D) -> Result<String, D::Error> {
+    Ok(match Value::deserialize(json)? {
+        Value::String(digits) => digits,
+        number => number.to_string(),
+    })
 }
 
 impl RunWait {
@@ -110,4 +120,16 @@ fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
     let digits = wait?.1.trim().trim_matches('"');
     let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then(|| digits.parse().map_or(Duration::MAX, Duration::from_secs))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Progress;
+
+    #[test]
+    fn the_id_of_a_run_is_a_text_or_a_number() {
+        for json in [r#"{"run": "7", "done": false}"#, r#"{"run": 7, "done": false}"#] {
+            assert_eq!(serde_json::from_str::<Progress>(json).unwrap().run, "7");
+        }
+    }
 }

@@ -8,7 +8,7 @@ use super::{Method, Model, ReplyFields, contains_secret, is_optional, is_singula
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::options;
-use crate::public_names::PublicName;
+use crate::public_names::{PublicName, declares_json_name};
 
 /// The fields of a workflow's response.
 pub(crate) struct RunFields {
@@ -61,6 +61,8 @@ fn check_workflow(method: &Method) -> Result<(), String> {
              bool done = 2; YourResult response = 3; string refusal = 4; string reason = 5; }}`",
             response.name()
         ))
+    } else if response.fields().any(|field| declares_json_name(&field)) {
+        Err(format!("a wait reads the fields of {} by name; remove `json_name`", response.name()))
     } else {
         Ok(())
     }

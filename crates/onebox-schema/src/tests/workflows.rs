@@ -16,6 +16,7 @@ fn each_mistake_names_its_correction() {
         ("card = 1", "card = 1 [(onebox.field) = { secret: true }]", "remove secret"),
         ("bool done = 2;", "", "declare `message Run { uint64 run = 1; bool done"),
         ("refusal = 4;", "refusal = 4; uint64 order = 5;", "describes its run"),
+        ("done = 2", "done = 2 [json_name = 'ended']", "remove `json_name`"),
         ("'Do'", "'Get'", "no method Get has the option `workflow`"),
         ("(G) returns (Run)", "(G) returns (A)", "return Run, as Do does"),
         ("uint64 run = 7", "string run = 7", "the one field `uint64 run`"),

@@ -39,7 +39,8 @@ pub(super) fn until_done(
             return Ok(ExitCode::from(u8::from(!text(&run["refusal"]).is_empty())));
         }
         if !std::mem::replace(&mut is_announced, true) {
-            eprintln!("waiting for run {}; Ctrl-C does not cancel it", text(&run["run"]));
+            let id = run["run"].to_string();
+            eprintln!("waiting for run {}; Ctrl-C does not cancel it", id.trim_matches('"'));
         }
         std::thread::sleep(PAUSE);
         let read = parse(service, codec, query, &json!({ "run": run["run"] }).to_string())?;
