@@ -1,5 +1,6 @@
 //! Workflows of the service `payments` on real nodes. This file has the steps that the tests share.
 
+mod gateway;
 mod repair;
 mod survival;
 mod waiting;
