@@ -12,6 +12,8 @@ use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value,
 };
 
+use crate::struct_numbers::restore_integers;
+
 /// The column with the name of the tenant.
 pub const TENANT: &str = "tenant";
 /// The names of the tenant's column and of the system columns of PostgreSQL.
@@ -221,6 +223,7 @@ fn json(row: &DynamicMessage, field: &FieldDescriptor) -> Cell {
     let mut alone = DynamicMessage::new(row.descriptor());
     alone.set_field(field, row.get_field(field).into_owned());
     let Ok(mut whole) = serde_json::to_value(&alone) else { return Cell::Null };
+    restore_integers(&row.descriptor(), &mut whole);
     let empty = || if field.is_list() { serde_json::json!([]) } else { serde_json::json!({}) };
     Cell::Json(whole.get_mut(field.json_name()).map_or_else(empty, serde_json::Value::take))
 }

@@ -7,6 +7,7 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | [`struct_numbers`] | the JSON of a `Struct`, also for events |
 //! | [`columns`] | the columns of a table, also for the mirror and for exports |
 //! | [`limits`], `query`, `tokens` | the inputs of a query |
 //! | `value`, `sum`, `plan`, `table` | the safe types that SQLite's callbacks use |
@@ -23,6 +24,7 @@ mod query;
 #[cfg(feature = "sqlite")]
 #[expect(unsafe_code, reason = "the header of the module has the argument")]
 mod sqlite;
+pub mod struct_numbers;
 #[cfg(feature = "sqlite")]
 mod sum;
 #[cfg(feature = "sqlite")]

@@ -17,7 +17,8 @@ use base64::engine::general_purpose::STANDARD;
 use onebox_node::{EventFormat, Formats, MessageFormat, Page};
 use onebox_service::{Schema, Service};
 use onebox_spec::Catalogue;
-use prost_reflect::{DynamicMessage, SerializeOptions};
+use onebox_sql::struct_numbers::{has_struct, restore_integers};
+use prost_reflect::{DynamicMessage, ReflectMessage, SerializeOptions};
 use serde_json::json;
 
 /// A file that the binary of a service contains and serves below `/web/`. [`web!`](crate::web)
@@ -49,6 +50,7 @@ pub(crate) fn formats(schema: &'static Schema) -> Formats {
             let options = SerializeOptions::new().skip_default_fields(false);
             let mut json =
                 decoded.serialize_with_options(serde_json::value::Serializer, &options).ok()?;
+            restore_integers(&message, &mut json);
             if masks_secrets {
                 admin_formats::mask_secrets(&message, vec![&mut json]);
             }
@@ -85,7 +87,15 @@ pub(crate) fn event_format(schema: &'static Schema) -> EventFormat {
             // JSON has no form for some values, such as a time after the year 9999.
             return Some((name, json!({ "@protobuf": STANDARD.encode(bytes) }).to_string()));
         }
-        Some((name, String::from_utf8(json.into_inner()).ok()?))
+        let mut text = String::from_utf8(json.into_inner()).ok()?;
+        // Other events keep the order of their fields, and need no second pass.
+        if has_struct(&decoded)
+            && let Ok(mut json) = text.parse::<serde_json::Value>()
+        {
+            restore_integers(&decoded.descriptor(), &mut json);
+            text = json.to_string();
+        }
+        Some((name, text))
     })
 }
 

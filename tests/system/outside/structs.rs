@@ -45,7 +45,7 @@ fn a_struct_is_canonical_and_bounded() {
 fn a_struct_is_plain_json_for_all_readers() {
     let folder = TestFolder::new("struct-readers");
     let server = with_dispute(&folder);
-    let metadata = json!({ "snake_case": "Größe", "": [null, 0.5, false, "", {}, []] });
+    let metadata = json!({ "snake_case": "Größe", "": [null, 17, 0.5, false, "", {}, []] });
     let path = |name: &str| folder.join(name).display().to_string();
     verb(&server, &["client", "python", "--out", &path("")]).unwrap();
     let program = "import json, sys, payments\n\

@@ -1,5 +1,6 @@
 //! Queries return what SQLite returns for ordinary tables, use indexes, and stay within their limits.
 
+mod structs;
 mod things;
 
 use std::cell::Cell;

@@ -25,7 +25,7 @@ macro_rules! index {
     };
 }
 
-const THINGS: TableInfo = TableInfo {
+pub(crate) const THINGS: TableInfo = TableInfo {
     id: 1,
     name: "things",
     row: "test.Thing",
@@ -57,7 +57,7 @@ static TABLES: [TableInfo; 3] = [
         ..THINGS
     },
 ];
-static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
+pub(crate) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/queries");
     DescriptorPool::from_file_descriptor_set(protox::compile(["things.proto"], [folder]).unwrap())
         .unwrap()
