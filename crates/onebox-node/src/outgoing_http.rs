@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http::request::Builder;
-use http::{Request, Response, StatusCode, Uri, header};
+use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_rustls::{ConfigBuilderExt, HttpsConnector};
 use hyper_util::client::legacy::Client;
@@ -166,8 +166,9 @@ impl OutgoingHttp {
 
     /// Returns the response as soon as its headers have arrived.
     async fn request(&self, request: Builder, body: Bytes) -> Result<Response<Body>, String> {
-        let request = request.header(header::USER_AGENT, "onebox").body(Full::new(body));
-        let request = request.map_err(|error| root_cause(&error))?;
+        let mut request = request.body(Full::new(body)).map_err(|error| root_cause(&error))?;
+        let agent = HeaderValue::from_static("onebox");
+        request.headers_mut().entry(header::USER_AGENT).or_insert(agent);
         let response = self.client.get_or_init(new_client).request(request).await;
         Ok(response.map_err(|error| root_cause(&error))?.map(Body::new))
     }

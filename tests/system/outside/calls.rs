@@ -2,16 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use onebox_harness::output;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
+use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use crate::setup::client::{Request, number, text};
 use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
@@ -38,7 +41,7 @@ struct Provider {
 }
 
 impl Provider {
-    fn serve(&self, mut stream: &TcpStream) -> Option<()> {
+    fn serve(&self, stream: impl Read + Write) -> Option<()> {
         let mut reader = BufReader::new(stream);
         loop {
             let mut lines = (&mut reader).lines().map_while(Result::ok);
@@ -52,7 +55,7 @@ impl Provider {
             {
                 let response =
                     format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-                stream.write_all(response.as_bytes()).ok()?;
+                reader.get_mut().write_all(response.as_bytes()).ok()?;
             }
         }
     }
@@ -63,6 +66,7 @@ impl Provider {
         let card = in_form.or(attempt.line.split('/').nth(3)).unwrap_or_default().to_owned();
         let success =
             json!({ "id": attempt.headers.get("idempotency-key"), "isValid": true, "new": [null] });
+        let is_deletion = attempt.line.starts_with("DELETE");
         let earlier = self.attempts(&card).len();
         self.attempts.lock().unwrap().push(attempt);
         Some(match (&card[..], earlier) {
@@ -75,6 +79,10 @@ impl Provider {
             ("lost", _) => ("404", String::new()),
             ("garbled", _) => ("200", "<html>".into()),
             ("huge", _) => ("200", " ".repeat(2 << 20) + "{}"),
+            ("held", _) => ("200", r#"[{"id": 7, "notes": [{"a": [17, null]}, {}]}]"#.into()),
+            ("unused", _) => ("200", "null".into()),
+            ("odd", _) => ("200", r#"[{"id": true}]"#.into()),
+            _ if is_deletion => ("202", String::new()),
             _ => ("200", success.to_string()),
         })
     }
@@ -99,15 +107,24 @@ struct Site {
 
 impl Site {
     fn new(name: &str) -> Site {
+        Site::with_tls(name, None)
+    }
+
+    fn with_tls(name: &str, tls: Option<Arc<ServerConfig>>) -> Site {
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let (listener, provider) =
             (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::<Provider>::default());
-        let endpoints = format!("provider=http://{}/", listener.local_addr().unwrap());
+        let endpoints = format!("provider={scheme}://{}/", listener.local_addr().unwrap());
         let site =
             Site { provider: Arc::clone(&provider), endpoints, folder: TestFolder::new(name) };
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let provider = Arc::clone(&provider);
-                thread::spawn(move || provider.serve(&stream));
+                let session = tls.clone().map(|tls| ServerConnection::new(tls).unwrap());
+                thread::spawn(move || match session {
+                    Some(session) => provider.serve(StreamOwned::new(session, stream)),
+                    None => provider.serve(stream),
+                });
             }
         });
         site
@@ -206,6 +223,65 @@ fn a_workflow_sends_json_and_ends_with_the_deadline_of_its_call() {
 }
 
 #[test]
+fn a_workflow_gets_an_array_and_deletes_its_items() {
+    let site = Site::new("calls-lists");
+    fs::write(site.folder.join("token"), format!("\u{feff}{TOKEN}\r\n")).unwrap();
+    let agent = ("ONEBOX_ENDPOINT_HEADERS", "provider=User-Agent: shop");
+    let server = site.start("data", &[agent, ("ONEBOX_ENDPOINT_TOKENS", "provider=file:token")]);
+    let [held, unused, odd, lost] = ["held", "unused", "odd", "lost"].map(|card| {
+        let release = Request::post("/v1/releases", &json!({ "card": card }));
+        let run = number(&server.connect().succeed(&release)["run"]);
+        await_done(&server, &Request::get(format!("/v1/releases/{run}")))
+    });
+    let holds = json!([{ "id": "7", "notes": [{ "a": [17, null] }, {}] }]);
+    assert_eq!(held["response"]["holds"], holds, "{held}");
+    assert_eq!(unused["response"]["holds"], json!([]), "{unused}");
+    assert!(text(&odd["reason"]).contains("in the field holds[0].id"), "{odd}");
+    assert_eq!([&odd["refusal"], &lost["refusal"]], ["UNKNOWN", "http.404"]);
+    for line in ["GET /v1/cards/held/holds?status=open ", "DELETE /v1/holds/7 "] {
+        let Attempt { headers, body, .. } = site.provider.attempts(line).remove(0);
+        assert_eq!((&body[..], headers.get("content-type")), ("", None));
+        assert_eq!([&headers["user-agent"], &headers["accept-encoding"]], ["shop", "identity"]);
+        assert_eq!(headers["authorization"], format!("Bearer {TOKEN}"));
+    }
+}
+
+/// Returns the certificate of a new authority, and a server that it has certified for `host`.
+fn certified(host: &str) -> (String, Arc<ServerConfig>) {
+    let [authority_key, key] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, format!("authority of {host}"));
+    let pem = authority.self_signed(&authority_key).unwrap().pem();
+    let subject = CertificateParams::new([host.to_owned()]).unwrap();
+    let signed = subject.signed_by(&key, &Issuer::new(authority, authority_key)).unwrap();
+    let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
+    let server = ServerConfig::builder().with_no_client_auth();
+    (pem, Arc::new(server.with_single_cert(vec![signed.der().clone()], key).unwrap()))
+}
+
+#[test]
+fn a_call_over_https_reaches_only_a_provider_with_a_valid_certificate() {
+    let [(ours, valid), (theirs, misnamed)] = ["127.0.0.1", "other.test"].map(certified);
+    for (name, tls, trusted, error) in [
+        ("calls-tls", &valid, &ours, None),
+        ("calls-tls-issuer", &valid, &theirs, Some("UnknownIssuer; add its authority")),
+        ("calls-tls-name", &misnamed, &theirs, Some("not valid for name")),
+    ] {
+        let site = Site::with_tls(name, Some(Arc::clone(tls)));
+        fs::write(site.folder.join("trusted.pem"), trusted).unwrap();
+        let server = site.start("data", &[("SSL_CERT_FILE", "trusted.pem")]);
+        let query = pay(&server, "visa");
+        if let Some(error) = error {
+            await_condition(error, || site.run("outside-calls --at data").contains(error));
+        } else {
+            assert_eq!(await_done(&server, &query)["refusal"], "");
+        }
+        assert_eq!(site.provider.attempts("").is_empty(), error.is_some());
+    }
+}
+
+#[test]
 fn the_next_leader_repeats_the_keys_and_each_call_has_one_reply() {
     let (_turn, site) = (turn(), Site::new("calls-failover"));
     let peer = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
@@ -291,7 +367,10 @@ fn an_invalid_setting_stops_the_start_without_showing_a_secret() {
     let password = site.endpoints.replace("//", &format!("//me:{TOKEN}@"));
     for setting in [
         ("ONEBOX_ENDPOINTS", &password[..]),
+        ("ONEBOX_ENDPOINTS", "provider=http://127.0.0.1:80800"),
         ("ONEBOX_ENDPOINT_TOKENS", TOKEN),
+        ("ONEBOX_ENDPOINT_TOKENS", "provider='quoted'"),
+        ("ONEBOX_ENDPOINT_TOKENS", "provider=file:missing"),
         ("ONEBOX_ENDPOINT_HEADERS", "provider=no colon"),
         ("ONEBOX_ENDPOINT_TIMEOUTS", "provider=30"),
         ("ONEBOX_ENDPOINT_CONCURRENCY", "provider=0"),
@@ -305,4 +384,14 @@ fn an_invalid_setting_stops_the_start_without_showing_a_secret() {
             "{log}"
         );
     }
+}
+
+#[test]
+fn a_syntax_error_in_the_settings_does_not_show_a_secret() {
+    let site = Site::new("calls-syntax");
+    fs::write(site.folder.join("node.toml"), format!("endpoint_tokens = [\n{TOKEN}]")).unwrap();
+    let mut serve = site.command(&[("ONEBOX_SETTINGS", "node.toml")]);
+    serve.args(["serve", "--listen", "127.0.0.1:0"]);
+    let (_, log) = Server::run(serve).exit();
+    assert!(log.contains("line 2, column 1") && !log.contains(TOKEN), "{log}");
 }

@@ -67,7 +67,11 @@ impl OutgoingHttp {
         // The slash ends the host, whatever the path is.
         let url = format!("{}/{}", endpoint.url, http.path.trim_start_matches('/'));
         let mut request = Request::builder().method(&http.verb[..]).uri(url);
-        let mut defaults = vec![(header::ACCEPT, "application/json".to_owned())];
+        let mut defaults = vec![
+            (header::ACCEPT, "application/json".to_owned()),
+            // Without this header, HTTP allows the server any compression.
+            (header::ACCEPT_ENCODING, "identity".to_owned()),
+        ];
         if !http.content_type.is_empty() {
             defaults.push((header::CONTENT_TYPE, http.content_type));
             // The client omits a length of 0, which some servers require.
@@ -80,8 +84,13 @@ impl OutgoingHttp {
             value.set_sensitive(true);
             request = request.header(name, value);
         }
-        let (head, body) = self.request(request, http.body.into()).await?.into_parts();
+        let response = self.request(request, http.body.into()).await;
+        let (head, body) = response.map_err(with_advice)?.into_parts();
         let text = match Limited::new(body, CALL_RESPONSE_BYTES_MAX).collect().await {
+            // An error page can have any character set, and is still the best reason.
+            Ok(body) if !head.status.is_success() => {
+                Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
+            }
             Ok(body) => String::from_utf8(body.to_bytes().into())
                 .map_err(|_| "the body is not UTF-8".to_owned()),
             Err(error) if error.is::<LengthLimitError>() => {
@@ -104,6 +113,17 @@ impl OutgoingHttp {
     }
 }
 
+/// Adds the remedy to those errors of rustls that are only a name.
+fn with_advice(error: String) -> String {
+    let remedies = [
+        ("UnknownIssuer", "; add its authority to the system's certificates, or to SSL_CERT_FILE"),
+        ("CaUsedAsEndEntity", "; the server needs a certificate with CA:FALSE"),
+        ("InvalidContentType", "; check that the endpoint's port uses TLS"),
+    ];
+    let found = remedies.into_iter().find(|(name, _)| error.contains(name));
+    error + found.map_or("", |(_, remedy)| remedy)
+}
+
 fn without_token(text: String, endpoint: &Endpoint) -> String {
     let token = endpoint.token.as_ref().filter(|token| token.len() >= HIDDEN_TOKEN_BYTES_MIN);
     let Some(token) = token else { return text };
@@ -116,10 +136,19 @@ fn response_of(text: &str, returns: &MessageDescriptor) -> Result<Vec<u8>, Strin
     let invalid = |error: serde_json::Error| format!("the body is no {}: {error}", returns.name());
     let mut json: Value =
         serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(invalid)?;
-    // A message cannot be a list, so its only field receives the list.
-    if let (true, [field]) = (json.is_array(), &Vec::from_iter(returns.fields())[..]) {
+    // A message cannot be a list, so its only field receives the list. Go writes no items as null.
+    if let [field] = &Vec::from_iter(returns.fields())[..]
+        && field.is_list()
+        && (json.is_array() || json.is_null())
+    {
         json = Value::from_iter([(field.name(), json)]);
     }
     onebox_gateway::keep_known(returns, &mut json);
-    Ok(DynamicMessage::deserialize(returns.clone(), json).map_err(invalid)?.encode_to_vec())
+    let mut track = serde_path_to_error::Track::new();
+    let json = serde_path_to_error::Deserializer::new(json, &mut track);
+    let response = DynamicMessage::deserialize(returns.clone(), json).map_err(invalid);
+    response.map(|it| it.encode_to_vec()).map_err(|error| match track.path() {
+        path if path.iter().len() == 0 => error,
+        path => format!("{error}, in the field {path}"),
+    })
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Uri, header};
+use onebox_gateway::WebhookSettings;
 use onebox_replica::capabilities::deliveries::dispatcher::CALLS_IN_PROGRESS_DEFAULT;
 use tokio::sync::Semaphore;
 
@@ -54,8 +55,11 @@ pub(super) fn read(settings: &Settings) -> Result<BTreeMap<String, Endpoint>, St
             })
             })
         };
-    apply("tokens", &settings.endpoint_tokens, "its one token", |it, text| {
-        it.token.replace(onebox_input::token(text).ok()??).is_none().then_some(())
+    let form = "its one token without quotes, or a file:PATH or env:NAME that has the token";
+    apply("tokens", &settings.endpoint_tokens, form, |it, text| {
+        let text = WebhookSettings::read_secret(text).ok();
+        let text = text.filter(|text| !text.starts_with(['"', '\'']))?;
+        it.token.replace(onebox_input::token(&text).ok()??).is_none().then_some(())
     })?;
     let form = "a header like `Api-Version: 2`; {token} needs the setting endpoint_tokens";
     apply("headers", &settings.endpoint_headers, form, Endpoint::add_header)?;
@@ -73,8 +77,14 @@ pub(super) fn read(settings: &Settings) -> Result<BTreeMap<String, Endpoint>, St
 }
 
 fn is_base_url(url: &str) -> bool {
-    let is_http = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https"));
-    url.parse().is_ok_and(is_http) && !url.contains(['?', '#', '@'])
+    let Ok(uri) = url.parse::<Uri>() else { return false };
+    // The client would replace an invalid port by 80 or 443, and send the token there.
+    let has_address = uri.authority().is_some_and(|it| {
+        !it.host().is_empty() && (it.port_u16().is_some() || it.as_str() == it.host())
+    });
+    has_address
+        && matches!(uri.scheme_str(), Some("http" | "https"))
+        && !url.contains(['?', '#', '@'])
 }
 
 impl Endpoint {

@@ -17,7 +17,13 @@ impl Settings {
             .map_err(|error| SettingsError(format!("cannot read {}: {error}", path.display())))?;
         text.parse().map_err(|error: toml::de::Error| {
             let hint = onebox_input::text::look_alike(&text);
-            SettingsError(format!("{}: {}{hint}", path.display(), error.to_string().trim_end()))
+            let mut cause = error.to_string();
+            // After its position, the error quotes a line of the file.
+            if ["secret", "token", "password", "headers"].iter().any(|word| text.contains(word)) {
+                let position = cause.lines().next().unwrap_or_default();
+                cause = format!("{position}: {}", error.message());
+            }
+            SettingsError(format!("{}: {}{hint}", path.display(), cause.trim_end()))
         })
     }
 

@@ -12,6 +12,7 @@ mod receive_dispute;
 mod receive_payout;
 mod receive_settlement;
 mod receive_sponsorship;
+mod release_holds;
 mod remind;
 mod set_freeze;
 mod tally;
