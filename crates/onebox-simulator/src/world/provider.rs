@@ -3,7 +3,7 @@
 //! Invariant: the workload executes each idempotency key once, and a repetition gets the same
 //! response.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_service::webhook;
 
@@ -14,6 +14,8 @@ use crate::workload::{Call, ProviderCall, ProviderResponse, Workload};
 pub(crate) struct Provider {
     /// By idempotency key.
     pub(crate) responses: BTreeMap<String, ProviderResponse>,
+    /// The keys with an answer that neither proves an outcome nor asks for a retry.
+    pub(crate) unclear: BTreeSet<String>,
     /// The webhooks that the provider will send, by the key that a gateway derives from their id.
     pub(crate) webhooks: BTreeMap<String, PendingWebhook>,
     /// The provider has given up a webhook that a quota keeps out.

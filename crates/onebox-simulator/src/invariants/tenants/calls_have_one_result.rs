@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use onebox_replica::entry::Private;
 use onebox_service::Event;
 use onebox_service::journal::{EntryKind, WorkflowAdvanced};
-use onebox_service::message::Receipt;
+use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::workflow::Wake;
 use prost::Message;
@@ -19,7 +19,6 @@ use crate::world::provider::Provider;
 const ONE_KEY: &str = "an outside call has one key";
 const ONE_RESULT: &str = "an outside call has one result";
 const TRUE_RESULT: &str = "the result of an outside call is true";
-const UNKNOWN_OUTCOMES: [&str; 2] = ["DEADLINE_EXCEEDED", "UNKNOWN"];
 
 /// The calls of a tenant in the committed logs.
 #[derive(Debug, Default)]
@@ -131,5 +130,11 @@ fn is_true(call: &EndpointCalled, body: &[u8], provider: &Provider) -> bool {
         Ok(response) => body == reply(Receipt::of(0, Ok(response.clone()))),
         Err((status, _)) => has_refusal(&format!("http.{status}")),
     });
-    is_given || UNKNOWN_OUTCOMES.into_iter().any(has_refusal)
+    // The workload may respond with a status that the schema does not list, or with too many bytes.
+    let is_unclear = provider.unclear.contains(&call.key)
+        || provider.responses.get(&call.key).is_some_and(|given| match &given.0 {
+            Ok(response) => response.len() > MESSAGE_BYTES_MAX,
+            Err((status, _)) => !call.http.refusals.contains(&u32::from(*status)),
+        });
+    is_given || has_refusal("DEADLINE_EXCEEDED") || (is_unclear && has_refusal("UNKNOWN"))
 }

@@ -29,6 +29,14 @@ const WEBHOOK_RETRY: u64 = 1_000_000;
 const WEBHOOKS_AT_ONCE: usize = 32;
 /// The provider gives up a webhook after this many refusals by a tenant that has all its results.
 const REFUSALS_MAX: u32 = 3;
+/// The codes with which a feature refuses a webhook without a declared refusal.
+const FINAL_CODES: [Code; 5] = [
+    Code::InvalidArgument,
+    Code::NotFound,
+    Code::AlreadyExists,
+    Code::FailedPrecondition,
+    Code::OutOfRange,
+];
 
 /// The behavior of the provider in one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,6 +84,9 @@ impl Simulation {
         } else if !matches!(conduct, HangsBefore | FailsBefore | Throttles) {
             self.execute_call(tenant, call);
         }
+        if matches!(conduct, Garbles | RejectsRepetition) {
+            self.tenants.all[tenant].provider.unclear.insert(call.key.clone());
+        }
         let answer =
             |status, body, retry_after| Completion::Answered(Answer { status, body, retry_after });
         let error = |status, retry_after| answer(status, Err(format!("{conduct:?}")), retry_after);
@@ -90,7 +101,9 @@ impl Simulation {
             FailsBefore | FailsAfter => error(500, 0),
             Throttles => error(429, self.random.below(TIMEOUT)),
             Garbles => error(200, 0),
-            RejectsRepetition if call.http.refusals.contains(&404) => error(401, 0),
+            RejectsRepetition if call.http.verb == "GET" || call.http.refusals.contains(&404) => {
+                error(401, 0)
+            }
             RejectsRepetition => error(self.random.choose(&[401, 404]), 0),
         };
         let delay = match conduct {
@@ -188,7 +201,8 @@ impl Simulation {
             }
             CallResult::Refused(refusal) if has_results => {
                 let is_quota = refusal.kind.is_empty() && refusal.code == Code::ResourceExhausted;
-                pending.refusals += u32::from(is_quota || !refusal.kind.is_empty());
+                let is_final = !refusal.kind.is_empty() || FINAL_CODES.contains(&refusal.code);
+                pending.refusals += u32::from(is_quota || is_final);
                 if pending.refusals == REFUSALS_MAX {
                     provider.webhooks.remove(key);
                     provider.has_given_up |= is_quota;
