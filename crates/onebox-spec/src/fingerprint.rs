@@ -10,7 +10,8 @@ use onebox_service::execute::{self, Context, RecordedEvents};
 use onebox_service::keyspace::{EachRow, tenant_of};
 use onebox_service::spec::{Given, Then};
 use onebox_service::{
-    Budget, Bytes, EncodedEvent, Fault, Keyspace, KeyspaceMut, Service, Spec, TenantId, version,
+    Budget, Bytes, EncodedEvent, Fault, Format, Keyspace, KeyspaceMut, Service, Spec, TenantId,
+    format, version,
 };
 use xxhash_rust::xxh3::Xxh3;
 
@@ -49,6 +50,7 @@ fn collect(
     for spec in service.specs() {
         for version in service.versions().filter(|version| *version <= version_max) {
             let mut run = Run { service, spec: &spec, version, catalogue, rows: Rows::default() };
+            let _ = format::set_active(&mut run.rows, Format::NEWEST);
             let _ = version::set_active(&mut run.rows, version);
             run.apply_all(budget, &mut fingerprints);
         }
@@ -97,8 +99,7 @@ impl Run<'_> {
             }
         }
         if let Then::Returns { events, .. } = &self.spec.then {
-            let mut events = events.iter().filter(|event| SpecStep::of(event).is_none());
-            let _ = events.try_for_each(|event| self.apply(event, into));
+            let _ = events.iter().try_for_each(|event| self.apply(event, into));
         }
     }
 
@@ -107,6 +108,10 @@ impl Run<'_> {
         event: &EncodedEvent,
         into: &mut BTreeMap<EventInState, Fingerprint>,
     ) -> Result<(), ()> {
+        // A given result is not delivered. The first hash identifies the rows without its effect.
+        if SpecStep::of(event).is_some() {
+            return Ok(());
+        }
         let recorded = match self.catalogue {
             Some(catalogue) => older_event::in_version(catalogue, event, self.version),
             None => Some(event.clone()),

@@ -13,7 +13,9 @@ use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::spec::{Spec, Then};
 use onebox_service::timer::{AnyRequest, TimerFired};
-use onebox_service::{Address, Caller, Code, Duration, EncodedEvent, Fault, MethodId, TenantId};
+use onebox_service::{
+    Address, Caller, Code, Duration, EncodedEvent, Fault, MethodId, TenantId, Timestamp,
+};
 use prost::Message;
 
 use super::{GIVEN_MAX, InvalidSpec, Sandbox, SpecTenant};
@@ -70,9 +72,10 @@ impl Sandbox {
         }
         if step.kind() == StepKind::Wait {
             let duration = Duration::decode(&step.data[..]).map_err(|it| invalid(place, it))?;
-            let until = self.executor.entry_time().0.checked_add(duration.to_micros());
-            let until = until.ok_or_else(|| invalid(place, "the wait is too long"))?;
-            return self.pass_time(onebox_service::Time(until), Some(tenant.id));
+            let now = self.executor.entry_time();
+            let until = (Timestamp::from(now) + duration).to_log_time().filter(|it| *it >= now);
+            let until = until.ok_or_else(|| invalid(place, "the wait is negative or too long"))?;
+            return self.pass_time(until, Some(tenant.id));
         }
         if step.kind() != StepKind::Request {
             return self.deliver(tenant, step, place);

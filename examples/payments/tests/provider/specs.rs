@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use onebox::{Service, Spec};
 use onebox_spec::wire::{Codec, Encoding, SpecServer};
-use onebox_spec::{Modes, Runner, text};
+use onebox_spec::{Modes, Runner, fingerprint, text};
 use payments::Payments;
 
 const REFUSED_DEBIT: &str = r#"SPEC a refused debit
@@ -74,4 +74,16 @@ fn a_wrong_dialogue_names_its_first_mistake() {
         let got = run(&REFUSED_DEBIT.replace(right, wrong)).expect_err(wrong);
         assert!(got.lines().next().unwrap().contains(error), "{wrong}: {got}");
     }
+    for seconds in [-1, i64::MAX] {
+        let wait = format!("  ON WAIT\n    google.protobuf.Duration {{ seconds: {seconds} }}\n");
+        let got = run(&[REFUSED_DEBIT, &wait].concat()).expect_err(&wait);
+        assert!(got.contains("events[7]: the wait is negative or too long"), "{got}");
+    }
+}
+
+#[test]
+fn the_lock_of_apply_covers_events_after_a_given_workflow() {
+    let budget = Runner::new(Arc::new(Payments)).unwrap().sandbox().budgets().0;
+    let all = fingerprint::fingerprints(&Payments, budget);
+    assert!(all.values().any(|(_, spec)| spec == "a settlement confirms its booking"), "{all:?}");
 }
