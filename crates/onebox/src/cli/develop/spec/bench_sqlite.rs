@@ -7,10 +7,13 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onebox_service::dialogue::SpecStep;
 use onebox_service::execute::{self, Context, RecordedEvents};
 use onebox_service::keyspace::EachRow;
-use onebox_service::spec::{Given, Spec};
-use onebox_service::{Budget, Bytes, Fault, Keyspace, KeyspaceMut, Service, TenantId};
+use onebox_service::spec::{Given, Spec, Then};
+use onebox_service::{
+    Budget, Bytes, EncodedEvent, Fault, Keyspace, KeyspaceMut, Service, TenantId,
+};
 use rusqlite::{Connection, params};
 
 use super::bench::on_threads;
@@ -26,6 +29,10 @@ pub(crate) fn compare(
     (jobs, time): (usize, Duration),
     own: f64,
 ) -> Result<(), String> {
+    if specs.iter().any(has_dialogue) {
+        out.push_str("no comparison with SQLite, because some specs have a dialogue\n");
+        return Ok(());
+    }
     let work: Vec<Vec<Step>> = specs.iter().map(|spec| trace(service, budgets, spec)).collect();
     let sqlite =
         on_threads(jobs, || measure(&work, time).map_err(|error| format!("SQLite: {error}")))?;
@@ -39,6 +46,13 @@ pub(crate) fn compare(
     );
     let _ = writeln!(out, "{:>12.1} times the specs/s of SQLite", own / sqlite);
     Ok(())
+}
+
+/// Returns true if a spec has steps, which [`trace`] cannot perform.
+fn has_dialogue(spec: &Spec) -> bool {
+    let is_step = |event: &EncodedEvent| SpecStep::of(event).is_some();
+    spec.given.iter().any(|given| matches!(given, Given::Event(event) if is_step(event)))
+        || matches!(&spec.then, Then::Returns { events, .. } if events.iter().any(is_step))
 }
 
 /// One operation of a spec on its rows.
