@@ -157,7 +157,8 @@ impl Catalogue {
     }
 
     /// Returns the response to a request of this service, an imported one, or an endpoint.
-    pub(crate) fn response_to(&self, request: &MessageDescriptor) -> Option<MessageDescriptor> {
+    #[must_use]
+    pub fn response_to(&self, request: &MessageDescriptor) -> Option<MessageDescriptor> {
         let of_method = self.pool.services().find_map(|service| {
             service.methods().find(|it| it.input() == *request).map(|it| it.output())
         });

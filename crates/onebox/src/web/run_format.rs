@@ -78,7 +78,9 @@ impl RunFormat {
         let message = match entry.kind() {
             Kind::Start => self.catalogue.find(&run.workflow),
             Kind::Call => self.catalogue.find(name),
-            Kind::Result => self.response_to(name),
+            Kind::Result => {
+                self.catalogue.find(name).and_then(|it| self.catalogue.response_to(&it))
+            }
             Kind::Signal => self.catalogue.event(EventId(entry.event)),
             Kind::Sleep => return json!({ "until": time(entry.until) }),
             Kind::Transaction => match (name, u64::decode(&entry.data[..])) {
@@ -89,15 +91,6 @@ impl RunFormat {
             Kind::Wait | Kind::Change | Kind::Compensation => None,
         };
         self.decode(message, &entry.data)
-    }
-
-    /// Returns the type of the response to a message or an outside call.
-    fn response_to(&self, request: &str) -> Option<MessageDescriptor> {
-        self.method(request).map(|method| method.output()).or_else(|| {
-            let options = self.catalogue.find(request)?.options();
-            let (_, call) = options.extensions().find(|(it, _)| it.full_name() == "onebox.call")?;
-            self.catalogue.find(call.as_message()?.get_field_by_name("returns")?.as_str()?)
-        })
     }
 
     /// Finds a method of this service or of an imported one.
