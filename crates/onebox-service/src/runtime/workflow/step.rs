@@ -102,7 +102,7 @@ impl<T: Message + Default + 'static> Step<'_, T> {
                 Ok(_) | Err(_) => Ok(()),
             },
             Err(error) if error.is_outcome_unknown() => {
-                let reason = format!("the call in entry {number} may have taken effect: {error}");
+                let reason = format!("the call in entry {number} may have taken effect");
                 Err(FlowError::new(Code::Unknown.name(), &reason))
             }
             Err(_) => Ok(()),

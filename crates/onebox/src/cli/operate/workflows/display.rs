@@ -18,7 +18,9 @@ pub(super) fn details(run: &Value) -> String {
     let actions = Vec::from_iter(items(&run["actions"]).map(text)).join(", ");
     let facts =
         names.map(|name| (name, cell(&run[name]))).into_iter().chain([("actions", actions)]);
+    let is_reason_in_journal = items(&run["entries"]).any(|it| it["reason"] == run["reason"]);
     let lines = facts
+        .filter(|(name, _)| !(*name == "reason" && is_reason_in_journal))
         .filter(|(_, value)| !value.is_empty())
         .map(|(name, value)| format!("{name:10}{}\n", value.replace('\n', "\\n")));
     let entries = table(["entry", "time", "kind", "name", "data"], items(&run["entries"]).map(row));
