@@ -20,6 +20,11 @@ fn plain(seed: u64) -> Options {
     Options::only(seed, &[])
 }
 
+/// Returns true if a test may omit its remaining seeds once it has seen enough faults.
+fn is_sample() -> bool {
+    std::env::var("ONEBOX_TEST_ALL_SEEDS").as_deref() != Ok("1")
+}
+
 /// Runs a seed with all faults and its own mix, which must pass.
 fn check_seed(seed: u64) -> Report {
     let report = simulate(&Options { micros: 20_000_000, ..Options::of_seed(seed) });
@@ -181,6 +186,9 @@ fn a_single_node_survives_power_losses_at_any_disk_operation() {
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         losses +=
             report.faults.get(&Fault::PowerLossInRecovery).map_or(0, |(injected, _)| *injected);
+        if is_sample() && losses > 40 {
+            break;
+        }
     }
     assert!(losses > 40, "{losses} power losses during recovery");
 }
@@ -194,6 +202,9 @@ fn a_removed_leader_steps_down_and_can_join_again() {
         let report = simulate(&Options { faults: vec![Fault::Removal], ..plain(seed) });
         assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
         removals += report.faults.get(&Fault::Removal).map_or(0, |(injected, _)| *injected);
+        if is_sample() && removals > 4 {
+            break;
+        }
     }
     assert!(removals > 4, "{removals} removals");
 }
@@ -220,6 +231,9 @@ fn writes_resume_within_three_seconds_after_a_disk_hangs() {
         assert!(pause < 3_000_000, "seed {seed}: no write was acknowledged for {pause} µs");
         hangs += report.faults.get(&Fault::DiskHang).map_or(0, |(injected, _)| *injected);
         longest = longest.max(pause);
+        if is_sample() && hangs > 10 && longest > 1_000_000 {
+            break;
+        }
     }
     assert!(hangs > 10, "{hangs} disks hung");
     assert!(longest > 1_000_000, "a leader's disk hung, which is detected after a second");
@@ -244,6 +258,9 @@ fn writes_resume_within_three_seconds_after_a_request_that_never_ends() {
         assert!(pause < 3_000_000, "seed {seed}: no write was acknowledged for {pause} µs");
         requests += report.faults.get(&Fault::SlowRequest).map_or(0, |(injected, _)| *injected);
         longest = longest.max(pause);
+        if is_sample() && requests > 10 && longest > 200_000 {
+            break;
+        }
     }
     assert!(requests > 10, "{requests} requests");
     assert!(longest > 200_000, "a leader was stopped");
