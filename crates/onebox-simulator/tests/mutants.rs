@@ -315,13 +315,14 @@ fn the_simulator_finds_every_mutant() {
 #[test]
 fn the_simulation_of_migrations_finds_its_mutants() {
     panics::install_hook();
-    for (name, kind) in [
-        ("conversion overwrites newer rows", Kind::Conversion),
-        ("changes after the conversion are not restored", Kind::Conversion),
-        ("migration finished too early", Kind::Conversion),
-        ("rebuild writes serving tables", Kind::Rebuild),
-        ("old tables miss events", Kind::Rebuild),
-        ("earlier events applied twice", Kind::Rebuild),
+    // Each search begins at the seed that it has last printed. An outdated one only costs time.
+    for (name, kind, first) in [
+        ("conversion overwrites newer rows", Kind::Conversion, 1),
+        ("changes after the conversion are not restored", Kind::Conversion, 1),
+        ("migration finished too early", Kind::Conversion, 111),
+        ("rebuild writes serving tables", Kind::Rebuild, 1),
+        ("old tables miss events", Kind::Rebuild, 8),
+        ("earlier events applied twice", Kind::Rebuild, 1),
     ] {
         let run = |seed| {
             let (faults, micros) = (vec![Fault::Transfer], 12_000_000);
@@ -334,7 +335,7 @@ fn the_simulation_of_migrations_finds_its_mutants() {
             run(&options, &mut || Box::new(RegisterWorkload::with_migration(kind))).verdict
         };
         enable_mutant(name);
-        let mut verdicts = (1..=400).map(|seed| (seed, run(seed)));
+        let mut verdicts = (first..=400).chain(1..first).map(|seed| (seed, run(seed)));
         let (seed, verdict) = verdicts.find(|(_, it)| *it != Verdict::Passed).expect(name);
         println!("{name}: seed {seed}: {verdict}");
         enable_mutant("");
