@@ -81,12 +81,31 @@ impl Simulation {
     /// Advances all clocks at the planned time, as if the whole world had been suspended.
     fn skip_days(&mut self) {
         let Some((_, micros)) = self.plan.skip.take_if(|(at, _)| *at <= self.now) else { return };
+        self.tally.meet(Capability::SkippedDays);
+        self.skip(micros);
+    }
+
+    /// Advances the clocks to log time, if a wrong clock has left it ahead of them all. No outside
+    /// call is retried until then. Returns true if it was ahead.
+    pub(crate) fn wait_for_log_time(&mut self) -> bool {
+        let replicas = (0..self.partitions.len())
+            .flat_map(|partition| self.machines.iter().filter_map(move |it| it.running(partition)));
+        let log_time = replicas.map(|it| it.replica.status().time.0).max().unwrap_or(0);
+        let leads = self.machines.iter().map(|it| log_time.saturating_sub(it.wall_time(self.now)));
+        let Some(lead) = leads.min().filter(|lead| *lead > 0) else { return false };
+        self.require(self.check_time());
+        self.tally.reach("provider: calls that wait for log time");
+        self.skip(lead);
+        true
+    }
+
+    fn skip(&mut self, micros: u64) {
+        let skipped = self.machines[0].skipped + micros;
         let second = self.second_service.iter_mut().map(|second| &mut second.replica.machine);
-        self.machines.iter_mut().chain(second).for_each(|machine| machine.skipped = micros);
-        self.gateways.iter_mut().for_each(|gateway| gateway.skipped = micros);
+        self.machines.iter_mut().chain(second).for_each(|machine| machine.skipped = skipped);
+        self.gateways.iter_mut().for_each(|gateway| gateway.skipped = skipped);
         // The reports about slow requests have expired meanwhile.
         self.machines.iter_mut().for_each(|it| it.received_reports = Default::default());
-        self.tally.meet(Capability::SkippedDays);
         let note = TraceEventKind::Note(format!("all clocks skip {}", seconds(micros)));
         self.trace.add(self.now, Location::Cluster, note);
     }

@@ -107,6 +107,10 @@ impl Simulation {
                     self.phase = Phase::Done;
                     self.check_whole_run();
                 } else if self.now > since + limit {
+                    if self.check_provider().is_err() && self.wait_for_log_time() {
+                        self.phase = Phase::CatchingUp { since: self.now };
+                        return;
+                    }
                     if let Err((invariant, message)) =
                         self.check_timers().and_then(|()| self.check_deliveries())
                     {

@@ -79,7 +79,7 @@ impl Simulation {
     }
 
     /// Checks that no wrong clock has moved log time far from the real time.
-    fn check_time(&self) -> Result<(), Violation> {
+    pub(crate) fn check_time(&self) -> Result<(), Violation> {
         let now = START + self.machines[0].skipped + self.now;
         for partition in 0..self.partitions.len() {
             let running = self.machines.iter().filter_map(|machine| machine.running(partition));
