@@ -76,3 +76,8 @@ fn runs_do_not_move_to_a_partition_with_an_older_format() {
 fn a_webhook_with_an_unconfirmed_result_takes_effect_once() {
     assert_passes_through(1798459353867966, "webhooks with an unconfirmed result");
 }
+
+#[test]
+fn calls_continue_when_the_clock_reaches_log_time() {
+    assert_passes_through(1798465732858754, "calls that wait for log time");
+}
