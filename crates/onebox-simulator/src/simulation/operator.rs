@@ -86,7 +86,7 @@ impl Simulation {
     }
 
     /// Advances the clocks to log time, if a wrong clock has left it ahead of them all. No outside
-    /// call is retried until then. Returns true if it was ahead.
+    /// call or run is retried until then. Returns true if it was ahead.
     pub(crate) fn wait_for_log_time(&mut self) -> bool {
         let replicas = (0..self.partitions.len())
             .flat_map(|partition| self.machines.iter().filter_map(move |it| it.running(partition)));
@@ -94,7 +94,7 @@ impl Simulation {
         let leads = self.machines.iter().map(|it| log_time.saturating_sub(it.wall_time(self.now)));
         let Some(lead) = leads.min().filter(|lead| *lead > 0) else { return false };
         self.require(self.check_time());
-        self.tally.reach("provider: calls that wait for log time");
+        self.tally.reach("clocks: retries that wait for log time");
         self.skip(lead);
         true
     }

@@ -107,7 +107,8 @@ impl Simulation {
                     self.phase = Phase::Done;
                     self.check_whole_run();
                 } else if self.now > since + limit {
-                    if self.check_provider().is_err() && self.wait_for_log_time() {
+                    let waiting = self.check_provider().and_then(|()| self.check_workflows());
+                    if waiting.is_err() && self.wait_for_log_time() {
                         self.phase = Phase::CatchingUp { since: self.now };
                         return;
                     }

@@ -79,5 +79,5 @@ fn a_webhook_with_an_unconfirmed_result_takes_effect_once() {
 
 #[test]
 fn calls_continue_when_the_clock_reaches_log_time() {
-    assert_passes_through(1798465732858754, "calls that wait for log time");
+    assert_passes_through(1798465732858754, "retries that wait for log time");
 }
