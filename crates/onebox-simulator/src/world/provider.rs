@@ -26,11 +26,17 @@ pub(crate) struct PendingWebhook {
     pub(crate) call: Call,
     /// The time of the next attempt.
     pub(crate) due: u64,
-    /// The refusals since the tenant has had the results of all its calls.
+    /// The refusals since the tenant has had the results of all its calls, and accepted a webhook.
     pub(crate) refusals: u32,
 }
 
 impl Provider {
+    /// Ends a webhook that has taken effect. The tenant may now accept others that it has refused.
+    pub(crate) fn accept(&mut self, key: &str) {
+        self.webhooks.remove(key);
+        self.webhooks.values_mut().for_each(|pending| pending.refusals = 0);
+    }
+
     /// Executes a call with a new key. Returns the keys of its webhooks.
     pub(crate) fn execute(
         &mut self,

@@ -193,17 +193,22 @@ impl Simulation {
                 self.violated(RECEIVED_ONCE, format!("{key:?} is acknowledged, and is in no log"));
             }
             CallResult::Done(_) if repeats => self.tally.reach("provider: repeated webhooks"),
-            CallResult::Done(_) => drop(provider.webhooks.remove(key)),
+            CallResult::Done(_) => provider.accept(key),
             // The leader repeats this error for each attempt.
             CallResult::Unknown if ended.is_unconfirmed && !history.keys.of(key).is_empty() => {
                 self.tally.reach("provider: webhooks with an unconfirmed result");
-                provider.webhooks.remove(key);
+                provider.accept(key);
             }
             CallResult::Refused(refusal) if has_results => {
                 let is_quota = refusal.kind.is_empty() && refusal.code == Code::ResourceExhausted;
                 let is_final = !refusal.kind.is_empty() || FINAL_CODES.contains(&refusal.code);
                 pending.refusals += u32::from(is_quota || is_final);
-                if pending.refusals == REFUSALS_MAX {
+                // A feature may refuse a webhook only because an earlier one has not arrived.
+                let gives_up = match is_quota {
+                    true => pending.refusals >= REFUSALS_MAX,
+                    false => provider.webhooks.values().all(|it| it.refusals >= REFUSALS_MAX),
+                };
+                if gives_up {
                     provider.webhooks.remove(key);
                     provider.has_given_up |= is_quota;
                     match is_quota {
