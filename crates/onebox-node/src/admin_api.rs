@@ -46,6 +46,7 @@ use crate::partition::handle::published::view_of;
 use crate::partitions::tenant_search::find_tenant;
 use crate::partitions::{Partitions, node_report};
 use crate::peers::Peers;
+use crate::settings::PARTITIONS_MAX;
 use crate::settings::Settings;
 
 /// Returns the JSON of an encoded message with this full name, or null.
@@ -113,7 +114,7 @@ impl AdminApi {
             relay: Relay::new(partitions, peers, settings),
             settings: settings.clone(),
             formats,
-            recorders: partitions.all().map(|_| Arc::default()).collect(),
+            recorders: (0..PARTITIONS_MAX).map(|_| Arc::default()).collect(),
             reads: Arc::new(Semaphore::new(READS_MAX)),
             commands: Semaphore::new(1),
             faults: Arc::new(Semaphore::new(1)),

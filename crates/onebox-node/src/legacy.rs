@@ -93,7 +93,7 @@ pub fn create_cluster(settings: &Settings) -> Result<(String, u32), String> {
             "the node in {shown} has joined the cluster {name}; use another --data"
         ));
     }
-    let partitions = partition_count::check_count(settings, None)?;
+    let partitions = partition_count::check_count(settings, None)?.all;
     let cluster = known.map_or_else(|| cluster::create(data, identity::node_id(data)?), Ok)?;
     Ok((cluster.name(), partitions))
 }

@@ -1,10 +1,11 @@
 //! The partitions of a node: the partition of each tenant, and of each message from a peer.
 //!
-//! Each partition has its own log, state, leader and threads. The number of partitions is fixed
-//! when a cluster is created. A hash of a tenant's name selects its home partition. The tenant
-//! belongs to its home partition, unless that partition has recorded a placement of the tenant in
-//! another partition. After moves, placements form a chain that ends at the tenant.
+//! Each partition has its own log, state, leader and threads. A hash of a tenant's name selects its
+//! home among the partitions with which the cluster was created. The tenant belongs to its home
+//! partition, unless that partition has recorded a placement of the tenant in another partition.
+//! After moves, placements form a chain that ends at the tenant.
 
+mod added;
 pub(crate) mod forwarded_requests;
 mod leader_balance;
 pub(crate) mod leader_commands;
@@ -18,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use onebox_client::home_partition;
-use onebox_gateway::{Answer, Health};
+use onebox_gateway::Health;
 use onebox_replica::request_ids::RequestOwner;
 use onebox_service::attempt::{Reply, RequestId};
 use onebox_service::{Code, Format, Refusal, Service};
@@ -42,7 +43,9 @@ const CACHED_PLACEMENTS_MAX: usize = 100_000;
 
 /// The handles of all partitions, in order.
 pub(crate) struct Partitions {
-    handles: Vec<Arc<PartitionHandle>>,
+    /// Requests read this list without a lock. It only grows.
+    handles: [OnceLock<Arc<PartitionHandle>>; PARTITIONS_MAX as usize],
+    tenant_counts: tokio::sync::Mutex<added::TenantCounts>,
     /// The cached placements of tenants outside their home partition.
     placements: Mutex<HashMap<String, u32>>,
     peers: OnceLock<Arc<Peers>>,
@@ -56,8 +59,10 @@ pub(crate) struct Partitions {
 
 impl Partitions {
     pub(crate) fn new(handles: Vec<Arc<PartitionHandle>>) -> Arc<Partitions> {
+        let mut handles = handles.into_iter().map(OnceLock::from);
         Arc::new(Partitions {
-            handles,
+            handles: std::array::from_fn(|_| handles.next().unwrap_or_default()),
+            tenant_counts: Default::default(),
             placements: Mutex::default(),
             peers: OnceLock::new(),
             placement: OnceLock::new(),
@@ -68,12 +73,16 @@ impl Partitions {
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<PartitionHandle>> {
-        self.handles.iter()
+        self.handles.iter().map_while(OnceLock::get)
+    }
+
+    pub(crate) fn count(&self) -> u32 {
+        self.first().partitions()
     }
 
     /// The partition for requests that any partition can answer.
     pub(crate) fn first(&self) -> &Arc<PartitionHandle> {
-        &self.handles[0]
+        self.get(0).expect("a cluster has a partition")
     }
 
     pub(crate) fn service(&self) -> &Arc<dyn Service> {
@@ -81,16 +90,13 @@ impl Partitions {
     }
 
     pub(crate) fn get(&self, partition: u32) -> Option<&Arc<PartitionHandle>> {
-        self.handles.get(partition as usize)
+        self.handles.get(partition as usize)?.get()
     }
 
     /// Returns the partition of a tenant: its cached placement, or its home partition.
     pub(crate) fn of_tenant(&self, tenant: &str) -> Arc<PartitionHandle> {
-        let placement = if self.handles.len() == 1 {
-            None
-        } else {
-            lock(&self.placements).get(tenant).copied()
-        };
+        let placement =
+            if self.count() == 1 { None } else { lock(&self.placements).get(tenant).copied() };
         let placed = placement.and_then(|partition| self.get(partition));
         Arc::clone(placed.unwrap_or_else(|| self.home_of(tenant)))
     }
@@ -98,16 +104,7 @@ impl Partitions {
     /// Returns the home partition of a tenant. If the tenant was placed in another partition, the
     /// home partition stores that placement.
     pub(crate) fn home_of(&self, tenant: &str) -> &Arc<PartitionHandle> {
-        &self.handles[home_partition(tenant, self.handles.len() as u32) as usize]
-    }
-
-    /// Caches the placement of a tenant if the answer names one. Returns that partition.
-    pub(crate) fn record_placement(
-        &self,
-        tenant: &str,
-        answer: &Answer,
-    ) -> Option<Arc<PartitionHandle>> {
-        self.record_tenant_placement(tenant, answer.outcome.as_ref().err()?)
+        self.get(home_partition(tenant, self.first().homes)).expect("each node has all homes")
     }
 
     /// Caches the placement of a tenant if the refusal names one. Returns that partition.
@@ -117,7 +114,10 @@ impl Partitions {
         refusal: &Refusal,
     ) -> Option<Arc<PartitionHandle>> {
         let partition = refusal.tenant_partition()?;
-        let handle = self.get(partition)?;
+        // The request returns to the home until this node has learned of an added partition.
+        let Some(handle) = self.get(partition) else {
+            return Some(Arc::clone(self.home_of(tenant)));
+        };
         let mut placements = lock(&self.placements);
         if placements.len() >= CACHED_PLACEMENTS_MAX {
             placements.clear();
@@ -154,27 +154,31 @@ impl Partitions {
     /// that is not. A partition on other nodes does not count, or its failure would take all nodes
     /// out of a load balancer. The first one counts until the node has its API keys.
     pub(crate) fn health(&self) -> Health {
-        let own = self.all().find(|handle| !handle.is_remote()).unwrap_or(self.first());
+        let own =
+            self.all().find(|it| !it.is_remote() && !it.is_starting()).unwrap_or(self.first());
         let not_ready = self
             .all()
             .filter(|it| !it.is_remote() || (it.partition == 0 && it.overview().term == 0))
+            .filter(|handle| !handle.is_starting())
             .map(|handle| (handle.partition, handle.health()))
             .find(|(_, health)| !health.ready);
         match not_ready {
             None => own.health(),
-            Some((_, health)) if self.handles.len() == 1 => health,
+            Some((_, health)) if self.count() == 1 => health,
             Some((partition, Health { reason, ready })) => {
                 Health { ready, reason: format!("partition {partition}: {reason}") }
             }
         }
     }
 
-    /// Fails if a tenant is erased. An erasure blocks the name in all partitions, so the replicas that
-    /// have a state now are enough.
-    pub(crate) fn check_not_erased(&self, tenant: &str) -> Result<(), Refusal> {
-        let mut readable = self.all().filter(|handle| handle.has_view()).peekable();
-        readable.peek().ok_or_else(stopping)?;
-        readable.try_for_each(|handle| handle.check_not_erased(tenant))
+    /// Fails if a tenant is erased. An erasure blocks the name in all partitions that exist at its
+    /// time, so the replica of any home partition is enough.
+    pub(crate) async fn check_not_erased(&self, tenant: &str) -> Result<(), Refusal> {
+        let readable = Vec::from_iter(self.all().filter(|handle| handle.has_view()));
+        if readable.first().ok_or_else(stopping)?.partition >= self.first().homes {
+            tenant_search::find_tenant(self, tenant).await?;
+        }
+        readable.iter().try_for_each(|handle| handle.check_not_erased(tenant))
     }
 
     /// Reports the node as not ready from now on.
@@ -215,9 +219,13 @@ impl PeerHandler for Partitions {
 
     fn handle_request(&self, responder: Responder, request: PeerRequest) {
         let Some(handle) = self.get(request.partition) else {
-            let (wanted, last) = (request.partition, self.handles.len() - 1);
+            let (wanted, last) = (request.partition, self.count() - 1);
             let message = format!("there is no partition {wanted}; the partitions are 0 to {last}");
-            return responder.reply(Reply::refused(Code::NotFound, message));
+            // This node may not have learned of an added partition yet.
+            return responder.reply(match request.body {
+                Some(RequestBody::Status(())) => Reply::refused(Code::NotFound, message),
+                Some(_) | None => Reply::NotLeader(None),
+            });
         };
         let forwarded = &self.forwarded_requests;
         match (request.body, self.peers.get(), self.placement.get()) {

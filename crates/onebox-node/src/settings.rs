@@ -84,7 +84,7 @@ impl From<DurabilitySetting> for Durability {
 
 /// The largest number of partitions. On every node, each partition has at least five threads and
 /// its own log.
-pub(crate) const PARTITIONS_MAX: u32 = 64;
+pub(crate) const PARTITIONS_MAX: u32 = onebox_replica::capabilities::growth::PARTITIONS_MAX;
 
 declare_settings! {
     /// The settings of a node. [`SETTINGS`] lists them for operators.
@@ -115,7 +115,7 @@ declare_settings! {
         /// whether administrators can inject faults, as in `demo`; never in production
         chaos: bool = false,
         /// number of partitions of a new cluster, each with its own log, writer and leader; it
-        /// cannot change later; 0 for one partition
+        /// does not count those of `cluster add-partitions`; 0 for one partition
         partitions: u32 = 0,
         /// peer addresses of all nodes, separated by commas, with or without that of this node; a
         /// new node joins their cluster

@@ -6,4 +6,5 @@ mod endpoint;
 mod local_replicas;
 pub(crate) mod node;
 pub(crate) mod opening;
+mod partition_tasks;
 mod shutdown;

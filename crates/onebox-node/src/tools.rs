@@ -1,5 +1,6 @@
 //! The work of the commands that operators run: on a cluster, an archive or a data directory.
 
+pub(crate) mod added_partitions;
 pub mod archive;
 pub mod backup;
 pub mod cluster_format;

@@ -39,6 +39,7 @@ use self::objects::{Chunk, Manifest, TIMELINES, newest_first, time_of};
 use self::prune_mark::PruneMark;
 pub use self::upload::{CheckpointUpload, EntriesUpload};
 use crate::TimelineId;
+use crate::capabilities::growth::PARTITIONS_MAX;
 use crate::log::encryption::decrypt_rows;
 use crate::protocol::peer::SnapshotChunk;
 
@@ -83,6 +84,26 @@ pub fn timelines(store: &dyn ObjectStore, partition: u32) -> Result<Vec<Descript
 }
 
 impl Archive {
+    /// Opens the archives of the partitions that a timeline has added after the descriptor of its
+    /// first partition. One that has not uploaded anything is empty, or absent if no later one has.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn open_added(
+        store: &Arc<dyn ObjectStore>,
+        first: &Descriptor,
+    ) -> Result<Vec<Archive>, Fault> {
+        let (timeline, names) =
+            (TimelineId(first.timeline), store.list(TIMELINES, "", usize::MAX)?);
+        let exists = |partition: &u32| names.contains(&format!("{timeline}-{partition}"));
+        let last = (0..PARTITIONS_MAX).rfind(exists).unwrap_or(0);
+        let open = |partition| {
+            let empty = Descriptor::new(&first.service, timeline, partition, first.partitions);
+            Ok(Archive::open(store, timeline, partition)?.unwrap_or(Archive::alone(store, empty)))
+        };
+        (first.partitions + first.added..=last).map(open).collect()
+    }
+
     /// Opens an archive. Returns `None` if the timeline has not uploaded anything.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ pub mod deliveries;
 pub mod erasure;
 pub mod events;
 mod functions;
+pub mod growth;
 pub mod imports;
 mod indexes;
 pub mod migrations;
@@ -81,6 +82,10 @@ pub enum PartitionCommand {
     Workflows(workflows::WorkflowCommand),
     /// Adds, promotes or removes the replica of a node, or confirms its absence.
     Placement(placement::PlacementCommand),
+    /// Adds or opens partitions.
+    Growth(growth::GrowthCommand),
+    /// Counts the tenants.
+    CountTenants(growth::CountTenants),
 }
 
 /// A command on its way to another node.
@@ -107,6 +112,8 @@ impl PartitionCommand {
             Workflows(command) => (4, command.encode_to_vec()),
             ListCalls(command) => (5, command.encode_to_vec()),
             Placement(command) => (6, command.encode_to_vec()),
+            Growth(command) => (7, command.encode_to_vec()),
+            CountTenants(_) => (8, Vec::new()),
             ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
             | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
             | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
@@ -124,6 +131,8 @@ impl PartitionCommand {
             (4, request) => Message::decode(request).ok().map(PartitionCommand::Workflows),
             (5, request) => Message::decode(request).ok().map(PartitionCommand::ListCalls),
             (6, request) => Message::decode(request).ok().map(PartitionCommand::Placement),
+            (7, request) => Message::decode(request).ok().map(PartitionCommand::Growth),
+            (8, []) => Some(PartitionCommand::CountTenants(growth::CountTenants)),
             _ => None,
         }
     }
@@ -151,6 +160,8 @@ impl PartitionCommand {
             PartitionCommand::ForgetImport(command) => admission.admit(command),
             PartitionCommand::Workflows(command) => admission.admit(command),
             PartitionCommand::Placement(command) => admission.admit(command),
+            PartitionCommand::Growth(command) => admission.admit(command),
+            PartitionCommand::CountTenants(command) => admission.admit(command),
         }
     }
 }
@@ -176,6 +187,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         FillIndex => record.apply::<indexes::Fill>(entry),
         ForgetImport => record.apply::<imports::ForgetImport>(entry),
         AdoptRow => record.apply::<imports::AdoptedRow>(entry),
+        Growth => record.apply::<growth::Growth>(entry),
         Delivery | MoveTenant => record.copy_rows(entry),
         // The executor applies events, tenants and sessions.
         Call | Refuse | Timer | Received | CreateTenant | PlaceTenant | OpenSession
@@ -201,6 +213,7 @@ pub const SIMULATED: &[Simulated] =
 #[derive(Default)]
 pub(crate) struct Memory {
     pub(crate) erasures: erasure::Erasures,
+    pub(crate) growth: growth::GrowthMemory,
     index_fill: indexes::IndexFill,
     pub(crate) migrations: migrations::steps::MigrationMemory,
     pub(crate) moves: moves::commands::MoveMemory,
@@ -227,6 +240,7 @@ impl Memory {
             moves,
             timers,
             erasures: _,
+            growth: _,
             index_fill: _,
             removals: _,
             timelines: _,

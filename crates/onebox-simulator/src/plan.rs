@@ -95,6 +95,9 @@ impl Options {
 pub(crate) struct Plan {
     pub(crate) machines: usize,
     pub(crate) partitions: usize,
+    /// The number of partitions at the start, and after the operator has added all.
+    pub(crate) homes: usize,
+    pub(crate) partitions_max: usize,
     pub(crate) gateways: usize,
     /// Microseconds between two ticks of a replica.
     pub(crate) tick: u64,
@@ -229,6 +232,8 @@ impl Plan {
                 true => random.choose(&[2, 2, 3]),
                 false => random.choose(&[1, 1, 1, 1, 1, 1, 2, 3]),
             },
+            homes: 0,
+            partitions_max: 0,
             dispatcher: DispatcherConfig {
                 batch_max: random.choose(&[3, 16]),
                 service_retry_max: SECOND / 2,
@@ -248,6 +253,13 @@ impl Plan {
             spares_majority: durability == Durability::Memory && !random.one_in(4),
         };
         plan.partitions = options.partitions.unwrap_or(plan.partitions);
+        (plan.homes, plan.partitions_max) = (plan.partitions, plan.partitions);
+        if options.replicas.is_some() && options.partitions.is_none() {
+            let mut random = Random::stream(options.seed, "added partitions", 0);
+            plan.homes = 1 + random.index(plan.partitions.min(2));
+            (plan.partitions, plan.partitions_max) =
+                (plan.homes, plan.partitions.max(plan.homes + 1));
+        }
         // Tables are small, so only small steps let faults interrupt the fill of an index.
         plan.limits.index_fill_rows_max = random.choose(&[1, 1, 3, 1024]);
         plan.limits.index_fill_bytes_max = random.choose(&[16, 1024]);
@@ -277,7 +289,7 @@ impl Plan {
 
     /// Returns the prefix of the paths of a partition's files.
     pub(crate) fn folder(&self, partition: usize) -> String {
-        if self.partitions == 1 { String::new() } else { format!("partition-{partition}/") }
+        if self.partitions_max == 1 { String::new() } else { format!("partition-{partition}/") }
     }
 
     /// Returns the longest election timeout in microseconds.

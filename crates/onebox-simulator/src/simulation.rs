@@ -53,6 +53,7 @@ use crate::simulation::copies::mirror::Mirrors;
 use crate::simulation::copies::second_site::SecondSite;
 use crate::simulation::event::{Event, Scheduled};
 use crate::simulation::operator::erasures::Erasures;
+use crate::simulation::operator::growth::Additions;
 use crate::simulation::operator::placement::Placement;
 use crate::simulation::operator::releases::ReleaseUpgrade;
 use crate::simulation::operator::second_service::SecondService;
@@ -91,6 +92,7 @@ pub(crate) struct Simulation {
     pub(crate) erasures: Erasures,
     /// `None` while every machine holds every partition.
     pub(crate) placement: Option<Placement>,
+    pub(crate) additions: Additions,
     pub(crate) connections: Connections,
     pub(crate) fault_counts: Counts,
     pub(crate) partitions: Vec<Partition>,
@@ -175,7 +177,7 @@ impl Simulation {
     }
 
     pub(crate) fn location(&self, ReplicaId { machine, partition }: ReplicaId) -> Location {
-        if self.partitions.len() == 1 {
+        if self.plan.partitions_max == 1 {
             Location::Machine(machine)
         } else {
             Location::Replica(machine, partition)

@@ -168,6 +168,9 @@ impl AdminClient<'_> {
                 }
             }
         }
+        if matches!(command, Command::Activate | Command::Pause | Command::Resume) {
+            self.confirm_partitions(address, partitions).await?;
+        }
         if already_active.len() < partitions as usize {
             Ok(())
         } else {

@@ -103,7 +103,7 @@ fn unknown(node: u64) -> String {
     format!("node {node:x} is not in the cluster; `cluster plan` lists the nodes")
 }
 
-fn response_of(reply: Option<ReplyMessage>) -> Result<Vec<u8>, String> {
+pub(super) fn response_of(reply: Option<ReplyMessage>) -> Result<Vec<u8>, String> {
     match reply {
         Some(ReplyMessage::Done(done)) => Ok(done.response),
         Some(ReplyMessage::Refused(refusal)) => Err(refusal.message),

@@ -4,6 +4,7 @@ use onebox_service::{Format, Schema};
 
 use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
+use crate::directory::partition_count::PartitionCount;
 use crate::peers;
 use crate::peers::wire::{Hello, StatusMessage};
 use crate::settings::Settings;
@@ -39,6 +40,8 @@ pub struct ClusterStatus {
     pub digest: u64,
     /// The number of partitions of the cluster.
     pub partitions: u32,
+    /// The number of partitions with which the cluster was created.
+    pub homes: u32,
     /// The first entry from which on the node has all events. It is 1 unless the node installed a
     /// snapshot and is still fetching older events.
     pub events_from: u64,
@@ -69,6 +72,10 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
+    pub(crate) fn count(&self) -> PartitionCount {
+        PartitionCount { homes: self.homes, all: self.partitions }
+    }
+
     /// Returns true if a node is a voter or a learner.
     #[must_use]
     pub fn is_member(&self, node: u64) -> bool {
@@ -158,6 +165,7 @@ pub(super) fn cluster_status(
         health: status.health,
         digest: status.digest,
         partitions: status.partitions.max(1),
+        homes: hello.partitions.max(1),
         events_from: status.events_from,
         events_missing: status.events_missing,
         is_paused: status.is_paused,

@@ -26,8 +26,7 @@ pub fn command_tenant(
     let body = RequestBody::from(command);
     block_on(async {
         let client = AdminClient { settings, schema, partition: 0 };
-        let partitions = client.status(address).await?.partitions;
-        let mut partition = home_partition(tenant, partitions);
+        let mut partition = home_partition(tenant, client.status(address).await?.homes);
         for _ in 0..CHANGE_QUERIES_MAX {
             let client = AdminClient { partition, ..client };
             match client.ask_leader(address, &body).await? {

@@ -40,7 +40,7 @@ impl AdminApi {
         if request.is_command {
             self.start_batch(request).await?;
         }
-        self.partitions.check_not_erased(&request.tenant)?;
+        self.partitions.check_not_erased(&request.tenant).await?;
         let mut run = lock(&self.batch);
         let run = run.as_mut().filter(|run| run.name == run_name(request)).ok_or_else(|| {
             let message = "this node has no such run; use the node that has started the run";

@@ -4,17 +4,21 @@ use onebox_gateway::AdminRequest;
 use onebox_replica::capabilities::moves::{Phase, Step};
 use onebox_service::{Code, Outcome, Refusal};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::partitions::Partitions;
-use crate::partitions::move_commands::command;
+use crate::partitions::move_commands::{COMMAND_TIME_MAX, command};
 
 /// Executes the operation `move` of the admin API.
 pub(crate) async fn handle(partitions: &Partitions, request: &AdminRequest) -> Outcome<Value> {
-    let last = partitions.first().partitions - 1;
+    let last = partitions.count() - 1;
     let (step, destination) = match (request.get("action"), request.get("partition").parse()) {
         _ if !request.is_command => (Step::Status, 0),
         ("cancel", _) => (Step::Cancel, 0),
-        ("start", Ok(partition)) if partition <= last => (Step::Start, partition),
+        ("start", Ok(partition)) if partition <= last => {
+            partitions.for_tenants(partition, Instant::now() + COMMAND_TIME_MAX).await?;
+            (Step::Start, partition)
+        }
         _ => {
             let message = format!("start a move to a partition from 0 to {last}, or cancel a move");
             return Err(Refusal::platform(Code::InvalidArgument, message));
@@ -26,7 +30,7 @@ pub(crate) async fn handle(partitions: &Partitions, request: &AdminRequest) -> O
     }
     let state = command(partitions, step, tenant, destination).await?;
     Ok(json!({
-        "partitions": partitions.first().partitions,
+        "partitions": partitions.open_count(),
         "partition": state.source.partition,
         "movingTo": (state.phase() == Phase::Copying).then_some(state.destination.partition),
         "rows": state.rows,

@@ -94,7 +94,7 @@ impl Recorder {
             recorder: Arc::clone(self),
             handle: Arc::clone(handle),
             state: Overlay::new(base),
-            bytes_left: STEP_BYTES_MAX / handle.partitions as usize,
+            bytes_left: STEP_BYTES_MAX / handle.partitions() as usize,
         };
         while next <= last {
             let mut entries = handle.events.entries(handle, next, last).await.ok()?;
@@ -152,7 +152,7 @@ impl Step {
             let recorded =
                 RecordedRequest { tenant, time, request, position, method, caller, events, rows };
             self.bytes_left = self.bytes_left.checked_sub(recorded.bytes())?;
-            let bytes_max = RECORDED_BYTES_MAX / self.handle.partitions as usize;
+            let bytes_max = RECORDED_BYTES_MAX / self.handle.partitions() as usize;
             lock(&self.recorder.0).as_mut()?.add(recorded, bytes_max);
         }
         Some(())

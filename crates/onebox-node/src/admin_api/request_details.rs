@@ -22,18 +22,18 @@ impl AdminApi {
     pub(super) async fn request_details(&self, request: &AdminRequest) -> Outcome<Value> {
         let found = match request.get("trace") {
             "" => self.logged_request(request).await?,
-            id => self.traced_request(id)?,
+            id => self.traced_request(id).await?,
         };
         let message = "this node has no such request; the log has only writes that took effect, \
                        and a node keeps only its own recent traces";
         found.ok_or_else(|| Refusal::platform(Code::NotFound, message))
     }
 
-    fn traced_request(&self, id: &str) -> Outcome<Option<Value>> {
+    async fn traced_request(&self, id: &str) -> Outcome<Option<Value>> {
         let id = u64::from_str_radix(id, 16)
             .map_err(|_| invalid("parameter trace: use an id from /onebox/v1/traces"))?;
         let Some(trace) = self.partitions.first().tracer().find(id) else { return Ok(None) };
-        self.partitions.check_not_erased(&trace.tenant)?;
+        self.partitions.check_not_erased(&trace.tenant).await?;
         let service = &**self.partitions.service();
         let mut found = describe(service, &self.formats, trace.method, &trace.bodies);
         found["time"] = json!(timestamp(trace.time));

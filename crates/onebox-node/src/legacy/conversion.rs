@@ -16,6 +16,7 @@ use onebox_store::names::NodeId;
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
+use crate::directory::partition_count::PartitionCount;
 use crate::directory::partition_count::folder_of;
 use crate::settings::{PARTITIONS_MAX, Settings};
 use crate::startup::opening::replica_config;
@@ -190,7 +191,13 @@ impl Conversion {
                 "the data has {count} partitions; remove the setting of {setting}"
             ));
         }
-        let new = NewData::resume(service.schema(), to, settings, count, Some(&purpose))?;
+        let new = NewData::resume(
+            service.schema(),
+            to,
+            settings,
+            PartitionCount::of_homes(count),
+            Some(&purpose),
+        )?;
         for (partition, old) in (0..).zip(&self.partitions) {
             let (disk, seed) = (new.disk(partition)?, u64::from_le_bytes(identity::entropy()?));
             let node = new.log_options().node;

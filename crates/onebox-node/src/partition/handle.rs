@@ -28,13 +28,14 @@ mod status;
 mod timings;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use onebox_client::{NetworkClient, Now};
 use onebox_gateway::{Health, latency_histogram};
 use onebox_replica::capabilities::api_keys::ApiKey;
+use onebox_replica::capabilities::growth::Growth;
 use onebox_replica::peer::PeerBody;
 use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Status, Token,
@@ -44,11 +45,13 @@ use onebox_service::{Code, Fault, MethodId, Refusal, Schema, Service, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prometheus_client::metrics::histogram::Histogram;
+use tokio::sync::watch;
 
 use self::batches::Batches;
 use self::requests::Requests;
 use crate::access::client_ids::ClientIds;
 use crate::directory::keyring::Keyring;
+use crate::directory::partition_count::PartitionCount;
 use crate::machine::clocks::Clocks;
 use crate::machine::mutex::lock;
 use crate::partition::disk_faults::DiskFaults;
@@ -110,8 +113,13 @@ pub(crate) struct PartitionHandle {
     local_node: u64,
     /// The number of this partition, from 0.
     pub(crate) partition: u32,
-    /// The number of partitions.
-    pub(crate) partitions: u32,
+    /// The number of partitions with which the cluster was created.
+    pub(crate) homes: u32,
+    partitions: AtomicU32,
+    /// The added partitions, as far as this node has learned of them. Only the first handle has any.
+    pub(crate) growth: watch::Sender<Growth>,
+    /// True from the addition of the partition until it is first ready on this node.
+    pub(crate) is_starting: AtomicBool,
     scheduler: Arc<TurnScheduler>,
     peers: OnceLock<Arc<Peers>>,
     clocks: Clocks,
@@ -172,11 +180,11 @@ pub(crate) struct Completed {
 }
 
 impl PartitionHandle {
-    /// Creates the handle of partition `partition` of `partitions`.
+    /// Creates the handle of a partition.
     pub(crate) fn new(
         service: Arc<dyn Service>,
         local_node: PeerId,
-        (partition, partitions): (u32, u32),
+        (partition, count): (u32, PartitionCount),
         scheduler: Arc<TurnScheduler>,
         clocks: Clocks,
         client_ids: ClientIds,
@@ -195,7 +203,10 @@ impl PartitionHandle {
             service,
             local_node: local_node.0,
             partition,
-            partitions,
+            homes: count.homes,
+            partitions: AtomicU32::new(count.all),
+            growth: watch::Sender::default(),
+            is_starting: AtomicBool::new(false),
             scheduler,
             peers: OnceLock::new(),
             clocks,
@@ -227,6 +238,23 @@ impl PartitionHandle {
             measurements: Arc::default(),
             tracer: OnceLock::new(),
         })
+    }
+
+    /// Returns the number of all partitions.
+    pub(crate) fn partitions(&self) -> u32 {
+        self.partitions.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_partitions(&self, count: u32) {
+        self.partitions.store(count, Ordering::Release);
+    }
+
+    /// Records a committed row of the first partition, unless a later one is known.
+    pub(crate) fn learn_growth(&self, row: Growth) {
+        self.growth.send_if_modified(|known| {
+            let is_later = (row.partitions(), row.open) > (known.partitions(), known.open);
+            is_later.then(|| *known = row).is_some()
+        });
     }
 
     /// Connects the handle with the other nodes of the cluster.

@@ -125,7 +125,7 @@ pub(crate) fn start(parts: PartitionParts) {
     let background =
         thread(JobThreadOptions { queued_max: 64, has_low_priority: true, ..named("worker") });
     let (recent_syncs, disk_faults) = (handle.recent_syncs.clone(), handle.disk_faults.clone());
-    let span = span_of(handle.partition, handle.partitions);
+    let span = span_of(handle.partition, handle.partitions());
     let sync_duration = handle.sync_duration.clone();
     let measurements = Arc::clone(&handle.measurements);
     let effects = EffectHost {

@@ -40,7 +40,7 @@ impl Partitions {
                 failed.insert(to, Instant::now() + TRANSFER_RETRY_INTERVAL);
             }
             // The distribution is stable only if it has not changed since the last check.
-            let is_stable = led == previously_led && leaders.len() == self.handles.len();
+            let is_stable = led == previously_led && leaders.len() == self.count() as usize;
             previously_led = led;
             let is_ready = self.first().health().ready;
             let transfer = next_transfer(&leaders, local_node, |node| failed.contains_key(&node));

@@ -13,7 +13,7 @@ use crate::directory::identity::write_durably;
 use crate::machine::mutex::lock;
 use crate::peers::gateway_wire::done;
 use crate::peers::placement_wire::{Plan, SetLeaving};
-use crate::settings::Settings;
+use crate::settings::{PARTITIONS_MAX, Settings};
 
 /// The file that exists from `cluster remove` to `cluster add`.
 const LEAVING: &str = "leaving";
@@ -41,10 +41,10 @@ pub(crate) struct Offer {
 }
 
 impl NodePlacement {
-    pub(crate) fn new(settings: &Settings, node: u64, partitions: u32) -> Result<Self, String> {
+    pub(crate) fn new(settings: &Settings, node: u64) -> Result<Self, String> {
         let offer = Mutex::new(Offer {
             zone: settings.zone.clone(),
-            replicas: settings.replicas_by_partition(partitions)?,
+            replicas: settings.replicas_by_partition(PARTITIONS_MAX)?,
             is_leaving: settings.data.join(LEAVING).exists(),
             is_full: false,
         });

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use onebox_replica::capabilities::api_keys::ApiKey;
+use onebox_replica::capabilities::growth::Growth;
 use onebox_service::attempt::Reply;
 use onebox_service::delivery::ReadEvents;
 use prost::Message;
@@ -19,6 +20,9 @@ pub(crate) struct LeaderStatusRequest {
     /// A hash of the keys of the partition that a data node has destroyed. `None` from a gateway node.
     #[prost(fixed64, optional, tag = "2")]
     pub(crate) destroyed_keys_hash: Option<u64>,
+    /// The number of added partitions that the sender knows to be open, plus the homes; 0 for none.
+    #[prost(uint32, tag = "3")]
+    pub(crate) open_partitions: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -55,6 +59,9 @@ pub(crate) struct LeaderStatus {
     /// The tenant ids whose keys are destroyed. Empty unless the request has another hash.
     #[prost(uint64, repeated, tag = "12")]
     pub(crate) destroyed_keys: Vec<u64>,
+    /// The added partitions, unless the request counts all of them as open.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) growth: Option<Growth>,
 }
 
 /// A read of a tenant's events. Any data node accepts this request.

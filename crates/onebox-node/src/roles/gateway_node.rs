@@ -20,6 +20,7 @@ use crate::access::client_ids::ClientIds;
 use crate::admin_api::relay::Relay;
 use crate::directory::cluster_key::ClusterKey;
 use crate::directory::identity;
+use crate::directory::partition_count::PartitionCount;
 use crate::machine::clocks::Clocks;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::turn_scheduler::TurnScheduler;
@@ -156,24 +157,36 @@ impl ClusterSearch<'_> {
             return Err(format!("node {node:x} sent an invalid handshake; install its build here"));
         };
         let (clocks, ids) = (Clocks::start(), ClientIds::new(creator, key));
-        let handle = |partition| {
-            let (service, node) = (Arc::clone(self.service), PeerId(GATEWAY_NODE));
+        let service = Arc::clone(self.service);
+        let handle = move |partition| {
+            let (service, node) = (Arc::clone(&service), PeerId(GATEWAY_NODE));
+            let count = PartitionCount::of_homes(count);
             let scheduler = Arc::new(TurnScheduler::without_replica());
             PartitionHandle::new(service, node, (partition, count), scheduler, clocks, ids)
         };
-        let partitions = Partitions::new((0..count).map(handle).collect());
+        let partitions = Partitions::new((0..count).map(&handle).collect());
         let (service, cluster) = (self.service.schema().service, hello.cluster.clone());
         let identity = Identity { service, cluster, node: GATEWAY_NODE, partitions: count };
         let (security, registry) = (self.security.clone(), PeerRegistry::in_memory(&hello.known));
         let runtime = tokio::runtime::Handle::current();
         let peers = Peers::start(identity, key, security, registry, partitions.clone(), runtime);
         partitions.set_peers(&peers);
-        for handle in partitions.all() {
+        let (all, watched, first_node) = (Arc::clone(&partitions), Arc::clone(&peers), hello.node);
+        let start = move |handle: &Arc<PartitionHandle>| {
             handle.set_log_time_estimate(clocks.read().wall, clocks.uptime());
-            handle.set_remote_nodes(hello.node);
+            handle.set_remote_nodes(first_node);
             tokio::spawn(Arc::clone(handle).run_request_ticks());
-            tokio::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&peers)));
-        }
+            tokio::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&watched)));
+        };
+        partitions.all().for_each(&start);
+        tokio::spawn(async move {
+            let mut growth = all.first().growth.subscribe();
+            while growth.wait_for(|it| it.partitions() > all.count()).await.is_ok() {
+                let added = handle(all.count());
+                all.push(&added);
+                start(&added);
+            }
+        });
         Ok((partitions, peers))
     }
 

@@ -31,6 +31,7 @@ use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
+use crate::directory::partition_count::PartitionCount;
 use crate::machine::clocks::Clocks;
 use crate::settings::PARTITIONS_MAX;
 use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
@@ -64,16 +65,16 @@ pub fn run(
     loop {
         // A restored cluster may have taken the place of the followed one.
         let is_lost = mirror.lags().all(|lag| lag.error.is_some());
-        if is_lost {
+        if is_lost || mirror.lacks_partitions()? {
             let status = |address| admin::status(service.schema(), settings, address, 0);
             let statuses = addresses.iter().map(|address| (address, status(address)));
             let known = followed.as_ref().map(|(timeline, _)| *timeline);
             let found = choose_timeline(statuses, known, &mirror.ended_timelines()?);
             log.failure("the cluster".to_owned(), found.as_ref().err().map(String::as_str));
             if let Ok((timeline, partitions)) = found
-                && known != Some(timeline)
+                && (known != Some(timeline) || partitions.all as usize > mirror.lags().count())
             {
-                tracing::info!(%timeline, partitions, "mirroring a cluster");
+                tracing::info!(%timeline, partitions = partitions.all, "mirroring a cluster");
                 mirror.follow(&local_cluster(settings, &keyring, timeline, partitions)?)?;
                 let leaders = Leaders::new(
                     service.schema(),
@@ -112,7 +113,7 @@ fn choose_timeline<'a>(
     statuses: impl Iterator<Item = (&'a Address, Result<ClusterStatus, String>)>,
     followed: Option<TimelineId>,
     ended: &EndedTimelines,
-) -> Result<(TimelineId, u32), String> {
+) -> Result<(TimelineId, PartitionCount), String> {
     let (mut usable, mut errors) = (BTreeMap::new(), Vec::new());
     for (address, status) in statuses {
         let checked = |status| {
@@ -133,7 +134,7 @@ fn choose_timeline<'a>(
 fn usable_timeline(
     status: &ClusterStatus,
     ended: &EndedTimelines,
-) -> Result<(TimelineId, u32), &'static str> {
+) -> Result<(TimelineId, PartitionCount), &'static str> {
     let name = identity::parse_cluster_name(&status.cluster);
     let name = name.filter(|_| (1..=PARTITIONS_MAX).contains(&status.partitions));
     let timeline = timeline_of(name.ok_or("belongs to no cluster")?);
@@ -146,7 +147,7 @@ fn usable_timeline(
     } else if connected.chain([status.node]).all(|node| Some(node) != status.leader) {
         Err("has no leader")
     } else {
-        Ok((timeline, status.partitions))
+        Ok((timeline, status.count()))
     }
 }
 
@@ -154,7 +155,7 @@ fn local_cluster(
     settings: &Settings,
     keyring: &Keyring,
     timeline: TimelineId,
-    partitions: u32,
+    PartitionCount { homes, all: partitions }: PartitionCount,
 ) -> Result<Cluster, StartError> {
     let folder = |partition: u32| settings.data.join(format!("partition-{partition}"));
     for unused in (partitions..PARTITIONS_MAX).map(folder).filter(|folder| folder.exists()) {
@@ -165,7 +166,7 @@ fn local_cluster(
     let seed = u64::from_le_bytes(identity::entropy()?);
     Ok(Cluster {
         timeline,
-        default_partition: home_partition("default", partitions),
+        default_partition: home_partition("default", homes),
         disks: (0..partitions).map(disk).collect::<Result<_, _>>()?,
         config: replica_config(settings, NodeId(0), Bootstrap::Join, seed, partitions)?,
     })

@@ -8,12 +8,14 @@ mod backend;
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onebox_gateway::{Page, Pending, Tls};
 use onebox_replica::archive::Descriptor;
+use onebox_replica::capabilities::placement::vacancy;
 use onebox_replica::copies::restore::RestoredPartition;
 pub use onebox_replica::copies::second_site::promotion::DataLoss;
 use onebox_replica::copies::second_site::promotion::{Takeover, take_over};
@@ -28,18 +30,20 @@ use onebox_store::{Disk, LogIndex};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 
-use self::backend::{Published, SiteBackend};
+use self::backend::{Copies, Published, SiteBackend};
 use crate::admin::leaders::Leaders;
 use crate::admin::{Address, UrlAccess};
 use crate::directory::directory_lock::{DirectoryLock, FOLLOWING};
 use crate::directory::folder::Folder;
 use crate::directory::keyring::Keyring;
+use crate::directory::partition_count::{PartitionCount, own_folder, remove_folder};
 use crate::directory::{identity, partition_count};
 use crate::machine::clocks::Clocks;
 use crate::peers::network_threads::network_runtime;
 use crate::routing::clients::{ClientPort, client_access, listen};
 use crate::startup::cluster;
 use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
+use crate::tools::added_partitions;
 use crate::tools::archive::{ClusterArchive, Progress};
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 use crate::tools::offline_replica::OfflineReplica;
@@ -67,7 +71,11 @@ struct Site {
     archive: String,
     primary: Vec<String>,
     timeline: u32,
+    /// The number of home partitions.
     partitions: u32,
+    /// The number of added partitions that the site follows.
+    #[serde(default)]
+    added: u32,
     /// The last entry of each partition, once a promotion cannot be abandoned anymore.
     promoted_after: Vec<u64>,
     /// The report of that promotion.
@@ -91,20 +99,30 @@ pub fn follow(
     Folder::open(&settings.data)?;
     let lock = DirectoryLock::acquire_second_site(&settings.data, "following")?;
     let primary = addresses(&source.primary, &source.access)?;
-    let site = Site::select(service, &settings.data, source)?;
+    let mut site = Site::select(service, &settings.data, source)?;
     let mut followers = site.open(service, settings)?;
     let first = |follower| Published::of(follower, None).map(watch::channel);
     let (senders, receivers): (Vec<_>, Vec<_>) =
         followers.iter_mut().map(first).collect::<Result<_, _>>()?;
     let timeline = TimelineId(site.timeline);
-    let backend = SiteBackend::new(service, settings, timeline, receivers, authentication, pages);
+    let (list, receivers) = watch::channel(receivers);
+    let backend = SiteBackend::new(
+        service,
+        settings,
+        (timeline, site.partitions),
+        receivers,
+        authentication,
+        pages,
+    );
     let leaders = Leaders::new(service.schema(), "second site", settings, timeline, primary)?;
     let (ended, end) = oneshot::channel();
-    let own_settings = settings.clone();
+    let (own_service, own_settings) = (Arc::clone(service), settings.clone());
     // The thread ends with the process. Its entries are durable, so a stop does not wait for it.
     std::thread::spawn(move || {
         let _lock = lock;
-        let _ = ended.send(keep_following(followers, leaders, &senders, &own_settings));
+        let grow = |followers: &mut _| site.follow_added(&own_service, &own_settings, followers);
+        let _ =
+            ended.send(keep_following(followers, leaders, (senders, list), &own_settings, grow));
     });
     let exit = runtime.block_on(async {
         let (listener, address) = listen(settings.listen).await?;
@@ -132,12 +150,26 @@ pub fn follow(
 fn keep_following(
     mut followers: Vec<Follower>,
     mut leaders: Leaders,
-    senders: &[watch::Sender<Published>],
+    (mut senders, list): (Vec<watch::Sender<Published>>, watch::Sender<Copies>),
     settings: &Settings,
+    mut grow: impl FnMut(&mut Vec<Follower>) -> Result<(), StartError>,
 ) -> Result<(), Fault> {
     let clocks = Clocks::start();
     let mut due = vec![Instant::now(); followers.len()];
-    while !senders[0].is_closed() {
+    let mut grow_at = Instant::now();
+    while !list.is_closed() {
+        if Instant::now() >= grow_at
+            && let Err(error) = grow(&mut followers)
+        {
+            tracing::warn!(%error, "cannot follow an added partition yet");
+            grow_at = Instant::now() + PROGRESS_INTERVAL;
+        }
+        for added in &mut followers[senders.len()..] {
+            let (sender, receiver) = watch::channel(Published::of(added, None)?);
+            senders.push(sender);
+            list.send_modify(|list| list.push(receiver));
+            due.push(Instant::now());
+        }
         let partition = (0..due.len()).min_by_key(|at| due[*at]).expect("there is a partition");
         std::thread::sleep(due[partition].saturating_duration_since(Instant::now()));
         let (follower, sender) = (&mut followers[partition], &senders[partition]);
@@ -179,7 +211,7 @@ pub fn promote(
         let mut leaders = Leaders::new(service.schema(), "second site", settings, id, primary)?;
         let mut followers = site.open(service, settings)?;
         let Takeover { is_ready, is_complete, report } =
-            take_over(&mut followers, &mut leaders, loss)?;
+            site.take_over(service, settings, (&mut followers, &mut leaders), loss)?;
         if !is_ready {
             return Err(StartError::Other(format!(
                 "cannot promote {shown} without a possible loss of acknowledged writes\n{report}\
@@ -193,20 +225,33 @@ pub fn promote(
         site.write(data)?;
     }
     let keyring = Keyring::open(service.schema(), settings)?;
-    let mut ties = Vec::new();
+    let (mut ties, mut listed) = (Vec::new(), 0);
+    let open = |partition| -> Result<_, StartError> {
+        let (disk, config) = site.partition(settings, &keyring, partition)?;
+        let mut opened = Replica::open(&disk, Arc::clone(service), config)?;
+        if partition >= site.partitions {
+            opened.replica.set_added();
+        }
+        Ok(OfflineReplica::start(opened, disk)?)
+    };
     for (partition, last) in (0..).zip(&site.promoted_after) {
         site.install_cut(data, partition)?;
         let (disk, config) = site.partition(settings, &keyring, partition)?;
         let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
         convert_to_replica(&disk, options)?;
-        let opened = Replica::open(&disk, Arc::clone(service), config)?;
-        let mut replica = OfflineReplica::start(opened, disk)?;
+        let mut replica = open(partition)?;
+        listed = replica.listed_partitions()?.max(listed);
         let ended = EndedTimeline { id, last: LogIndex(*last) };
         replica.execute(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))?;
         ties.push(replica.ties()?);
         replica.finish()?;
     }
-    site.report += &CutPlan::uncut(vec![cluster_of(&**service, ties.len())]).check(&ties)?;
+    // A failed attempt to follow the next partition may have left files.
+    remove_folder(&own_folder(data, site.count().all))?;
+    let open = |partition| open(partition).map_err(|error| error.to_string());
+    let warnings = added_partitions::reconcile(data, site.count(), listed, open)?;
+    site.report += &warnings;
+    site.report += &CutPlan::uncut(vec![cluster_of(&**service, site.count())]).check(&ties)?;
     cluster::create_restored(data, identity::node_id(data)?)?;
     identity::set_initialized(data)?;
     let removed = fs::remove_file(data.join(FOLLOWING)).and_then(|()| File::open(data)?.sync_all());
@@ -231,7 +276,7 @@ impl Site {
             Some(site) => site,
             None => {
                 let found = ClusterArchive::open(service.schema(), &archive, timeline)?;
-                let partitions = found.partitions.len() as u32;
+                let partitions = found.count().homes;
                 Site { timeline: found.timeline.0, partitions, ..Site::default() }
             }
         };
@@ -260,6 +305,10 @@ impl Site {
             .map_err(|error| format!("cannot write to {}: {error}", data.display()))
     }
 
+    fn count(&self) -> PartitionCount {
+        PartitionCount { homes: self.partitions, all: self.partitions + self.added }
+    }
+
     fn open(
         &self,
         service: &Arc<dyn Service>,
@@ -267,6 +316,53 @@ impl Site {
     ) -> Result<Vec<Follower>, StartError> {
         identity::check_schema(&settings.data, service.schema())?;
         partition_count::read_or_set_count(&settings.data, self.partitions, None)?;
+        self.open_range(service, settings, 0..self.count().all)
+    }
+
+    /// Opens the partitions that the cluster has added, by the entries of the first one. Each must have
+    /// begun its archive.
+    fn follow_added(
+        &mut self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        followers: &mut Vec<Follower>,
+    ) -> Result<(), StartError> {
+        for next in followers.len() as u32..followers[0].growth()?.partitions() {
+            followers.extend(self.open_range(service, settings, next..next + 1)?);
+            self.added += 1;
+            self.write(&settings.data)?;
+        }
+        Ok(())
+    }
+
+    /// Like [`take_over`], also for the partitions that only the last entries reveal.
+    fn take_over(
+        &mut self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        (followers, leaders): (&mut Vec<Follower>, &mut Leaders),
+        loss: DataLoss,
+    ) -> Result<Takeover, StartError> {
+        loop {
+            let (mut takeover, known) = (take_over(followers, leaders, loss)?, followers.len());
+            let added = self.follow_added(service, settings, followers);
+            if followers.len() == known {
+                if let Err(error) = added {
+                    takeover.report +=
+                        &format!("cannot follow the added partitions from {known} on: {error}\n");
+                    (takeover.is_ready, takeover.is_complete) = (loss == DataLoss::Allowed, false);
+                }
+                return Ok(takeover);
+            }
+        }
+    }
+
+    fn open_range(
+        &self,
+        service: &Arc<dyn Service>,
+        settings: &Settings,
+        partitions: Range<u32>,
+    ) -> Result<Vec<Follower>, StartError> {
         let (store, name) = (archive_store::open_store(&self.archive)?, service.schema().service);
         let keyring = Keyring::open(service.schema(), settings)?;
         let mut logged_at = Instant::now();
@@ -285,7 +381,7 @@ impl Site {
             };
             Ok(Follower::open(archive, disk, service, &config, progress)?)
         };
-        (0..self.partitions).map(open).collect()
+        partitions.map(open).collect()
     }
 
     /// Selects the last entry of each partition. A partition that must give up entries is copied to
@@ -300,7 +396,7 @@ impl Site {
         let needs_cut = inconsistency == Inconsistency::Avoided && followers.len() > 1;
         let mut copies =
             Vec::from_iter(followers.iter().filter(|_| needs_cut).map(Follower::survivor));
-        let clusters = vec![cluster_of(&**service, followers.len())];
+        let clusters = vec![cluster_of(&**service, self.count())];
         let plan = CutPlan::find(clusters, inconsistency, &mut copies, &mut |_, _, _| {})?;
         let (keyring, mut copies) =
             (Keyring::open(service.schema(), settings)?, copies.into_iter());
@@ -325,12 +421,13 @@ impl Site {
 
     /// Replaces the folder of a partition by its copy, if [`Site::close`] has made one.
     fn install_cut(&self, data: &Path, partition: u32) -> Result<(), String> {
-        let (cut, folder) = (
-            cut_folder(data, partition),
-            partition_count::folder_of(data, partition, self.partitions),
-        );
+        let (cut, folder) = (cut_folder(data, partition), own_folder(data, partition));
         if !cut.exists() {
             return Ok(());
+        }
+        if (partition, self.partitions) == (0, 1) {
+            // The only home partition shares the directory with the files of the node.
+            vacancy::vacate(&Folder::existing(data), LogIndex(0)).map_err(|it| it.to_string())?;
         }
         remove_folder(&folder)?;
         let renamed = fs::rename(&cut, &folder).and_then(|()| File::open(data)?.sync_all());
@@ -343,8 +440,8 @@ impl Site {
         keyring: &Keyring,
         partition: u32,
     ) -> Result<(Arc<dyn Disk>, ReplicaConfig), StartError> {
-        let (node, count) = (identity::node_id(&settings.data)?, self.partitions);
-        let folder = partition_count::folder_of(&settings.data, partition, count);
+        let (node, count) = (identity::node_id(&settings.data)?, self.count().all);
+        let folder = partition_count::folder_of(&settings.data, partition, self.partitions);
         let disk = Folder::of_partition(&folder, keyring, partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
         Ok((disk, replica_config(settings, node, Bootstrap::Single, seed, count)?))
@@ -353,11 +450,4 @@ impl Site {
 
 fn cut_folder(data: &Path, partition: u32) -> PathBuf {
     data.join(format!("cut-{partition}"))
-}
-
-fn remove_folder(folder: &Path) -> Result<(), String> {
-    match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(|error| format!("cannot remove {}: {error}", folder.display())),
-    }
 }

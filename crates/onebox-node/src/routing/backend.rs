@@ -285,7 +285,7 @@ impl Backend for NodeBackend {
         let handle = self.partitions.first();
         // With several partitions, the partition of the client's next request is not known. This
         // returns index 0, which every partition has reached.
-        if handle.partitions == 1 {
+        if handle.partitions() == 1 {
             handle.position()
         } else {
             handle.client_ids.write(handle.partition, LogIndex(0))

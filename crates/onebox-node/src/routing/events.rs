@@ -176,7 +176,7 @@ async fn start_of(
     tenant: &str,
     location: Location,
 ) -> Result<EventCursor, Refusal> {
-    let handle = partitions.get(location.partition).expect("tenants are in existing partitions");
+    let handle = partitions.get(location.partition).ok_or_else(residences::lagging)?;
     // After a restore, another tenant can have the id.
     if residences::find(handle, location.id()).await?.0 != tenant {
         let message = format!(
@@ -205,7 +205,7 @@ async fn event_position(
     let Some(handle) = partitions.get(partition).cloned() else {
         return refuse(Code::InvalidArgument, invalid());
     };
-    let can_move = handle.partitions > 1 && tenant != TenantId::DEFAULT;
+    let can_move = handle.partitions() > 1 && tenant != TenantId::DEFAULT;
     if (partition, of) != (serving.partition, tenant)
         && !(can_move && residences::find(&handle, of).await?.0 == name)
     {

@@ -149,7 +149,7 @@ impl Collector for NodeMetrics {
         let mut metric =
             encoder.encode_descriptor("disk", about, Some(&Unit::Bytes), MetricType::Gauge)?;
         for handle in &handles {
-            let folder = folder_of(&self.data, handle.partition, handle.partitions);
+            let folder = folder_of(&self.data, handle.partition, handle.homes);
             for part in DISK_PARTS {
                 let [partition] = label(handle);
                 let labels = [partition, ("part", part.to_owned())];

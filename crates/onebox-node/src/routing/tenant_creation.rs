@@ -1,4 +1,4 @@
-//! Creates a tenant in its home partition, or in the partition that the caller selects.
+//! Creates a tenant in the emptiest partition, or in the partition that the caller selects.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use onebox_service::{Code, Refusal};
 use tokio::time::Instant;
 
 use crate::partition::handle::PartitionHandle;
+use crate::partition::residences;
 use crate::partitions::Partitions;
 use crate::routing::calls::{answer, refused_locally};
 
@@ -26,42 +27,47 @@ pub(super) async fn create_tenant(
         let receiver = handle.call(Command::CreateTenant { name: name.clone() }, left());
         answer(Arc::clone(handle), (name.clone(), caller.clone()), receiver)
     };
-    let Some(partition) = wanted.filter(|wanted| *wanted != home.partition) else {
-        let answer = create(home).await;
-        return match partitions.record_placement(&name, &answer) {
-            // An earlier request placed the tenant in another partition.
-            Some(handle) if wanted.is_none() => create(&handle).await,
-            Some(handle) => {
-                let message = format!(
-                    "the tenant {name:?} belongs to partition {partition}; repeat the request \
-                     with \"partition\": {partition}",
-                    partition = handle.partition
-                );
-                let refusal = Refusal::platform(Code::FailedPrecondition, message);
-                Answer { outcome: Err(refusal), ..answer }
-            }
-            None => answer,
+    let partition = match wanted {
+        Some(partition) => partition,
+        None => partitions.emptiest(home.partition).await,
+    };
+    if partition != home.partition {
+        let handle = match partitions.for_tenants(partition, until).await {
+            Ok(handle) => handle,
+            Err(refusal) => return refused_locally(home, refusal),
         };
-    };
-    let Some(handle) = partitions.get(partition) else {
-        let message = format!(
-            "there is no partition {partition}; the partitions are 0 to {}",
-            home.partitions - 1
-        );
-        return refused_locally(home, Refusal::platform(Code::InvalidArgument, message));
-    };
-    let receiver = home.call(Command::PlaceTenant { name: name.clone(), partition }, left());
-    let placed = answer(Arc::clone(home), (name.clone(), caller.clone()), receiver).await;
-    match placed.outcome {
-        Ok(_) => create(handle).await,
-        // The home partition may have recorded the placement, but the tenant was not created. The
-        // id of the response therefore states that nothing took effect. A retry finds the
-        // placement.
-        Err(refusal) if matches!(refusal.code, Code::Unknown | Code::DeadlineExceeded) => {
-            let message =
-                format!("the tenant {name:?} was not created; retry with the same partition");
-            refused_locally(home, Refusal::platform(refusal.code, message))
+        let receiver = home.call(Command::PlaceTenant { name: name.clone(), partition }, left());
+        let placed = answer(Arc::clone(home), (name.clone(), caller.clone()), receiver).await;
+        match placed.outcome {
+            Ok(_) => return create(handle).await,
+            // The home partition may have recorded the placement, but the tenant was not created. The
+            // id of the response therefore states that nothing took effect. A retry finds the
+            // placement.
+            Err(refusal) if matches!(refusal.code, Code::Unknown | Code::DeadlineExceeded) => {
+                let message =
+                    format!("the tenant {name:?} was not created; retry the same request");
+                return refused_locally(home, Refusal::platform(refusal.code, message));
+            }
+            Err(_) if wanted.is_some() => return placed,
+            // The name is taken or placed, or the home has no room for a further placement.
+            Err(_) => {}
         }
-        Err(_) => placed,
     }
+    let answer = create(home).await;
+    // An earlier request may have placed the tenant in another partition.
+    let Some(placed) = answer.outcome.as_ref().err().and_then(Refusal::tenant_partition) else {
+        return answer;
+    };
+    let refusal = match (wanted, partitions.get(placed)) {
+        (None, Some(handle)) => return create(handle).await,
+        (None, None) => residences::lagging(),
+        (Some(_), _) => {
+            let message = format!(
+                "the tenant {name:?} belongs to partition {placed}; repeat the request with \
+                 \"partition\": {placed}"
+            );
+            Refusal::platform(Code::FailedPrecondition, message)
+        }
+    };
+    Answer { outcome: Err(refusal), ..answer }
 }

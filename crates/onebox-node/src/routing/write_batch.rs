@@ -15,7 +15,7 @@ use crate::routing::running_calls::RunningCalls;
 
 /// See [`onebox_gateway::Backend::write_batch`].
 pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
-    if partitions.first().partitions == 1 {
+    if partitions.count() == 1 {
         return send_to(partitions.first(), calls);
     }
     let (answers, partitions) = (distribute(partitions, calls.clone()), Arc::clone(partitions));
@@ -41,11 +41,12 @@ pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Ve
 
 /// Sends one batch to each partition. Returns the answers in the order of the calls.
 fn distribute(partitions: &Partitions, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
-    let mut batches = vec![Vec::new(); partitions.first().partitions as usize];
+    let mut batches = Vec::<Vec<Call>>::new();
     let mut order = Vec::with_capacity(calls.len());
     for call in calls {
         let partition = partitions.of_tenant(&call.tenant).partition as usize;
         order.push(partition);
+        batches.resize_with(batches.len().max(partition + 1), Vec::new);
         batches[partition].push(call);
     }
     let pending: Vec<_> =

@@ -40,8 +40,7 @@ impl Settings {
                 self.gateway.body_bytes_max, self.segment_bytes
             ));
         }
-        let partitions = Some(self.partitions).filter(|it| (1..PARTITIONS_MAX).contains(it));
-        self.replicas_by_partition(partitions.unwrap_or(PARTITIONS_MAX)).map_err(SettingsError)?;
+        self.replicas_by_partition(PARTITIONS_MAX).map_err(SettingsError)?;
         if self.partitions > PARTITIONS_MAX {
             return refuse(format!(
                 "partitions is {}; it must be at most {PARTITIONS_MAX}",

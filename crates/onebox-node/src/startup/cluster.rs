@@ -166,7 +166,7 @@ pub(crate) fn join(
     }
     partition_count::discard_partition_count(data)?;
     let count =
-        partition_count::read_or_set_count(data, partitions, Some(hello.partitions.max(1)))?;
+        partition_count::read_or_set_count(data, partitions, Some(hello.partitions.max(1)))?.homes;
     registry.merge(local_node, &Hello { known, ..hello.clone() });
     let cluster =
         Cluster { creator, joined: true, may_run_alone: false, replaces, partitions: Some(count) };

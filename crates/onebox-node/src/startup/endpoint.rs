@@ -4,17 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onebox_replica::PeerId;
-use onebox_replica::capabilities::placement::vacancy;
 use onebox_service::Service;
 use onebox_store::names::NodeId;
 use tokio::net::TcpListener;
-use tracing::Instrument;
 
 use crate::directory::cluster_key::ClusterKey;
-use crate::directory::data_format::partition_folders;
-use crate::directory::folder::Folder;
 use crate::exit::StartError;
-use crate::partition::threads::span_of;
 use crate::partitions::Partitions;
 use crate::peers::tls::Security;
 use crate::peers::{self, Identity, PeerHandler, PeerRegistry, Peers, admin_socket};
@@ -83,24 +78,20 @@ pub(super) async fn open_endpoint(
 }
 
 impl ClusterEndpoint {
-    /// Connects to the other nodes. A node that joined the cluster becomes a member, unless it is
-    /// one already.
+    /// Connects to the other nodes.
     pub(super) fn start(
         self,
         runtime: &tokio::runtime::Runtime,
         partitions: &Arc<Partitions>,
         node: PeerId,
-        (service, settings): (&'static str, &Settings),
+        service: &'static str,
     ) -> Arc<Peers> {
         let ClusterEndpoint { cluster, key, registry, security, configured, listener } = self;
-        // The creator of the cluster must then join their partitions like any other node.
-        let has_deleted_replicas = partition_folders(&settings.data)
-            .any(|folder| matches!(vacancy::floor(&Folder::existing(&folder)), Ok(Some(_))));
         let identity = Identity {
             service,
             cluster: cluster.name(),
             node: node.0,
-            partitions: partitions.first().partitions,
+            partitions: partitions.first().homes,
         };
         let handler: Arc<dyn PeerHandler> = Arc::clone(partitions) as Arc<dyn PeerHandler>;
         let runtime_handle = runtime.handle().clone();
@@ -114,20 +105,6 @@ impl ClusterEndpoint {
                 tracing::error!(error, "the port for other nodes failed");
             }
         });
-        for handle in partitions.all() {
-            if handle.is_placed() {
-                runtime.spawn(Arc::clone(handle).watch_remote(Arc::clone(&peers)));
-            } else if cluster.joined || has_deleted_replicas {
-                let span = span_of(handle.partition, handle.partitions);
-                let member = cluster::become_member(
-                    Arc::clone(handle),
-                    node,
-                    settings.vote,
-                    cluster.replaces,
-                );
-                runtime.spawn(member.instrument(span));
-            }
-        }
         peers
     }
 }
@@ -144,7 +121,7 @@ pub(super) fn start_alone(
     let local_node = PeerId::of(node).0;
     let cluster = cluster::read(data)?.map_or_else(|| node.to_string(), |cluster| cluster.name());
     let identity =
-        Identity { service, cluster, node: local_node, partitions: partitions.first().partitions };
+        Identity { service, cluster, node: local_node, partitions: partitions.first().homes };
     let registry = PeerRegistry::of_single_node(local_node, admin_socket::address(data));
     let handler: Arc<dyn PeerHandler> = Arc::clone(partitions) as Arc<dyn PeerHandler>;
     let key = ClusterKey::read(data)?;

@@ -12,14 +12,14 @@ use onebox_replica::capabilities::placement::{PlacementCommand, vacancy};
 use onebox_replica::{Input, PartitionCommand, PeerId};
 use onebox_store::LogIndex;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::directory::folder::Folder;
 use crate::exit::StartError;
-use crate::partition::threads::{PartitionReport, span_of};
+use crate::partition::threads::span_of;
 use crate::partitions::leader_commands;
 use crate::startup::opening::{OpenPartition, PartitionOpener, PartitionSlot};
+use crate::startup::partition_tasks::PartitionTasks;
 
 /// The wait for the threads and the open files of a stopped replica. A job or a query that takes
 /// longer ends only with the process.
@@ -38,18 +38,19 @@ pub(super) struct LocalReplicas {
     /// By partition. `None` while a task of `busy` has the slot.
     slots: Vec<Option<PartitionSlot>>,
     busy: JoinSet<Result<OpenPartition, StartError>>,
-    reports: mpsc::UnboundedSender<(u32, PartitionReport)>,
+    tasks: PartitionTasks,
 }
 
 impl LocalReplicas {
-    /// Starts the threads of all replicas, which report to `reports`.
+    /// Starts the threads and the tasks of all partitions.
     pub(super) fn start(
         opener: PartitionOpener,
         opened: Vec<OpenPartition>,
-        reports: mpsc::UnboundedSender<(u32, PartitionReport)>,
+        tasks: PartitionTasks,
     ) -> LocalReplicas {
-        let slots = opened.into_iter().map(|it| Some(opener.start(it, &reports))).collect();
-        LocalReplicas { opener: Arc::new(opener), slots, busy: JoinSet::new(), reports }
+        opened.iter().for_each(|it| tasks.start(&it.slot.handle));
+        let slots = opened.into_iter().map(|it| Some(opener.start(it, &tasks.reports))).collect();
+        LocalReplicas { opener: Arc::new(opener), slots, busy: JoinSet::new(), tasks }
     }
 
     /// Returns the replicas that have not reported their end.
@@ -94,7 +95,7 @@ impl LocalReplicas {
         let mut slot = self.slots[partition as usize].take().expect("a replica stops once");
         let opener = Arc::clone(&self.opener);
         self.busy.spawn_blocking(move || {
-            let _span = span_of(partition, slot.handle.partitions).entered();
+            let _span = span_of(partition, slot.handle.partitions()).entered();
             let until = Instant::now() + RELEASE_TIME_MAX;
             while !slot.usage.is_last() {
                 if Instant::now() >= until {
@@ -112,16 +113,29 @@ impl LocalReplicas {
     ///
     /// Returns only if a replica cannot be opened or deleted in this process.
     pub(super) async fn maintain(&mut self) -> StartError {
+        let mut growth = self.tasks.partitions.first().growth.subscribe();
         loop {
+            self.add_partition();
             tokio::select! {
+                _ = growth.changed() => {}
                 Some(done) = self.busy.join_next() => match done {
                     Ok(Ok(opened)) => self.resume(opened),
                     Ok(Err(error)) => return error,
                     Err(panic) => return panic.to_string().into(),
                 },
                 () = tokio::time::sleep(ADJUSTMENT_INTERVAL), if self.opener.is_placed() => self.adjust(),
-                else => std::future::pending().await,
             }
+        }
+    }
+
+    /// Begins to create the next added partition, once the previous one has started.
+    fn add_partition(&mut self) {
+        let first = self.tasks.partitions.first();
+        let known = first.partitions();
+        if self.slots.len() == known as usize && known < first.growth.borrow().partitions() {
+            let (opener, first) = (Arc::clone(&self.opener), Arc::clone(first));
+            self.slots.push(None);
+            self.busy.spawn_blocking(move || opener.open_added(&first));
         }
     }
 
@@ -130,7 +144,11 @@ impl LocalReplicas {
         if !opened.slot.handle.is_vacant() {
             opened.slot.scheduler.reopen();
         }
-        self.slots[partition] = Some(self.opener.start(opened, &self.reports));
+        if partition == self.tasks.partitions.count() as usize {
+            self.tasks.partitions.push(&opened.slot.handle);
+            self.tasks.start(&opened.slot.handle);
+        }
+        self.slots[partition] = Some(self.opener.start(opened, &self.tasks.reports));
     }
 
     fn adjust(&mut self) {

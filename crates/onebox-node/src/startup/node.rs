@@ -2,7 +2,6 @@
 //! stops in order.
 
 use std::future::Future;
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +18,11 @@ use crate::directory::cluster_key::ClusterKey;
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
+use crate::directory::partition_count::folder_of;
 use crate::exit::{Exit, StartError};
 use crate::kafka::Kafka;
 use crate::machine::clocks::Clocks;
 use crate::outgoing_http::OutgoingHttp;
-use crate::partition::threads::{self, PartitionReport, Reports};
 use crate::partitions::Partitions;
 use crate::partitions::placement::NodePlacement;
 use crate::peers::Peers;
@@ -36,8 +35,9 @@ use crate::settings::Settings;
 use crate::startup::endpoint::{open_endpoint, start_admin_socket, start_alone};
 use crate::startup::local_replicas::LocalReplicas;
 use crate::startup::opening::{PartitionOpener, recover_checkpoint};
+use crate::startup::partition_tasks::{Joining, PartitionTasks};
 use crate::startup::shutdown::{run, stop_signal_or_command};
-use crate::tasks::dispatcher_host::{self, Destinations};
+use crate::tasks::dispatcher_host::Destinations;
 use crate::tasks::planner_host::{PlannerHost, STALL_MAX};
 use crate::telemetry::traces::Tracer;
 
@@ -118,29 +118,22 @@ pub fn serve(
     let opened = opener.open_all(client_ids)?;
     let partitions = Partitions::new(opened.iter().map(|it| Arc::clone(&it.slot.handle)).collect());
     partitions.set_tracer(&Tracer::start(settings, schema.name, runtime.handle())?);
-    let folders: Vec<PathBuf> = opened.iter().map(|it| it.slot.data.clone()).collect();
-    for handle in partitions.all() {
-        runtime.spawn(Arc::clone(handle).run_request_ticks());
-        runtime.spawn(crate::partition::run_ends::watch(Arc::clone(handle)));
-    }
     if opener.is_placed() {
-        let placement = NodePlacement::new(settings, peer_id.0, partitions.first().partitions)?;
+        let placement = NodePlacement::new(settings, peer_id.0)?;
         partitions.placement.get_or_init(|| Arc::new(placement));
     }
     let in_cluster = endpoint.is_some();
     let peers = match endpoint {
         Some(endpoint) => {
             runtime.spawn(Arc::clone(&partitions).balance_leaders(peer_id.0));
-            endpoint.start(&runtime, &partitions, peer_id, (schema.service, settings))
+            endpoint.start(&runtime, &partitions, peer_id, schema.service)
         }
         None => start_alone(&settings.data, &runtime, &partitions, node, schema.service)?,
     };
     let admin = AdminApi::new(&partitions, &peers, settings, formats.clone());
     start_planner(settings, &partitions, &peers, &runtime);
     let reads = EventReads::new(Arc::clone(&partitions), Arc::clone(&peers));
-    start_admin_socket(&settings.data, &runtime, peers);
-    let (events_sender, mut events) = mpsc::unbounded_channel();
-    let replicas = LocalReplicas::start(opener, opened, events_sender.clone());
+    start_admin_socket(&settings.data, &runtime, Arc::clone(&peers));
 
     let stop = stop_signal_or_command(stop, Arc::clone(partitions.first()));
     let drain_timeout = Duration::from_millis(settings.gateway.drain_ms_max);
@@ -155,12 +148,21 @@ pub fn serve(
         authentication,
     });
     partitions.forwarded_requests.set_backend(&backend);
-    let destinations = Destinations { own: Arc::clone(&backend), port, http, kafka };
-    start_dispatchers(destinations, &partitions, &runtime, &events_sender);
-    runtime.spawn(crate::tasks::compiler::run(Arc::clone(&partitions)));
-    for source in partitions.all().filter(|handle| handle.partitions > 1) {
-        runtime.spawn(crate::tasks::mover::run(Arc::clone(&partitions), Arc::clone(source)));
+    if let Some(port) = &port {
+        port.set_backend(&backend);
     }
+    let (reports, mut events) = mpsc::unbounded_channel();
+    let tasks = PartitionTasks {
+        partitions: Arc::clone(&partitions),
+        peers,
+        joining: opener.cluster.as_ref().map(|cluster| Joining::new(cluster, settings)),
+        destinations: Arc::new(Destinations { own: Arc::clone(&backend), port, http, kafka }),
+        reports,
+        runtime: runtime.handle().clone(),
+    };
+    let replicas = LocalReplicas::start(opener, opened, tasks);
+    runtime.spawn(crate::tasks::compiler::run(Arc::clone(&partitions)));
+    runtime.spawn(crate::tasks::partition_opener::run(Arc::clone(&partitions)));
     tracing::info!(%address, data = %settings.data.display(), "serving {}", schema.name);
     let serving = runtime.block_on(async { clients.serve_backend(backend, gateway, tls) })?;
     drop(clients);
@@ -171,7 +173,8 @@ pub fn serve(
         // Some threads may still write, so the directory stays locked until the process ends.
         Box::leak(Box::new(lock));
     }
-    if in_cluster { recover_checkpoint(exit, &folders[partition as usize]) } else { Ok(exit) }
+    let folder = folder_of(&settings.data, partition, partitions.first().homes);
+    if in_cluster { recover_checkpoint(exit, &folder) } else { Ok(exit) }
 }
 
 fn start_planner(
@@ -188,26 +191,4 @@ fn start_planner(
     };
     let (partitions, peers) = (Arc::clone(partitions), Arc::clone(peers));
     runtime.spawn(PlannerHost { partitions, peers, placement, config }.run());
-}
-
-/// Starts the thread of each partition that delivers messages and events.
-fn start_dispatchers(
-    destinations: Destinations,
-    partitions: &Partitions,
-    runtime: &tokio::runtime::Runtime,
-    events: &mpsc::UnboundedSender<(u32, PartitionReport)>,
-) {
-    if let Some(port) = &destinations.port {
-        port.set_backend(&destinations.own);
-    }
-    let destinations = Arc::new(destinations);
-    for handle in partitions.all().cloned() {
-        let (events, number) = (events.clone(), handle.partition);
-        // The receiver is gone once the node has stopped.
-        let reports: Reports = Arc::new(move |report| drop(events.send((number, report))));
-        let (destinations, runtime) = (Arc::clone(&destinations), runtime.handle().clone());
-        threads::spawn("dispatcher", &reports, move || {
-            dispatcher_host::run(&handle, &destinations, &runtime)
-        });
-    }
 }

@@ -23,7 +23,9 @@ use crate::access::client_ids::ClientIds;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
-use crate::directory::partition_count::{check_count, folder_of};
+use crate::directory::partition_count::{
+    PartitionCount, bootstrap_of_added, check_count, folder_of, store_founders,
+};
 use crate::directory::usage::Usage;
 use crate::exit::{Exit, StartError};
 use crate::machine::clocks::Clocks;
@@ -62,6 +64,8 @@ pub(crate) struct PartitionSlot {
     pub(crate) handle: Arc<PartitionHandle>,
     pub(crate) scheduler: Arc<TurnScheduler>,
     pub(crate) usage: Usage,
+    /// The partition was added while outgoing work ran, so `start_paused` does not apply to it.
+    was_resumed: bool,
 }
 
 /// An opened partition whose threads have not started.
@@ -90,8 +94,8 @@ impl PartitionOpener {
         let partitions = check_count(&self.settings, count)?;
         let is_initialized = identity::is_initialized(&self.settings.data)?;
         let open = |partition| {
-            let _span = span_of(partition, partitions).entered();
-            let data = folder_of(&self.settings.data, partition, partitions);
+            let _span = span_of(partition, partitions.all).entered();
+            let data = folder_of(&self.settings.data, partition, partitions.homes);
             let has_joined = self.cluster.as_ref().is_some_and(|cluster| cluster.joined);
             if self.is_placed() && has_joined && !is_initialized && !data.join("log").exists() {
                 vacancy::vacate(&Folder::open(&data)?, LogIndex(0))?;
@@ -99,10 +103,7 @@ impl PartitionOpener {
             let is_vacant = vacancy::is_vacant(&Folder::existing(&data))?;
             if is_vacant && self.is_placed() {
                 vacancy::clear(&Folder::existing(&data))?;
-                let slot = self.slot(data, (partition, partitions), client_ids);
-                slot.scheduler.close();
-                slot.handle.set_log_time_estimate(self.clocks.read().wall, self.clocks.uptime());
-                return Ok(OpenPartition::vacant(slot));
+                return Ok(self.begin_vacant(self.slot(data, (partition, partitions), client_ids)));
             }
             // The file `reset` exists during the installation of a snapshot. The log may be missing
             // at that time.
@@ -112,18 +113,50 @@ impl PartitionOpener {
             }
             let opened = self.open(self.slot(data, (partition, partitions), client_ids));
             opened.map_err(|error| {
-                if partitions == 1 {
+                if partitions.all == 1 {
                     error
                 } else {
                     StartError::Other(format!("partition {partition}: {error}"))
                 }
             })
         };
-        let opened = (0..partitions).map(open).collect::<Result<_, _>>()?;
+        let opened = (0..partitions.all).map(open).collect::<Result<_, _>>()?;
         if !is_initialized {
             identity::set_initialized(&self.settings.data)?;
         }
         Ok(opened)
+    }
+
+    /// Creates the partition that follows the known ones. A crash before the new count is stored
+    /// repeats this call, which is safe because the replica has not started.
+    pub(super) fn open_added(&self, first: &PartitionHandle) -> Result<OpenPartition, StartError> {
+        let (partition, homes, growth) =
+            (first.partitions(), first.homes, first.growth.borrow().clone());
+        let _span = span_of(partition, growth.partitions()).entered();
+        let data = folder_of(&self.settings.data, partition, homes);
+        let folder = Folder::open(&data)?;
+        let count = PartitionCount { homes, all: growth.partitions() };
+        let mut slot = self.slot(data, (partition, count), first.client_ids);
+        slot.was_resumed = !first.overview().is_paused;
+        let founders = growth.founders(partition).expect("the partition was added");
+        let opened = if founders.contains(&PeerId::of(self.node).0) {
+            store_founders(&slot.data, founders)?;
+            self.open(slot)?
+        } else if self.is_placed() {
+            vacancy::vacate(&folder, LogIndex(0))?;
+            self.begin_vacant(slot)
+        } else {
+            self.open(slot)?
+        };
+        PartitionCount { homes, all: partition + 1 }.store(&self.settings.data)?;
+        tracing::info!("the cluster has added this partition");
+        Ok(opened)
+    }
+
+    fn begin_vacant(&self, slot: PartitionSlot) -> OpenPartition {
+        slot.scheduler.close();
+        slot.handle.set_log_time_estimate(self.clocks.read().wall, self.clocks.uptime());
+        OpenPartition::vacant(slot)
     }
 
     /// Returns the error message for a node that has lost its log. Starting with an empty log could
@@ -143,7 +176,12 @@ impl PartitionOpener {
         format!("the log {} is missing; {solution}", data.join("log").display())
     }
 
-    fn slot(&self, data: PathBuf, partition: (u32, u32), client_ids: ClientIds) -> PartitionSlot {
+    fn slot(
+        &self,
+        data: PathBuf,
+        partition: (u32, PartitionCount),
+        client_ids: ClientIds,
+    ) -> PartitionSlot {
         let scheduler = Arc::new(TurnScheduler::default());
         if matches!(self.settings.durability, DurabilitySetting::Memory) {
             tracing::info!("durability is memory: four or more voters acknowledge before the sync");
@@ -160,22 +198,30 @@ impl PartitionOpener {
         if self.is_placed() {
             handle.enable_placement(self.keyring.clone());
         }
-        PartitionSlot { data, handle, scheduler, usage: Usage::default() }
+        PartitionSlot { data, handle, scheduler, usage: Usage::default(), was_resumed: false }
     }
 
     /// Opens the replica of a partition, which installs a received snapshot.
     pub(super) fn open(&self, slot: PartitionSlot) -> Result<OpenPartition, StartError> {
         let PartitionSlot { data, handle, usage, .. } = &slot;
-        let PartitionHandle { partition, partitions, client_ids, .. } = **handle;
+        let PartitionHandle { partition, homes, client_ids, .. } = **handle;
+        let partitions = handle.partitions();
         let disk = Folder::with_usage(data, &self.keyring, partition, usage.clone())?;
         handle.set_vacant(false);
         vacancy::clear(&*disk)?;
         let joined = self.cluster.as_ref().is_some_and(|cluster| cluster.joined);
         let seed = u64::from_le_bytes(identity::entropy()?);
-        let bootstrap = if joined { Bootstrap::Join } else { Bootstrap::Single };
+        let bootstrap = if partition >= homes {
+            bootstrap_of_added(data)?
+        } else if joined {
+            Bootstrap::Join
+        } else {
+            Bootstrap::Single
+        };
         let config = replica_config(&self.settings, self.node, bootstrap, seed, partitions)?;
         let service = self.service.schema().service;
-        let descriptor = Descriptor::new(service, client_ids.timeline, partition, partitions);
+        let mut descriptor = Descriptor::new(service, client_ids.timeline, partition, homes);
+        descriptor.added = partitions - homes;
         let archive = self
             .store
             .as_ref()
@@ -184,6 +230,9 @@ impl PartitionOpener {
         let mut opened =
             if self.cluster.is_some() { open_or_rebuild(data, &disk, open)? } else { open()? };
 
+        if partition >= homes {
+            opened.replica.set_added();
+        }
         opened.replica.set_observer(handle.measurements.observer(self.clocks));
         handle.set_published(opened.replica.view().position().index);
         let clock = self.clocks.read();
@@ -193,7 +242,7 @@ impl PartitionOpener {
             true => handle.overview().is_paused,
             false => handle.status().is_none_or(|it| it.has_started_paused),
         };
-        if self.settings.start_paused && was_paused {
+        if self.settings.start_paused && was_paused && !slot.was_resumed {
             opened.replica.start_paused();
         }
         Ok(OpenPartition { slot, replica: Some((disk, opened)) })
@@ -215,7 +264,7 @@ impl PartitionOpener {
             // The receiver is gone once the node has stopped.
             let _ = sender.send((partition, event));
         });
-        let threads = settings.query_threads / handle.partitions as usize;
+        let threads = settings.query_threads / handle.partitions() as usize;
         let budget = settings.limits().query_budget;
         let on_fault = {
             let handle = Arc::clone(&handle);

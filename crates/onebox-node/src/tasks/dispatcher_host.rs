@@ -38,7 +38,7 @@ pub(crate) struct Destinations {
 
 /// Dispatches until the node stops.
 pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, runtime: &Handle) {
-    let is_home = onebox_client::home_partition("default", handle.partitions) == handle.partition;
+    let is_home = onebox_client::home_partition("default", handle.homes) == handle.partition;
     let mut dispatcher = Dispatcher::new(&**handle.service(), DispatcherConfig::default(), is_home);
     destinations.http.call_limits().for_each(|(name, max)| dispatcher.limit_calls(name, max));
     // The dispatcher limits the number of actions in progress, and with it this queue.

@@ -20,13 +20,18 @@ pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle
         step = match step {
             MoverStep::Send(partition, command) => {
                 (tenant, to) = (command.state.name.clone(), command.state.destination.partition);
-                let Some(handle) = partitions.get(partition) else { return };
-                MoverStep::after(send(handle, *command, COMMAND_TIME_MAX).await)
+                match partitions.get(partition) {
+                    Some(handle) => {
+                        MoverStep::after(send(handle, *command, COMMAND_TIME_MAX).await)
+                    }
+                    // This node has not yet learned of the added partition.
+                    None => idle(),
+                }
             }
             MoverStep::Wait(micros, result) => {
                 result.into_iter().for_each(|result| report(&tenant, to, result));
                 tokio::time::sleep(Duration::from_micros(micros)).await;
-                match source.view_of_leader() {
+                match source.view_of_leader().filter(|_| partitions.count() > 1) {
                     None => idle(),
                     Some(view) => match spawn_blocking(move || MoverStep::search(&view)).await {
                         Ok(Ok(step)) => step,

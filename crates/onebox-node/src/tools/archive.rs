@@ -19,6 +19,7 @@ use onebox_store::objects::ObjectStore;
 pub use self::restore::{ArchiveRestore, RestoreOptions, restore, verify};
 use crate::access::client_ids::{ClientIds, Position};
 use crate::archive_store::open_store;
+use crate::directory::partition_count::PartitionCount;
 
 /// Returns true if an argument names an archive, and not a file.
 pub fn is_url(text: &str) -> bool {
@@ -108,6 +109,13 @@ impl ClusterArchive {
         Ok(all.iter().map(|descriptor| ClusterArchive::of(&store, descriptor)).collect())
     }
 
+    pub(crate) fn count(&self) -> PartitionCount {
+        PartitionCount {
+            homes: self.partitions[0].descriptor().partitions,
+            all: self.partitions.len() as u32,
+        }
+    }
+
     fn of(store: &Arc<dyn ObjectStore>, first: &Descriptor) -> Result<ClusterArchive, String> {
         let timeline = TimelineId(first.timeline);
         let open = |partition| {
@@ -116,7 +124,9 @@ impl ClusterArchive {
                 format!("partition {partition} of timeline {timeline} has not uploaded anything")
             })
         };
-        let partitions = (0..first.partitions).map(open).collect::<Result<_, _>>()?;
+        let mut partitions: Vec<_> =
+            (0..first.partitions + first.added).map(open).collect::<Result<_, _>>()?;
+        partitions.extend(Archive::open_added(store, first).map_err(|fault| fault.to_string())?);
         Ok(ClusterArchive { timeline, partitions })
     }
 }

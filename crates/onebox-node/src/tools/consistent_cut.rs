@@ -10,6 +10,7 @@ use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut, Parti
 use onebox_service::Service;
 use onebox_store::LogIndex;
 
+use crate::directory::partition_count::PartitionCount;
 use crate::settings::Settings;
 
 /// Decides whether the partitions of a copy may end at moments that do not fit together.
@@ -41,9 +42,10 @@ pub(crate) struct CutPlan {
 }
 
 /// Describes the cluster of a service.
-pub(crate) fn cluster_of(service: &dyn Service, partitions: usize) -> Cluster {
-    let (partitions, oldest_version) = (partitions as u32, *service.versions().start());
-    Cluster { service: service.schema().name, partitions, oldest_version, home_partition }
+pub(crate) fn cluster_of(service: &dyn Service, count: PartitionCount) -> Cluster {
+    let (PartitionCount { homes, all: partitions }, oldest_version) =
+        (count, *service.versions().start());
+    Cluster { service: service.schema().name, partitions, homes, oldest_version, home_partition }
 }
 
 impl CutPlan {

@@ -66,6 +66,7 @@ impl Erasure<'_> {
             for client in clients {
                 text += &self.await_members(client, until, progress).await?;
             }
+            first.confirm_partitions(self.at, partitions).await?;
             text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
             Ok(keyring.tree().map(|tree| sign(&tree, text)))
         })

@@ -17,6 +17,7 @@ use crate::StartError;
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::keyring::Keyring;
+use crate::directory::partition_count::PartitionCount;
 use crate::directory::{identity, partition_count};
 use crate::settings::Settings;
 use crate::startup::opening::replica_config;
@@ -34,8 +35,9 @@ pub fn read_offline<T>(
     tenant: &str,
     read: impl FnOnce(&View, TenantId) -> Result<T, Fault>,
 ) -> Result<(u32, T), StartError> {
-    let (_lock, count, open) = open_directory(service, data, settings)?;
-    let mut partition = home_partition(tenant, count);
+    let (_lock, PartitionCount { homes, all: count }, open) =
+        open_directory(service, data, settings)?;
+    let mut partition = home_partition(tenant, homes);
     let mut opened = open(partition)?;
     let mut id = onebox_replica::tenant(opened.replica.view(), tenant)?;
     // Placements lead from the home partition to the tenant.
@@ -74,7 +76,8 @@ pub fn read_all_offline(
     settings: &Settings,
     mut read: impl FnMut(&View, &str, TenantId) -> Result<(), String>,
 ) -> Result<(), StartError> {
-    let (_lock, count, open) = open_directory(service, data, settings)?;
+    let (_lock, PartitionCount { homes, all: count }, open) =
+        open_directory(service, data, settings)?;
     // On a stopped node, each partition has its own moment. A move can leave any number of copies.
     let mut departures = Vec::new();
     let (mut copies, mut erased) = (BTreeMap::<String, u32>::new(), BTreeSet::new());
@@ -85,7 +88,7 @@ pub fn read_all_offline(
         for id in (TenantId::DEFAULT.0..).map(TenantId) {
             let Some((name, _)) = Residence::find(view, id)? else { break };
             let is_served = onebox_replica::tenant(view, &name)? == Some(id)
-                && (id != TenantId::DEFAULT || partition == home_partition(&name, count));
+                && (id != TenantId::DEFAULT || partition == home_partition(&name, homes));
             if is_served {
                 read(view, &name, id)?;
             } else if onebox_replica::erased_refusal(view, &name)?.is_some() {
@@ -122,16 +125,16 @@ fn open_directory(
     service: &Arc<dyn Service>,
     data: &Path,
     settings: &Settings,
-) -> Result<(DirectoryLock, u32, impl Fn(u32) -> OpenResult), StartError> {
+) -> Result<(DirectoryLock, PartitionCount, impl Fn(u32) -> OpenResult), StartError> {
     Folder::open(data)?;
     let lock = DirectoryLock::acquire(data, "reading the state")?;
     let count = partition_count::read_or_set_count(data, 0, None)?;
     // With `Join`, an empty directory does not become the first member of a new cluster. The seed
     // is 0, because reads do not use it.
-    let config = replica_config(settings, identity::node_id(data)?, Bootstrap::Join, 0, count)?;
+    let config = replica_config(settings, identity::node_id(data)?, Bootstrap::Join, 0, count.all)?;
     let keyring = Keyring::open(service.schema(), settings)?;
     let open = move |partition| {
-        let folder = partition_count::folder_of(data, partition, count);
+        let folder = partition_count::folder_of(data, partition, count.homes);
         let disk = Folder::of_partition(&folder, &keyring, partition)?;
         if vacancy::is_vacant(&*disk)? {
             return Err(StartError::Other(format!(
@@ -143,7 +146,7 @@ fn open_directory(
         if opened.replica.view().position().index == LogIndex(0) {
             return Err(StartError::Other(format!(
                 "the checkpoint in {} is empty or missing",
-                partition_count::folder_of(data, partition, count).display()
+                partition_count::folder_of(data, partition, count.homes).display()
             )));
         }
         Ok(opened)

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use onebox_replica::capabilities::growth::Growth;
 use onebox_replica::copies::consistent_cut::Ties;
 use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
@@ -84,6 +85,11 @@ impl OfflineReplica {
             Some(done @ Reply::Done { .. }) => Ok(done),
             other => Err(format!("the replica replied {other:?}")),
         }
+    }
+
+    /// Returns the number of partitions by the row of the first one, or 0 if none was added.
+    pub(crate) fn listed_partitions(&self) -> Result<u32, String> {
+        Ok(Growth::read(self.replica.view()).map_err(|fault| fault.to_string())?.partitions())
     }
 
     /// Reads the rows that refer to other partitions.

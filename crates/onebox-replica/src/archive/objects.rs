@@ -28,7 +28,7 @@ pub struct Descriptor {
     /// The partition.
     #[prost(uint32, tag = "3")]
     pub partition: u32,
-    /// The number of partitions of the cluster.
+    /// The number of partitions with which the cluster was created.
     #[prost(uint32, tag = "4")]
     pub partitions: u32,
     /// The first entry of the first chunk.
@@ -36,13 +36,16 @@ pub struct Descriptor {
     pub first: u64,
     #[prost(bytes = "vec", tag = "6")]
     hash_before: Vec<u8>,
+    /// The number of partitions that were added before this archive began.
+    #[prost(uint32, tag = "7")]
+    pub added: u32,
 }
 
 impl Descriptor {
     /// Describes an archive that begins with entry 1.
     pub fn new(service: &str, timeline: TimelineId, partition: u32, partitions: u32) -> Descriptor {
         let (service, timeline) = (service.to_owned(), timeline.0);
-        Descriptor { service, timeline, partition, partitions, first: 1, hash_before: Vec::new() }
+        Descriptor { service, timeline, partition, partitions, first: 1, ..Descriptor::default() }
     }
 
     /// Lets the archive begin after an entry. `hash` is the log hash as of that entry.

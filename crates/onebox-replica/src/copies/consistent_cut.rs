@@ -42,8 +42,10 @@ pub struct Cluster {
     /// The short name of the service. Messages and events of services outside of the cut need no
     /// cause.
     pub service: &'static str,
-    /// The number of partitions.
+    /// The number of partitions with a copy. Any later partition counts as empty.
     pub partitions: u32,
+    /// The number of home partitions.
+    pub homes: u32,
     /// The oldest version of `apply` in this build.
     pub oldest_version: u32,
     /// Returns the home partition of a tenant among a number of partitions.

@@ -256,7 +256,10 @@ impl Mirror {
                 has_more |= replica.advance(now, &stored.header, source, progress)?;
             }
         }
-        if self.is_ready(&stored.header) && self.is_commit_due(now, &stored) {
+        if self.is_ready(&stored.header)
+            && self.is_commit_due(now, &stored)
+            && !self.lacks_partitions()?
+        {
             let found = database.begin().map_err(Failure::Database)?;
             if found != stored.header && !mutant("mirror does not compare the positions") {
                 return Ok(true);
@@ -292,6 +295,16 @@ impl Mirror {
     fn is_commit_due(&self, now: Time, stored: &Stored) -> bool {
         stored.committed_at.is_none_or(|last| now.0.abs_diff(last.0) >= IDLE_COMMIT_INTERVAL)
             || self.replicas.iter().any(|replica| !replica.is_stored(&stored.header))
+    }
+
+    /// Returns true if the cluster has added partitions. The mirror then writes nothing until it
+    /// [follows](Mirror::follow) all of them, because it would remove their tenants.
+    ///
+    /// # Errors
+    /// Returns the fault of a disk.
+    pub fn lacks_partitions(&self) -> Result<bool, Fault> {
+        let Some(first) = self.replicas.first() else { return Ok(false) };
+        Ok(first.growth()?.partitions() as usize > self.replicas.len())
     }
 
     /// Returns the lag of each partition as of the last step.

@@ -25,6 +25,7 @@ use super::staging::Staging;
 use super::survivor::Survivor;
 use crate::archive::upload::other_log;
 use crate::archive::{Archive, ArchiveConfig, objects};
+use crate::capabilities::growth::Growth;
 use crate::capabilities::timelines;
 use crate::health::disk_space::DiskSpace;
 use crate::{Membership, PeerId, ReplicaConfig, TimelineId};
@@ -146,6 +147,14 @@ impl Follower {
             disk_free_min: replica.limits.disk_free_min,
             is_trim_due: false,
         })
+    }
+
+    /// Returns the added partitions, if this is the first one.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn growth(&self) -> Result<Growth, Fault> {
+        Growth::read(self.state.executor.state())
     }
 
     /// Fetches and applies the next entries. Returns true if more are waiting. [`Follower::lag`]

@@ -72,6 +72,9 @@ pub enum RecordKind {
     ForgetImport = 26,
     /// Marks a row of an import that took effect under an idempotency key.
     AdoptRow = 27,
+    /// Replaces the row about added partitions. `request` is an encoded
+    /// [`Growth`](crate::capabilities::growth::Growth).
+    Growth = 28,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -128,7 +131,7 @@ impl RecordKind {
             OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
             ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
-            PauseOutgoing | AdoptRow => Properties { format: Format::V4, ..plain },
+            PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
         }
     }
 

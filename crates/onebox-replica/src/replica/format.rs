@@ -61,6 +61,11 @@ impl Formats {
 }
 
 impl Replica {
+    /// Marks the partition as [added](crate::capabilities::growth). Call it before the first turn.
+    pub fn set_added(&mut self) {
+        self.executor.memory.growth.is_added = true;
+    }
+
     pub(super) fn check_format_support(&self, format: Format) -> Result<(), String> {
         let (members, own) = (self.consensus.membership(), self.consensus.id());
         let own = (own, self.executor.format_max);
@@ -78,6 +83,7 @@ impl Replica {
         };
         if first == Format::V3
             || !self.executor.is_new()
+            || self.executor.memory.growth.is_added
             || !self.can_take_background_step()
             || self.check_format_support(first).is_err()
         {
@@ -116,13 +122,13 @@ impl Replica {
     }
 
     /// Activates the version with which an empty state begins: the newest one if all members
-    /// support it, otherwise the oldest one of this build.
+    /// support it, otherwise the oldest one of this build. An added partition inherits its version.
     pub(super) fn activate_first_version(&mut self) -> Result<(), Fault> {
-        let newest = self.newest_version();
-        let first = if self.check_version_support(newest).is_ok() {
+        let (newest, growth) = (self.newest_version(), self.executor.memory.growth);
+        let first = if !growth.is_added && self.check_version_support(newest).is_ok() {
             newest
         } else {
-            *self.executor.writer.service.versions().start()
+            growth.first_version.unwrap_or(*self.executor.writer.service.versions().start())
         };
         if first > FIRST_VERSION { self.executor.activate_version(first) } else { Ok(()) }
     }

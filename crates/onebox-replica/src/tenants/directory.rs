@@ -86,6 +86,16 @@ pub(crate) fn tenant_names(
     Ok(names)
 }
 
+/// Returns the number of tenants that the partition serves, except `default`.
+pub(crate) fn count(space: &dyn Keyspace) -> Result<u64, Fault> {
+    let (head, mut count) = (key(TenantId::PLATFORM, row_numbers::TENANT, &()), 0);
+    space.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |_, _| {
+        count += 1;
+        ControlFlow::Continue(())
+    })?;
+    Ok(count)
+}
+
 /// Writes the rows of a new tenant.
 pub(crate) fn apply_tenant(
     space: &mut dyn KeyspaceMut,

@@ -155,4 +155,6 @@ row_numbers! {
     METHOD_MODULE = 55;
     /// The active format.
     ACTIVE_FORMAT = 56;
+    /// The added partitions, or the defaults that an added partition has inherited.
+    GROWTH = 73;
 }

@@ -183,6 +183,12 @@ impl Tenants {
             };
             tenants.residents.push(resident);
         }
+        for partition in plan.homes..plan.partitions_max {
+            let resident =
+                tenants.add(format!("settler-{partition}"), Role::Resident, new_workload());
+            tenants.all[resident].placement = Some(partition as u32);
+            tenants.residents.push(resident);
+        }
         tenants
     }
 

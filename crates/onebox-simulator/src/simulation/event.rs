@@ -52,6 +52,8 @@ pub(crate) enum Event {
     Search(Box<Search>),
     /// The backup sends its next request.
     Backup,
+    /// The next command that opens an added partition is due.
+    Opening,
     InjectFault(usize),
     EndFault(usize),
 }

@@ -8,6 +8,7 @@ pub(crate) mod deliveries;
 pub(crate) mod erasures;
 pub(crate) mod event_feed;
 pub(crate) mod functions;
+pub(crate) mod growth;
 pub(crate) mod kafka;
 pub(crate) mod migrations;
 pub(crate) mod moves;
@@ -51,6 +52,7 @@ impl Simulation {
         self.skip_days();
         self.continue_upgrade();
         self.upgrade_release();
+        self.operate_growth();
         self.operate_placement();
         for partition in 0..self.partitions.len() {
             self.change_members(partition);

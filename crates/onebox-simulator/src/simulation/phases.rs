@@ -85,7 +85,8 @@ impl Simulation {
                 let limit = self.recovery_limit();
                 let recovered = self.partitions.iter().all(|partition| partition.has_recovered)
                     && self.have_lagging_caught_up()
-                    && self.is_placement_settled();
+                    && self.is_placement_settled()
+                    && self.additions.open == self.partitions.len();
                 if recovered && self.now > since + self.plan.election_timeout() {
                     self.phase = Phase::CatchingUp { since: self.now };
                     for partition in &mut self.partitions {

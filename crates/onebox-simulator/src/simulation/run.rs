@@ -29,6 +29,7 @@ use crate::simulation::copies::second_site::SecondSite;
 use crate::simulation::event::{Event, Scheduled};
 use crate::simulation::operator::OPERATOR_INTERVAL;
 use crate::simulation::operator::erasures::Erasures;
+use crate::simulation::operator::growth::Additions;
 use crate::simulation::operator::placement::Placement;
 use crate::simulation::operator::releases::ReleaseUpgrade;
 use crate::simulation::operator::second_service::SecondService;
@@ -138,6 +139,7 @@ impl Simulation {
             tally: Tally::default(),
             next_check_at: 0,
             placement: options.replicas.map(|replicas| Placement::new(seed, replicas)),
+            additions: Additions::new(seed, plan.homes),
             erasures: Erasures::new(seed, keyring),
             trace: Trace::new(options.trace),
             service: Arc::clone(&service),
@@ -213,6 +215,7 @@ impl Simulation {
             Event::GiveUp(operation) => self.give_up(operation),
             Event::Repeat(operation) => self.repeat_operation(operation),
             Event::Search(search) => self.continue_search(search),
+            Event::Opening => self.continue_opening(),
             Event::Backup => self.continue_backup(),
             Event::QueryRequestStatus(partition, id) => self.query_request_status(partition, id),
             Event::GatewayTick(gateway) => self.gateway_tick(gateway),

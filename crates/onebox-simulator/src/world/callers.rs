@@ -27,6 +27,8 @@ pub(crate) enum PendingCaller {
     /// The operator, who queries the status of the erasure of this tenant.
     ErasureStatus(usize),
     Mover(Mover),
+    /// The opening of an added partition, which has sent a command at this time.
+    Opening(u64),
     /// The process of a machine that has closed its replica.
     Absence {
         machine: usize,

@@ -33,6 +33,7 @@ pub(crate) struct Gateway {
     redirected: Vec<u64>,
     /// For each partition, the highest position of any response that this gateway received.
     last_seen: Vec<LogIndex>,
+    homes: u32,
     /// The position of the most recent response.
     response_position: LogIndex,
     last_request: u64,
@@ -124,14 +125,15 @@ impl Gateway {
         let nodes = (0..plan.machines).map(|machine| ((machine + number) % plan.machines) as u64);
         let nodes = Vec::from_iter(nodes);
         Gateway {
-            clients: (0..plan.partitions).map(|_| Client::new(nodes.clone())).collect(),
+            clients: (0..plan.partitions_max).map(|_| Client::new(nodes.clone())).collect(),
             nodes,
             prepared: PreparedCalls::new(service, Random::stream(seed, "entropy", number as u64)),
             random: Random::stream(seed, "gateway", number as u64),
             placements: BTreeMap::new(),
             pending: BTreeMap::new(),
             redirected: Vec::new(),
-            last_seen: vec![LogIndex(0); plan.partitions],
+            last_seen: vec![LogIndex(0); plan.partitions_max],
+            homes: plan.homes as u32,
             response_position: LogIndex(0),
             last_request: 0,
             skipped: 0,
@@ -153,7 +155,7 @@ impl Gateway {
     }
 
     pub(crate) fn partition_of(&self, tenant: &str) -> usize {
-        let home = || home_partition(tenant, self.clients.len() as u32) as usize;
+        let home = || home_partition(tenant, self.homes) as usize;
         self.placements.get(tenant).copied().unwrap_or_else(home)
     }
 

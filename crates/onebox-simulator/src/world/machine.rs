@@ -62,6 +62,8 @@ pub(crate) struct Machine {
     pub(crate) process: Option<Process>,
     /// The partitions that the next process does not open, each with true once its files are deleted.
     pub(crate) closed: BTreeMap<usize, bool>,
+    /// The first members of each partition that was added since this node exists.
+    pub(crate) added: BTreeMap<usize, Bootstrap>,
     /// The build that the next process runs.
     pub(crate) build: Build,
     /// The newest format of the next process.
@@ -167,9 +169,12 @@ impl RunningReplica {
         config: replica::ReplicaConfig,
         (plan, partition): (&Plan, usize),
     ) -> Result<RunningReplica, Fault> {
-        let Opened { replica, writer, torn_write: _ } =
+        let Opened { mut replica, writer, torn_write: _ } =
             Replica::open(disk, Arc::clone(service), config)?;
-        let has_default = home_partition(TENANTS[0], plan.partitions as u32) as usize == partition;
+        if partition >= plan.homes {
+            replica.set_added();
+        }
+        let has_default = home_partition(TENANTS[0], plan.homes as u32) as usize == partition;
         Ok(RunningReplica {
             mover_due: 0,
             replica,
@@ -250,6 +255,7 @@ impl Machine {
             archive: None,
             process: None,
             closed: BTreeMap::new(),
+            added: BTreeMap::new(),
             build: Build::New,
             format_max: Format::NEWEST,
             incarnation: 0,
@@ -377,7 +383,8 @@ impl Machine {
         service: &Arc<dyn Service>,
         plan: &Plan,
     ) -> Result<RunningReplica, Fault> {
-        let config = self.replica_config(plan);
+        let mut config = self.replica_config(plan);
+        config.bootstrap = self.added.get(&partition).cloned().unwrap_or(config.bootstrap);
         let disk = self.disk_of(partition, plan)?;
         if vacancy::is_vacant(&*disk)? {
             vacancy::clear(&*disk)?;
@@ -476,6 +483,7 @@ impl Machine {
         }
         self.promises.clear();
         self.closed.clear();
+        self.added.clear();
         self.committed.clear();
         self.received_reports = ReceivedReports::default();
         self.events.clear();

@@ -50,7 +50,9 @@ impl PartitionHandle {
         let has_other_keys =
             request.destroyed_keys_hash.is_some_and(|it| it != hash_of(&destroyed));
         let is_for_gateway = request.destroyed_keys_hash.is_none();
+        let growth = self.growth.borrow().clone();
         done(LeaderStatus {
+            growth: Some(growth).filter(|it| it.partitions() > request.open_partitions),
             members: status.members.encode(),
             applied: status.replica.applied.0,
             format: status.replica.format.to_field(),
@@ -95,11 +97,15 @@ impl PartitionHandle {
     pub(crate) async fn fetch_leader_status(&self, node: u64) -> Result<LeaderStatus, Option<u64>> {
         let api_keys_version = lock(&self.remote).api_keys_version;
         let destroyed_keys_hash = self.is_placed().then(|| hash_of(&self.destroyed_keys().1));
-        let request = LeaderStatusRequest { api_keys_version, destroyed_keys_hash };
+        let open_partitions = self.growth.borrow().open;
+        let request =
+            LeaderStatusRequest { api_keys_version, destroyed_keys_hash, open_partitions };
         match timeout(STATUS_TIMEOUT, self.request(node, RequestBody::LeaderStatus(request))).await
         {
             Ok(Reply::Done { response, .. }) => {
-                LeaderStatus::decode(&response[..]).map_err(|_| None)
+                let mut status = LeaderStatus::decode(&response[..]).map_err(|_| None)?;
+                self.learn_growth(status.growth.take().unwrap_or_default());
+                Ok(status)
             }
             Ok(Reply::NotLeader(leader)) => Err(leader),
             Ok(_) | Err(_) => Err(None),
@@ -122,11 +128,12 @@ impl PartitionHandle {
         receiver.await.unwrap_or(Reply::Retry("the node sent an invalid reply"))
     }
 
-    /// Sets the health of a gateway node, unless it is stopping.
+    /// Sets the health of the partition, unless the node is stopping.
     pub(crate) fn set_health(&self, health: Health) {
         self.updated_at.store(self.uptime(), Ordering::Release);
         let mut current = lock(&self.health);
         if !self.is_stopping() {
+            self.is_starting.fetch_and(!health.ready, Ordering::AcqRel);
             *current = health;
         }
     }

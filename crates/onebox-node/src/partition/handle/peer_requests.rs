@@ -184,7 +184,7 @@ impl PartitionHandle {
         let known = self.peers.get().map_or_else(Vec::new, |peers| peers.known());
         let outdated = self.peers.get().map_or_else(Vec::new, |peers| peers.outdated_clients());
         let format = self.format().to_field();
-        let (health, partitions) = (self.health().reason, self.partitions);
+        let (health, partitions) = (self.health().reason, self.partitions());
         let Some(PartitionStatus { replica, members, digest, is_paused, .. }) = self.status()
         else {
             return StatusMessage {

@@ -30,7 +30,6 @@ impl PartitionHandle {
         health: Health,
         leader_began_serving: bool,
     ) {
-        self.updated_at.store(self.uptime(), Ordering::Release);
         let previous = lock(&self.status).replace(status.clone());
         if previous.as_ref().is_none_or(|previous| previous.members != status.members)
             || !status.members.contains(PeerId(self.local_node))
@@ -51,10 +50,13 @@ impl PartitionHandle {
         {
             self.retry_at_leader(leader);
         }
-        let mut current = lock(&self.health);
-        if !self.is_stopping.load(Ordering::Acquire) {
-            *current = health;
-        }
+        self.set_health(health);
+    }
+
+    /// Returns true until an added partition is first ready. Its first election must not take all
+    /// nodes out of a load balancer.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.is_starting.load(Ordering::Acquire)
     }
 
     /// Sets the nodes among which the client selects the target of each request: the members, or

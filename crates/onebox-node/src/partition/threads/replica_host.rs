@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use onebox_gateway::Health;
 use onebox_replica::capabilities::api_keys::{self, ApiKey};
+use onebox_replica::capabilities::growth::Growth;
 use onebox_replica::capabilities::timelines;
 use onebox_replica::turn::take_turn;
 use onebox_replica::{EndedTimelines, Input, Membership, PeerId, Readiness, Replica, Status};
@@ -119,6 +120,9 @@ impl ReplicaHost {
         self.effects.handle.events.find_tenants(view);
         let is_paused =
             self.replica.has_started_paused() || timelines::is_paused(view).unwrap_or(false);
+        if self.effects.handle.partition == 0 {
+            self.effects.handle.learn_growth(Growth::read(view).unwrap_or_default());
+        }
         let ended_timelines = EndedTimelines::read(view).unwrap_or_default();
         let version = api_keys::version(view).unwrap_or(self.api_keys.0);
         if version != self.api_keys.0

@@ -97,12 +97,16 @@ pub(super) struct SiteBackend {
     pages: Vec<Page>,
 }
 
+/// The state of each partition that the site follows.
+pub(super) type Copies = Vec<watch::Receiver<Published>>;
+
 /// The parts of the backend that a waiting read needs.
 #[derive(Clone)]
 struct Reads {
     service: Arc<dyn Service>,
     timeline: TimelineId,
-    partitions: Arc<[watch::Receiver<Published>]>,
+    homes: u32,
+    partitions: watch::Receiver<Copies>,
     budget: Budget,
     threads: Arc<Semaphore>,
 }
@@ -111,15 +115,16 @@ impl SiteBackend {
     pub(super) fn new(
         service: &Arc<dyn Service>,
         settings: &Settings,
-        timeline: TimelineId,
-        partitions: Vec<watch::Receiver<Published>>,
+        (timeline, homes): (TimelineId, u32),
+        partitions: watch::Receiver<Copies>,
         authentication: Authentication,
         pages: Vec<Page>,
     ) -> SiteBackend {
         let reads = Reads {
             service: Arc::clone(service),
             timeline,
-            partitions: partitions.into(),
+            homes,
+            partitions,
             budget: settings.limits().query_budget,
             threads: Arc::new(Semaphore::new(settings.query_threads.max(1))),
         };
@@ -175,7 +180,8 @@ impl Reads {
             Refusal::platform(Code::InvalidArgument, message)
         };
         let Position { timeline, partition, index } = ClientIds::read(token).ok_or_else(invalid)?;
-        let mut published = self.partitions.get(partition as usize).ok_or_else(invalid)?.clone();
+        let mut published =
+            self.partitions.borrow().get(partition as usize).ok_or_else(invalid)?.clone();
         if timeline != self.timeline {
             let ended = EndedTimelines::read(&self.view(partition)).map_err(unavailable)?;
             if !ended.has_position(self.timeline, timeline, index) {
@@ -191,8 +197,8 @@ impl Reads {
 
     /// Tries the partition of a position first, because the home partition may lag behind it.
     fn partition_of(&self, tenant: &str, named: Option<u32>) -> Result<u32, Fault> {
-        let count = self.partitions.len() as u32;
-        let home = onebox_client::home_partition(tenant, count);
+        let count = self.partitions.borrow().len() as u32;
+        let home = onebox_client::home_partition(tenant, self.homes);
         // Every partition has a default tenant, but only its home partition is used.
         let first = named.filter(|_| tenant != "default").unwrap_or(home);
         if onebox_replica::tenant(&self.view(first), tenant)?.is_some() {
@@ -209,7 +215,7 @@ impl Reads {
     }
 
     fn view(&self, partition: u32) -> View {
-        self.partitions[partition as usize].borrow().view.clone()
+        self.partitions.borrow()[partition as usize].borrow().view.clone()
     }
 
     fn token(&self, partition: u32, index: LogIndex) -> String {
@@ -227,7 +233,7 @@ impl Backend for SiteBackend {
     }
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
-        let keys = Arc::clone(&self.reads.partitions[0].borrow().api_keys.1);
+        let keys = Arc::clone(&self.reads.partitions.borrow()[0].borrow().api_keys.1);
         self.authentication.check(token, &keys)
     }
 
@@ -265,7 +271,8 @@ impl Backend for SiteBackend {
     }
 
     fn health(&self) -> Health {
-        let partitions = self.reads.partitions.iter();
+        let copies = self.reads.partitions.borrow().clone();
+        let partitions = copies.iter();
         let entries: u64 = partitions.clone().map(|copy| copy.borrow().lag_entries()).sum();
         let oldest = partitions.min_by_key(|copy| copy.borrow().lag.complete_until);
         let oldest = oldest.expect("there is a partition").borrow();
@@ -298,7 +305,7 @@ impl Collector for Reads {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
         for (name, about, value) in GAUGES {
             let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
-            for (partition, published) in self.partitions.iter().enumerate() {
+            for (partition, published) in self.partitions.borrow().iter().enumerate() {
                 let labels = [("partition", partition.to_string())];
                 metric.encode_family(&labels)?.encode_gauge(&value(&published.borrow()))?;
             }

@@ -51,7 +51,7 @@ pub fn restore(
     let (mut directories, mut partitions) = (Vec::new(), Vec::new());
     for (number, RestoredService { service, settings, from, data }) in services.iter().enumerate() {
         let moments = moments(from, options.target)?;
-        let (count, purpose) = (moments.len() as u32, format!("{} {options:?}", from.timeline));
+        let (count, purpose) = (from.count(), format!("{} {options:?}", from.timeline));
         directories.push(NewData::resume(service.schema(), data, settings, count, Some(&purpose))?);
         partitions.extend((0..).zip(moments).map(|(partition, until)| (number, partition, until)));
     }
@@ -67,7 +67,7 @@ pub fn restore(
             copies.push(copy.map_err(|fault| fault.to_string())?);
         }
     }
-    let clusters = services.iter().map(|it| cluster_of(&**it.service, it.from.partitions.len()));
+    let clusters = services.iter().map(|it| cluster_of(&**it.service, it.from.count()));
     let plan = CutPlan::find(clusters.collect(), options.inconsistency, &mut copies, progress)?;
     let (mut states, mut ties) = (Vec::new(), Vec::new());
     for &(number, partition, until) in &partitions {
@@ -82,19 +82,30 @@ pub fn restore(
     if states.iter().all(|state| state.position().time == Time(0)) {
         return Err("the archive has no write up to this moment; choose a later one".to_owned());
     }
-    let report = plan.check(&ties)?;
+    let mut report = plan.check(&ties)?;
     directories.iter().try_for_each(NewData::forbid_resuming)?;
     let mut positions = Vec::new();
     for (state, (number, partition, _)) in states.into_iter().zip(partitions) {
+        if partition >= services[number].from.count().homes && state.position().time == Time(0) {
+            positions.push(state.position());
+            drop(state);
+            directories[number].discard(partition)?;
+            continue;
+        }
         let id = state.archive.timeline_of(state.position().index);
         let position = state.into_snapshot().map_err(|fault| fault.to_string())?;
-        if !options.is_for_reading {
+        if options.is_for_reading {
+            directories[number].keep_list();
+        } else {
             let ended = EndedTimeline { id, last: position.index };
             directories[number]
                 .begin_timeline(services[number].service, partition, ended)?
                 .finish()?;
         }
         positions.push(position);
+    }
+    for (new, restored) in directories.iter().zip(services) {
+        report += &new.reconcile(restored.service)?;
     }
     directories.into_iter().try_for_each(NewData::finish)?;
     Ok((positions, report))
@@ -120,7 +131,7 @@ fn rebuild(
     let mut state = state.map_err(failed)?;
     state.advance(until, progress).and_then(|()| state.flush()).map_err(failed)?;
     let (last, name) = (state.position().index, service.schema().name);
-    if last.0 == 0 {
+    if last.0 == 0 && partition < from.count().homes {
         return Err(format!(
             "partition {partition} of {name} has no archived entry up to this moment"
         ));

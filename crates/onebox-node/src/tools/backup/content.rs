@@ -65,13 +65,14 @@ pub(super) fn verify(
         progress(reader.bytes(), reader.bytes_total());
     }
     let partitions = copies.iter().map(|copy| copy.summary).collect();
-    let Header { cluster, created_at, .. } = reader.header.clone();
-    Ok((BackupSummary { cluster, created_at, partitions, bytes: reader.bytes() }, copies))
+    let Header { cluster, created_at, added, .. } = reader.header.clone();
+    let homes = reader.header.partitions - added;
+    Ok((BackupSummary { cluster, created_at, partitions, homes, bytes: reader.bytes() }, copies))
 }
 
 fn open(schema: &Schema, from: &Path) -> Result<BackupReader, String> {
     let reader = BackupReader::open(from)?;
-    let Header { service, partitions, .. } = &reader.header;
+    let Header { service, partitions, added, .. } = &reader.header;
     if service != schema.service {
         return Err(format!(
             "the backup {} is of the service {service}, and this program runs {}",
@@ -79,7 +80,7 @@ fn open(schema: &Schema, from: &Path) -> Result<BackupReader, String> {
             schema.service
         ));
     }
-    if !(1..=PARTITIONS_MAX).contains(partitions) {
+    if !(1..=PARTITIONS_MAX).contains(partitions) || added >= partitions {
         return Err(reader.corrupt("the number of partitions is invalid"));
     }
     Ok(reader)

@@ -21,6 +21,7 @@ use crate::admin::{self, Address, ClusterStatus};
 use crate::archive_store;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
+use crate::directory::partition_count::PartitionCount;
 use crate::machine::clocks::micros;
 use crate::settings::Settings;
 use crate::tools::archive;
@@ -110,7 +111,9 @@ impl<'a> Backup<'a> {
         let at = &at.pinned_to(admin::status(schema, settings, at, 0)?.node);
         let mut session = Session::open(schema, settings, at, "backup")?;
         let before = await_events(&session, at, missing_events, progress)?;
-        let ClusterStatus { cluster, partitions, .. } = before[0].clone();
+        let (cluster, PartitionCount { homes, all: partitions }) =
+            (before[0].cluster.clone(), session.count);
+        let added = session.count.added();
         let created_at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
         let confirmed = session.confirm()?;
         let (target, firsts) = if let Some(store) = store {
@@ -121,7 +124,8 @@ impl<'a> Backup<'a> {
                 let missing =
                     missing.map(|missing| missing.position()).transpose().map_err(text)?;
                 let (missing, hash) = missing.unwrap_or_default();
-                let descriptor = Descriptor::new(schema.service, timeline, partition, partitions);
+                let mut descriptor = Descriptor::new(schema.service, timeline, partition, homes);
+                descriptor.added = added;
                 let upload =
                     EntriesUpload::begin(&store, descriptor.starting_after(missing, hash), missing);
                 Ok((upload.map_err(text)?, missing.0 + 1))
@@ -131,8 +135,14 @@ impl<'a> Backup<'a> {
             (Target::Archive(uploads), firsts)
         } else {
             let (service, version) = (schema.service.into(), env!("CARGO_PKG_VERSION").into());
-            let header =
-                Header { service, version, cluster: cluster.clone(), partitions, created_at };
+            let header = Header {
+                service,
+                version,
+                cluster: cluster.clone(),
+                partitions,
+                created_at,
+                added,
+            };
             let format = before.iter().map(|status| status.format).max().unwrap_or_default();
             let writer = Box::new(BackupWriter::create(Path::new(to), header, format)?);
             let fetch = BackupFetch::new(&confirmed, OldEntries::Included);
@@ -140,7 +150,7 @@ impl<'a> Backup<'a> {
         };
         let empty = |events_from| PartitionSummary { entry: 0, rows: 0, events_from };
         let partitions = firsts.into_iter().map(empty).collect();
-        let summary = BackupSummary { cluster, created_at, partitions, bytes: 0 };
+        let summary = BackupSummary { cluster, created_at, partitions, homes, bytes: 0 };
         let mut backup = Backup { session, keyring, summary, target };
         let progress = &mut |partition| progress(BackupProgress::Partition(partition));
         backup.write_file(progress)?;

@@ -73,6 +73,9 @@ pub(crate) struct Header {
     /// The wall clock at the beginning of the backup, in microseconds since 1970.
     #[prost(fixed64, tag = "5")]
     pub(crate) created_at: u64,
+    /// The number of added partitions among them.
+    #[prost(uint32, tag = "6")]
+    pub(crate) added: u32,
 }
 
 /// A backup file that is being written.

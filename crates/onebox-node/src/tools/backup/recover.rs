@@ -24,7 +24,7 @@ use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
-use crate::directory::partition_count::{self, folder_of};
+use crate::directory::partition_count::{self, PartitionCount, folder_of};
 use crate::peers::PeerRegistry;
 use crate::settings::Settings;
 use crate::startup::cluster;
@@ -38,6 +38,7 @@ struct StoppedNode {
     cluster: NodeId,
     /// `None` for a partition that the node does not hold.
     partitions: Vec<Option<Survivor>>,
+    homes: u32,
     _lock: DirectoryLock,
 }
 
@@ -121,8 +122,8 @@ impl RecoveryPlan {
                 require_no_leader(&address, &statuses, reason)?;
             }
         }
-        let belongs = |cluster: &str, partitions: usize, name: &dyn std::fmt::Display| {
-            if cluster == first.cluster.to_string() && partitions == first.partitions.len() {
+        let belongs = |cluster: &str, name: &dyn std::fmt::Display| {
+            if cluster == first.cluster.to_string() {
                 return Ok(());
             }
             Err(format!(
@@ -132,13 +133,18 @@ impl RecoveryPlan {
             ))
         };
         for node in &stopped {
-            belongs(&node.cluster.to_string(), node.partitions.len(), &node.data.display())?;
+            belongs(&node.cluster.to_string(), &node.data.display())?;
         }
         for (at, statuses) in &running {
-            belongs(&statuses[0].cluster, statuses.len(), at)?;
+            belongs(&statuses[0].cluster, at)?;
         }
+        // Some nodes may not have learned of the last added partitions.
+        let counts =
+            stopped.iter().map(|it| it.partitions.len()).chain(running.iter().map(|it| it.1.len()));
+        let (homes, all) = (first.homes, counts.max().unwrap_or(1));
+        stopped.iter_mut().for_each(|node| node.partitions.resize_with(all, || None));
         require_best_logs(&stopped, &running)?;
-        let mut partitions: Vec<PartitionPlan> = (0..first.partitions.len())
+        let mut partitions: Vec<PartitionPlan> = (0..all)
             .map(|partition| plan_partition(partition, &stopped, &running, reason))
             .collect::<Result<_, _>>()?;
         if reason == RecoveryReason::MajorityLost && partitions.iter().all(|it| it.is_majority) {
@@ -163,7 +169,7 @@ impl RecoveryPlan {
                 .zip(archives)
                 .for_each(|(it, archive)| drop(it.use_archive(archive)));
         }
-        let clusters = vec![cluster_of(&**service, survivors.len())];
+        let clusters = vec![cluster_of(&**service, PartitionCount { homes, all: all as u32 })];
         let cut = CutPlan::find(clusters, inconsistency, &mut survivors, &mut |_, _, _| {})?;
         let earliest = partitions.iter().map(|plan| plan.complete_until).min().unwrap_or(0);
         for (number, plan) in (0..).zip(&mut partitions) {
@@ -194,7 +200,8 @@ impl RecoveryPlan {
     ) -> Result<(), String> {
         let RecoveryPlan { reason, stopped, survivors, cut, running, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
-        let new = NewData::create(service.schema(), data, settings, partitions.len() as u32)?;
+        let count = PartitionCount { homes: stopped[0].homes, all: partitions.len() as u32 };
+        let new = NewData::create(service.schema(), data, settings, count)?;
         let mut ties = Vec::new();
         for (number, mut survivor) in (0..).zip(survivors) {
             if let Some(last) = cut.last(ties.len()) {
@@ -215,6 +222,9 @@ impl RecoveryPlan {
             replica.finish()?;
         }
         cut.check(&ties)?;
+        if !new.reconcile(service)?.is_empty() {
+            tracing::warn!("no named node has the last added partitions, so they begin empty");
+        }
         if reason == RecoveryReason::LogTimeAhead {
             for (at, before) in &running {
                 let now = admin::statuses(service.schema(), settings, at)?;
@@ -243,7 +253,7 @@ impl StoppedNode {
         let count = partition_count::read_or_set_count(data, 0, None)?;
         let options = LogOptions { segment_bytes: settings.segment_bytes, node };
         let open = |partition| {
-            Folder::of_partition(&folder_of(data, partition, count), keyring, partition)
+            Folder::of_partition(&folder_of(data, partition, count.homes), keyring, partition)
                 .and_then(|disk| match vacancy::is_vacant(&*disk)? {
                     true => Ok(None),
                     false => Survivor::open(&disk, options)
@@ -251,8 +261,15 @@ impl StoppedNode {
                 })
                 .map_err(|fault| format!("cannot recover from {shown}: {fault}"))
         };
-        let partitions = (0..count).map(open).collect::<Result<_, _>>()?;
-        Ok(StoppedNode { data: data.to_owned(), node, cluster, partitions, _lock: lock })
+        let partitions = (0..count.all).map(open).collect::<Result<_, _>>()?;
+        Ok(StoppedNode {
+            data: data.to_owned(),
+            node,
+            cluster,
+            partitions,
+            homes: count.homes,
+            _lock: lock,
+        })
     }
 }
 
@@ -300,7 +317,11 @@ fn require_best_logs(
     let log_end =
         |it: &ClusterStatus| LogEnd { term: Term(it.last_term), index: LogIndex(it.last) };
     let names = Vec::from_iter(running.iter().map(|(at, _)| at.to_string()));
-    let logs = running.iter().map(|(_, all)| all.iter().map(log_end).collect());
+    let logs = running.iter().map(|(_, all)| {
+        (0..stopped[0].partitions.len())
+            .map(|it| all.get(it).map(log_end).unwrap_or_default())
+            .collect()
+    });
     let running = names.iter().map(String::as_str).zip(logs);
     let stopped = Vec::from_iter((0..stopped[0].partitions.len()).map(best_stopped));
     advise(&stopped, &Vec::from_iter(running)).map_or(Ok(()), Err)
@@ -352,7 +373,8 @@ fn plan_partition(
     let voting = running.iter().filter(|(_, statuses)| !statuses.iter().any(|it| it.is_rejoining));
     // The members of an outdated log include nodes that have deleted their replicas since.
     let clean = clean.filter(|node| node.partitions[partition].is_some());
-    let voting = voting.filter(|(_, statuses)| !statuses[partition].is_remote);
+    let voting =
+        voting.filter(|(_, statuses)| statuses.get(partition).is_some_and(|it| !it.is_remote));
     let mut survivors: Vec<PeerId> = clean.map(|node| PeerId::of(node.node)).collect();
     survivors.extend(voting.map(|(_, statuses)| PeerId(statuses[partition].node)));
     let is_majority = have_quorum(members, &survivors);

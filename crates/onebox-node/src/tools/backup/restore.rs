@@ -4,6 +4,7 @@
 //! the first write until everything is durable, and [`DirectoryLock`] rejects the directory
 //! meanwhile.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,10 +22,11 @@ use crate::directory::directory_lock::{DirectoryLock, Restoring};
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
-use crate::directory::partition_count::{self, folder_of};
+use crate::directory::partition_count::{self, PartitionCount, folder_of};
 use crate::settings::Settings;
 use crate::startup::cluster;
 use crate::startup::opening::replica_config;
+use crate::tools::added_partitions;
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, RestoredService, cluster_of};
 use crate::tools::offline_replica::OfflineReplica;
 
@@ -37,8 +39,16 @@ pub struct BackupSummary {
     pub created_at: u64,
     /// The partitions, in order.
     pub partitions: Vec<PartitionSummary>,
+    /// The number of partitions with which the cluster was created.
+    pub homes: u32,
     /// The length of the file.
     pub bytes: u64,
+}
+
+impl BackupSummary {
+    fn count(&self) -> PartitionCount {
+        PartitionCount { homes: self.homes, all: self.partitions.len() as u32 }
+    }
 }
 
 /// The content of a backup for one partition.
@@ -89,7 +99,7 @@ fn plan(
         let keyring = Keyring::open(service.schema(), settings)?;
         let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
         let (summary, partitions) = content::verify(service.schema(), &keyring, from, bytes)?;
-        clusters.push(cluster_of(&***service, partitions.len()));
+        clusters.push(cluster_of(&***service, summary.count()));
         summaries.push(summary);
         copies.extend(partitions);
     }
@@ -114,6 +124,7 @@ pub fn restore(
     progress: &mut dyn FnMut(RestoreProgress),
 ) -> Result<Restored, String> {
     let (summaries, copies, plan) = plan(services, inconsistency, progress)?;
+    let mut warnings = String::new();
     let (mut copies, mut ties, mut directories) = (copies.into_iter(), Vec::new(), Vec::new());
     for (RestoredService { service, settings, from, data }, summary) in
         services.iter().zip(&summaries)
@@ -121,9 +132,9 @@ pub fn restore(
         let ended = identity::parse_cluster_name(&summary.cluster).ok_or_else(|| {
             format!("the backup {} is corrupt: the name of the cluster is invalid", from.display())
         })?;
-        let count = summary.partitions.len() as u32;
+        let count = summary.count();
         let new = NewData::create(service.schema(), data, settings, count)?;
-        for (partition, copy) in (0..count).zip(&mut copies) {
+        for (partition, copy) in (0..count.all).zip(&mut copies) {
             let restored = RestoredPartition::new(new.disk(partition)?, new.log_options());
             let bytes = &mut |bytes, total| progress(RestoreProgress::Bytes(bytes, total));
             let last = copy.write_to(restored, plan.last(ties.len()), bytes)?;
@@ -132,9 +143,10 @@ pub fn restore(
             ties.push(replica.ties()?);
             replica.finish()?;
         }
+        warnings += &new.reconcile(service)?;
         directories.push(new);
     }
-    let report = plan.check(&ties)?;
+    let report = plan.check(&ties)? + &warnings;
     directories.into_iter().try_for_each(NewData::finish)?;
     Ok((summaries, report))
 }
@@ -146,7 +158,9 @@ pub(crate) struct NewData<'a> {
     keyring: Keyring,
     restoring: Restoring,
     node: NodeId,
-    partitions: u32,
+    partitions: PartitionCount,
+    /// The number of partitions by the first one, once its timeline has begun.
+    listed: Cell<u32>,
 }
 
 impl NewData<'_> {
@@ -155,7 +169,7 @@ impl NewData<'_> {
         schema: &Schema,
         data: &Path,
         settings: &'a Settings,
-        partitions: u32,
+        partitions: PartitionCount,
     ) -> Result<NewData<'a>, String> {
         NewData::resume(schema, data, settings, partitions, None)
     }
@@ -165,15 +179,23 @@ impl NewData<'_> {
         schema: &Schema,
         data: &Path,
         settings: &'a Settings,
-        partitions: u32,
+        partitions: PartitionCount,
         purpose: Option<&str>,
     ) -> Result<NewData<'a>, String> {
         let keyring = Keyring::open(schema, settings)?;
         Folder::open(data).map_err(|fault| fault.to_string())?;
         let restoring = DirectoryLock::begin_restore(data, purpose)?;
         let node = identity::node_id(data)?;
-        partition_count::read_or_set_count(data, partitions, None)?;
-        Ok(NewData { data: data.to_owned(), settings, keyring, restoring, node, partitions })
+        partitions.store(data)?;
+        Ok(NewData {
+            data: data.to_owned(),
+            settings,
+            keyring,
+            restoring,
+            node,
+            partitions,
+            listed: Cell::new(0),
+        })
     }
 
     /// Makes the next restore start over, because the following steps cannot be repeated.
@@ -182,7 +204,7 @@ impl NewData<'_> {
     }
 
     pub(crate) fn disk(&self, partition: u32) -> Result<Arc<dyn Disk>, String> {
-        let folder = folder_of(&self.data, partition, self.partitions);
+        let folder = folder_of(&self.data, partition, self.partitions.homes);
         Folder::of_partition(&folder, &self.keyring, partition).map_err(|fault| fault.to_string())
     }
 
@@ -199,9 +221,12 @@ impl NewData<'_> {
         let disk = self.disk(partition)?;
         let seed = u64::from_le_bytes(identity::entropy()?);
         let config =
-            replica_config(self.settings, self.node, Bootstrap::Single, seed, self.partitions)?;
-        let opened =
+            replica_config(self.settings, self.node, Bootstrap::Single, seed, self.partitions.all)?;
+        let mut opened =
             Replica::open(&disk, Arc::clone(service), config).map_err(|fault| fault.to_string())?;
+        if partition >= self.partitions.homes {
+            opened.replica.set_added();
+        }
         let failed = |error| format!("cannot restore partition {partition}: {error}");
         OfflineReplica::start(opened, disk).map_err(failed)
     }
@@ -217,7 +242,27 @@ impl NewData<'_> {
         let begun =
             replica.execute(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)));
         begun.map_err(|error| format!("cannot restore partition {partition}: {error}"))?;
+        if partition == 0 {
+            self.listed.set(replica.listed_partitions()?);
+        }
         Ok(replica)
+    }
+
+    /// Leaves the list in the first partition as it is, because no node will use the directory.
+    pub(crate) fn keep_list(&self) {
+        self.listed.set(self.partitions.all);
+    }
+
+    /// Removes an added partition that had no entry at the restored moment.
+    pub(crate) fn discard(&self, partition: u32) -> Result<(), String> {
+        partition_count::remove_folder(&partition_count::own_folder(&self.data, partition))
+    }
+
+    /// See [`added_partitions::reconcile`].
+    pub(crate) fn reconcile(&self, service: &Arc<dyn Service>) -> Result<String, String> {
+        added_partitions::reconcile(&self.data, self.partitions, self.listed.get(), |it| {
+            self.open(service, it)
+        })
     }
 
     /// Completes the directory. Nodes can use it from now on.

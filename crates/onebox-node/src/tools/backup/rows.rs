@@ -46,7 +46,8 @@ pub fn copy_rows(
 ) -> Result<Vec<LogIndex>, String> {
     let session = &RefCell::new(Session::open(service.schema(), settings, at, "export")?);
     let confirmed = session.borrow().confirm()?;
-    let new = NewData::create(service.schema(), data, settings, confirmed.len() as u32)?;
+    let count = session.borrow().count;
+    let new = NewData::create(service.schema(), data, settings, count)?;
     let mut copies = Vec::new();
     for (partition, &rows) in (0..).zip(&confirmed) {
         let disk = new.disk(partition)?;
@@ -66,7 +67,7 @@ pub fn copy_rows(
         let confirmed = session.borrow().confirm()?;
         copies.iter_mut().zip(confirmed).for_each(|(copy, last)| copy.last = last);
     }
-    let clusters = vec![cluster_of(&**service, copies.len())];
+    let clusters = vec![cluster_of(&**service, count)];
     let plan = CutPlan::find(clusters, Inconsistency::Avoided, &mut copies, &mut |_, _, _| {})?;
     let mut ends = Vec::new();
     for copy in copies {

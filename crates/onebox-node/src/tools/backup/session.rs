@@ -14,6 +14,7 @@ use crate::admin::client::AdminClient;
 use crate::admin::leader_search::Leader;
 use crate::admin::observer::ObserverConnection;
 use crate::admin::{self, Address, ClusterStatus};
+use crate::directory::partition_count::PartitionCount;
 use crate::peers::network_threads::network_runtime;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
@@ -28,6 +29,7 @@ pub(super) struct Session<'a> {
     schema: &'a Schema,
     settings: &'a Settings,
     at: Address,
+    pub(super) count: PartitionCount,
     /// The node that sends each partition.
     holders: Vec<Address>,
     connections: BTreeMap<Address, ObserverConnection>,
@@ -43,7 +45,8 @@ impl<'a> Session<'a> {
     ) -> Result<Session<'a>, String> {
         let runtime = network_runtime(&Settings { network_threads: 1, ..settings.clone() })?;
         let (mut holders, mut connections) = (Vec::new(), BTreeMap::new());
-        for partition in 0..admin::status(schema, settings, at, 0)?.partitions {
+        let count = admin::status(schema, settings, at, 0)?.count();
+        for partition in 0..count.all {
             let (holder, _) =
                 runtime.block_on(AdminClient { settings, schema, partition }.holder(at))?;
             if let Entry::Vacant(new) = connections.entry(holder.clone()) {
@@ -54,7 +57,7 @@ impl<'a> Session<'a> {
             }
             holders.push(holder);
         }
-        Ok(Session { schema, settings, at: at.clone(), holders, connections, runtime })
+        Ok(Session { schema, settings, at: at.clone(), count, holders, connections, runtime })
     }
 
     /// Returns the status of each partition on the node that sends it.
@@ -90,14 +93,16 @@ impl<'a> Session<'a> {
     /// Returns an entry of each partition that is not before any acknowledged write.
     pub(super) fn confirm(&self) -> Result<Vec<LogIndex>, String> {
         let until = Instant::now() + CONFIRMATION_TIMEOUT;
-        loop {
-            let partitions = admin::status(self.schema, self.settings, &self.at, 0)?.partitions;
-            let each = (0..partitions).map(|partition| self.confirm_partition(partition));
-            match each.collect() {
+        let confirmed = loop {
+            let each = (0..self.count.all).map(|partition| self.confirm_partition(partition));
+            match each.collect::<Result<_, _>>() {
                 Err(_) if Instant::now() < until => std::thread::sleep(RETRY_INTERVAL),
-                result => return result,
+                result => break result?,
             }
-        }
+        };
+        let client = AdminClient { settings: self.settings, schema: self.schema, partition: 0 };
+        self.runtime.block_on(client.confirm_partitions(&self.at, self.count.all))?;
+        Ok(confirmed)
     }
 
     fn confirm_partition(&self, partition: u32) -> Result<LogIndex, String> {

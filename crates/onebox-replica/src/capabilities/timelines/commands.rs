@@ -9,6 +9,7 @@ use onebox_store::LogIndex;
 
 use super::{EndedTimeline, Fence};
 use crate::capabilities::erasure::removal;
+use crate::capabilities::growth;
 use crate::capabilities::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
     Policy, Response, Room, RunsOn,
@@ -73,6 +74,7 @@ impl PlatformRecord for EndedTimeline {
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         super::begin(&mut entry.writer.state, *self)?;
+        growth::begin_timeline(&mut entry.writer.state)?;
         requests::skip_sessions(&mut entry.writer.state)
     }
 }

@@ -158,8 +158,8 @@ impl<'c> Causes<'c> {
     }
 
     fn missing_placement(self, place: Place, name: &str) -> Option<String> {
-        let Cluster { home_partition, partitions, .. } = self.clusters[place.cluster];
-        let number = home_partition(name, partitions);
+        let Cluster { home_partition, homes, .. } = self.clusters[place.cluster];
+        let number = home_partition(name, homes);
         let home =
             self.of_place(place).get(number as usize).filter(|_| number != place.partition)?;
         let is_known =
@@ -189,8 +189,8 @@ impl<'c> Causes<'c> {
 
     fn missing_entry(self, service: &str, cursor: EventCursor) -> Option<String> {
         let (partition, entry) = (cursor.partition, cursor.position.last_entry());
-        let source = self.of_service(service)?.get(partition as usize)?;
-        (source.last < entry && !mutant("cut without the followed events"))
+        let source = self.of_service(service)?.get(partition as usize);
+        (source.map_or(0, |it| it.last.0) < entry.0 && !mutant("cut without the followed events"))
             .then(|| format!("partition {partition} of {service} lacks the followed entry {entry}"))
     }
 
@@ -227,7 +227,8 @@ fn missing_arrival(all: &[Ties], departure: &Move) -> Option<String> {
         Phase::Idle | Phase::Copying | Phase::Cancelled => return None,
     };
     let partition = destination.partition;
-    let reached = all.get(partition as usize)?.arrivals.get(&source.partition).map(|arrival| {
+    let arrival = all.get(partition as usize).and_then(|it| it.arrivals.get(&source.partition));
+    let reached = arrival.map(|arrival| {
         let step = match arrival.phase() {
             Phase::Copying => MoveStep::Importing,
             Phase::Idle | Phase::Switched => MoveStep::Activated,
@@ -247,7 +248,7 @@ fn missing_departure(all: &[Ties], arrival: &Move) -> Option<String> {
         Phase::Cancelled => MoveStep::Cancelled,
     };
     let partition = source.partition;
-    let departure = &all.get(partition as usize)?.departure;
+    let departure = all.get(partition as usize).map(|it| it.departure.clone()).unwrap_or_default();
     let reached = match departure.phase() {
         Phase::Copying => MoveStep::Started,
         Phase::Switched => MoveStep::Switched,

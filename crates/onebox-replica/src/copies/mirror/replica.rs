@@ -14,6 +14,7 @@ use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE, SnapshotImport, State,
 use onebox_store::{Disk, LogIndex, NodeId};
 
 use super::{Cluster, Header, Lag, Owner, Position, Progress, Source};
+use crate::capabilities::growth::Growth;
 use crate::capabilities::timelines::{self, EndedTimelines};
 use crate::copies::archived_state::RebuildOptions;
 use crate::copies::follower;
@@ -286,6 +287,13 @@ impl LocalReplica {
         match self.phase {
             Phase::Following(_) => EndedTimelines::read(self.state()),
             Phase::AwaitingSnapshot(_) => Ok(EndedTimelines::default()),
+        }
+    }
+
+    pub(super) fn growth(&self) -> Result<Growth, Fault> {
+        match self.phase {
+            Phase::Following(_) => Growth::read(self.state()),
+            Phase::AwaitingSnapshot(_) => Ok(Growth::default()),
         }
     }
 

@@ -50,6 +50,9 @@ pub fn take_over(
         may_fence &= catch_up(follower, primary, &mut pauses, 1)?;
         may_fence &= follower.other_site()?.is_none();
     }
+    // The caller must first open the partitions that the primary has added.
+    let listed = followers.first().map(Follower::growth).transpose()?.unwrap_or_default();
+    may_fence &= listed.partitions() as usize <= followers.len();
     let mut takeover = Takeover { is_ready: true, is_complete: true, report: String::new() };
     for follower in &mut *followers {
         // Of two concurrent promotions, only the winner of the first partition continues.

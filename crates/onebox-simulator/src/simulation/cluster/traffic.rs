@@ -245,6 +245,7 @@ impl Simulation {
             PendingCaller::Absence { machine, incarnation } => {
                 self.absence_reported(ReplicaId { machine, partition }, incarnation, &reply)
             }
+            PendingCaller::Opening(sent_at) => self.opening_reported(sent_at, &reply),
             PendingCaller::Mover(mover) => self.reply_to_mover(machine, mover, reply),
             PendingCaller::Backup(round) => {
                 self.backup_confirmed((partition, round), &reply, position)

@@ -67,6 +67,7 @@ impl Simulation {
         Cluster {
             service: self.service.schema().name,
             partitions: self.partitions.len() as u32,
+            homes: self.plan.homes as u32,
             oldest_version: *self.service.versions().start(),
             home_partition: onebox_client::home_partition,
         }

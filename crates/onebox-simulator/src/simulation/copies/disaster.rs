@@ -6,13 +6,15 @@
 mod copies;
 mod rewind;
 
+use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
+use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
     AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Membership, PartitionCommand,
     TimelineId,
 };
-use onebox_service::{Fault, buggify};
+use onebox_service::{Fault, Format, buggify};
 use onebox_store::LogIndex;
 
 use self::copies::Copy;
@@ -24,6 +26,7 @@ use crate::plan::capabilities::Capability;
 use crate::report::tally::WRONG_HASHES;
 use crate::report::trace::{Location, TraceEventKind};
 use crate::report::verdict::Violation;
+use crate::simulation::Additions;
 use crate::simulation::Simulation;
 use crate::simulation::copies::cuts::IS_CONSISTENT;
 use crate::simulation::copies::second_site::SecondSite;
@@ -138,7 +141,13 @@ impl Simulation {
             copies.push(Copy::OnDisk(Box::new(copy)));
             let (service, oldest_version) =
                 (second.service.schema().name, *second.service.versions().start());
-            clusters.push(Cluster { service, partitions: 1, oldest_version, ..self.cluster() });
+            clusters.push(Cluster {
+                service,
+                partitions: 1,
+                homes: 1,
+                oldest_version,
+                ..self.cluster()
+            });
         }
         let cut = consistent_cut::find(&clusters, copies, &mut |_, _, _| {}).map_err(failed)?;
         match cut.misfits.is_empty() {
@@ -184,6 +193,7 @@ impl Simulation {
             | Event::Action(_)
             | Event::ActionCompleted(_)
             | Event::Search(_)
+            | Event::Opening
             | Event::Backup => false,
         });
     }
@@ -213,6 +223,7 @@ impl Simulation {
         let mut node = LoneReplica::new(self.machines.remove(0), 0, self.now);
         let started =
             node.machine.start(self.now, &self.service, &plan).map_err(|(_, it)| failed(it));
+        let mut listed = 0;
         let begun = started.and_then(|()| {
             (0..plan.partitions).try_for_each(|partition| {
                 let ended = EndedTimeline { id: self.timeline, last: cut.ends[partition].last };
@@ -220,6 +231,9 @@ impl Simulation {
                 node.take_turns().map_err(|what| (CONTINUES, what))?;
                 node.send(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))
                     .map_err(|what| (CONTINUES, what))?;
+                if partition == 0 {
+                    listed = reconcile(&mut node, &plan).map_err(|what| (CONTINUES, what))?;
+                }
                 let checker = &mut self.partitions[partition].checker;
                 checker.entries_logged(&std::mem::take(&mut node.logged))?;
                 let mut applied = node.applied.drain(..);
@@ -230,6 +244,8 @@ impl Simulation {
         });
         node.machine.kill();
         self.machines.insert(0, node.machine);
+        self.additions = Additions::new(self.now, plan.homes);
+        (plan.partitions..listed).for_each(|_| self.add_partition(&[self.machines[0].id().0]));
         self.timeline = TimelineId(self.timeline.0 + 1);
         self.archive.iter_mut().for_each(|archive| archive.timeline = self.timeline);
         for machine in 0..self.machines.len() {
@@ -238,4 +254,19 @@ impl Simulation {
         }
         begun
     }
+}
+
+/// Adds the copied partitions to the list of the first one. Returns the length that the list had.
+fn reconcile(first: &mut LoneReplica, plan: &Plan) -> Result<usize, String> {
+    let view = first.machine.running(0).expect("the node runs").replica.view();
+    let listed = Growth::read(view).map_err(|fault| fault.to_string())?.partitions() as usize;
+    if plan.partitions > listed.max(plan.homes) {
+        for command in [
+            PartitionCommand::ActivateFormat(ActivateFormat(Format::NEWEST)),
+            PartitionCommand::Growth(GrowthCommand::add(plan.homes as u32, plan.partitions as u32)),
+        ] {
+            first.send(|token| Input::command(token, command))?;
+        }
+    }
+    Ok(listed)
 }

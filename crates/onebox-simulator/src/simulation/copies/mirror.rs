@@ -192,7 +192,10 @@ impl Process {
         simulation: &Simulation,
         random: &mut Random,
     ) -> Result<&mut Mirror, Fault> {
-        if let Some(mirror) = self.mirror.take() {
+        let has_all = |it: &Mirror| {
+            it.lacks_partitions() != Ok(true) || it.lags().count() == simulation.plan.partitions
+        };
+        if let Some(mirror) = self.mirror.take_if(|it| has_all(it)) {
             return Ok(self.mirror.insert(mirror));
         }
         let Simulation { plan, timeline, tenants, service, .. } = simulation;
@@ -201,7 +204,7 @@ impl Process {
         let dirty_bytes_max = if log_replay_bytes_max == 200_000 { 20_000 } else { usize::MAX };
         let limits = Limits { log_replay_bytes_max, dirty_bytes_max, ..config.limits };
         let disks = (0..plan.partitions).map(|partition| self.machine.disk_of(partition, plan));
-        let mut mirror = Mirror::new(service.clone());
+        let mut mirror = self.mirror.take().unwrap_or_else(|| Mirror::new(service.clone()));
         mirror.follow(&mirror::Cluster {
             timeline: *timeline,
             default_partition: tenants.home_of(TENANTS[0]) as u32,

@@ -121,6 +121,7 @@ impl Simulation {
         copy.keyring = original.keyring.newest();
         copy.disk = original.disk.crash_image(0, CrashKind::KeepAll);
         copy.skipped = original.skipped;
+        copy.added.clone_from(&original.added);
         copy.closed.clone_from(&original.closed);
         for (number, partition) in
             partitions.iter().enumerate().filter(|_| !original.checkpoint_corrupted)

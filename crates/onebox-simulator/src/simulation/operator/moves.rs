@@ -37,7 +37,7 @@ impl Simulation {
         let is_resident = self.tenants.all[drawn].role == Role::Resident;
         let tenant = &self.tenants.all[if is_resident { OTHER } else { drawn }];
         let Some((from, _)) = tenant.history.served else { return };
-        let to = self.random.index(self.partitions.len());
+        let to = self.random.index(self.additions.open);
         let step = if self.random.one_in(5) { Step::Cancel } else { Step::Start };
         let command = MoveCommand::of_operator(step, &tenant.name, (from as u32, to as u32));
         if let Some(leader) = self.leader(from) {

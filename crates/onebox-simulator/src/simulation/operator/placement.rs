@@ -134,7 +134,7 @@ impl Simulation {
         late.map(|(_, partition, command)| (partition, command)).chain(next).collect()
     }
 
-    fn reaches(&self, from: usize, to: usize) -> bool {
+    pub(super) fn reaches(&self, from: usize, to: usize) -> bool {
         let runs =
             |it: usize| self.machines[it].process.is_some() && self.paused_until(it).is_none();
         let is_cut = from != to && (self.network.is_cut(from, to) || self.network.is_cut(to, from));
@@ -189,6 +189,9 @@ impl Simulation {
         let leader = self.leader(partition).filter(|it| self.reaches(machine, it.machine));
         let adjusted = &mut self.machines[machine];
         let (id, incarnation) = (adjusted.id(), adjusted.incarnation);
+        if self.additions.unaware.contains(&(id, partition)) {
+            return;
+        }
         let is_member = self.partitions[partition].members.1.contains(id);
         if self.placement.is_none() || (is_member && leader.is_some()) {
             if adjusted.closed.remove(&partition).is_some() {

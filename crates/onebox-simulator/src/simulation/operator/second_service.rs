@@ -51,7 +51,14 @@ impl SecondService {
         let machine = Machine::new(seed, plan.machines, NodeId(1), Bootstrap::Single);
         SecondService {
             service: follower_of(first),
-            plan: Plan { partitions: 1, durability, ack_policy, ..plan.clone() },
+            plan: Plan {
+                partitions: 1,
+                homes: 1,
+                partitions_max: 1,
+                durability,
+                ack_policy,
+                ..plan.clone()
+            },
             replica: LoneReplica::new(machine, 0, 0),
             nodes: NodeChoice::among(plan.machines),
             executed: Default::default(),

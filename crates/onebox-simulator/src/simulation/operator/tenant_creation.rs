@@ -26,7 +26,7 @@ impl Simulation {
             let name = if role == Role::Crowd { "crowd" } else { "short-lived" };
             let name = format!("{name}-{}", self.tenants.all.len());
             let (home, partition) =
-                (self.tenants.home_of(&name), self.random.index(self.plan.partitions));
+                (self.tenants.home_of(&name), self.random.index(self.additions.open));
             let tenant = self.tenants.add(name, role, new_workload());
             self.tenants.all[tenant].placement = (partition != home).then_some(partition as u32);
         }
@@ -35,7 +35,10 @@ impl Simulation {
         }
         let (now, mut commands) = (self.now, Vec::new());
         let is_due = |it: &&mut Tenant| {
-            it.history.ids.is_empty() && !it.is_doomed && it.next_creation_at <= now
+            it.history.ids.is_empty()
+                && !it.is_doomed
+                && it.next_creation_at <= now
+                && it.placement < Some(self.additions.open as u32)
         };
         for tenant in self.tenants.all.iter_mut().filter(is_due).take(2 * CROWD_STEP) {
             let name = tenant.name.clone();

@@ -72,7 +72,7 @@ pub(crate) fn describe_progress(progress: PartitionProgress) -> Step {
 
 /// Describes the content of a backup.
 pub(crate) fn describe(summary: &BackupSummary) -> String {
-    let BackupSummary { cluster, created_at, partitions, bytes } = summary;
+    let BackupSummary { cluster, created_at, partitions, bytes, .. } = summary;
     let age = UNIX_EPOCH
         .checked_add(Duration::from_micros(*created_at))
         .and_then(|created| created.elapsed().ok())

@@ -1,5 +1,6 @@
 //! `cluster`: starts a cluster on this machine, and shows or changes a running one.
 
+mod add_partitions;
 mod format;
 mod health;
 mod local;
@@ -45,6 +46,7 @@ enum Action {
     Status(status::Args),
     Wait(wait::Args),
     Plan(plan::Args),
+    AddPartitions(add_partitions::Args),
     /// Transfers the leadership to another voter; no request fails
     Transfer(Node),
     /// Adds a removed node again, as a learner
@@ -119,8 +121,7 @@ struct Node {
     "Peer address of one of the new nodes [default: {LOCAL_PEER}]"
 ))))]
 struct Init {
-    /// Number of partitions, which cannot change later [default: the setting partitions of the
-    /// node]
+    /// Number of partitions to begin with [default: the setting partitions of the node]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     partitions: Option<u32>,
     /// Creates the cluster even if a peer is unreachable; if that peer already belongs to a
@@ -154,6 +155,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Wait(arguments) => return wait::run(context, arguments),
         Action::Shrink(arguments) => return shrink::run(context, arguments),
         Action::Plan(arguments) => return plan::run(context, arguments),
+        Action::AddPartitions(arguments) => return add_partitions::run(context, arguments),
         Action::Replace { node, by } => {
             let at = node.cluster.address(context)?;
             return replace(schema, settings, &at, node_id(&node.id)?, node_id(by)?);

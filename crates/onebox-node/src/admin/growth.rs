@@ -1,0 +1,54 @@
+//! Adds partitions to a cluster, and confirms their number.
+
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
+use onebox_service::{Format, Schema};
+use prost::Message;
+
+use crate::admin::Address;
+use crate::admin::client::{AdminClient, block_on};
+use crate::admin::placement::response_of;
+use crate::settings::Settings;
+
+/// Adds partitions until the cluster has `total`. Returns the number of partitions that accept
+/// tenants; repeat the call until that is `total`.
+///
+/// # Errors
+/// The cluster has more partitions, or the leader of the first one refused or did not respond.
+pub fn add_partitions(
+    schema: &Schema,
+    settings: &Settings,
+    at: &Address,
+    total: u32,
+) -> Result<u32, String> {
+    block_on(async {
+        let client = AdminClient { settings, schema, partition: 0 };
+        let status = client.status(at).await?;
+        let growth = client.grow(at, GrowthCommand::add(status.homes, total)).await?;
+        match growth.partitions().max(status.homes) {
+            all if all > total => Err(format!(
+                "the cluster has {all} partitions already, and none can be removed; name a total above {all}"
+            )),
+            _ => Ok(growth.open.max(status.homes).min(status.partitions)),
+        }
+    })
+}
+
+impl AdminClient<'_> {
+    async fn grow(self, at: &Address, command: GrowthCommand) -> Result<Growth, String> {
+        let reply = self.ask_leader(at, &PartitionCommand::Growth(command).into()).await?;
+        Growth::decode(&response_of(Some(reply))?[..]).map_err(|error| error.to_string())
+    }
+
+    /// Fails if the cluster has more than the `known` partitions. The node that has reported that
+    /// number may lag, or partitions were added since.
+    pub(crate) async fn confirm_partitions(self, at: &Address, known: u32) -> Result<(), String> {
+        let first = AdminClient { partition: 0, ..self };
+        if first.status(at).await?.format >= Format::V4
+            && first.grow(at, GrowthCommand::default()).await?.partitions() > known
+        {
+            return Err("the cluster has added partitions meanwhile; repeat the command".to_owned());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! Starts the tasks that a node runs for each partition, with or without a replica of it.
+
+use std::sync::Arc;
+
+use onebox_replica::PeerId;
+use onebox_replica::capabilities::placement::vacancy;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tracing::Instrument;
+
+use crate::directory::data_format::partition_folders;
+use crate::directory::folder::Folder;
+use crate::partition::handle::PartitionHandle;
+use crate::partition::run_ends;
+use crate::partition::threads::{self, PartitionReport, Reports, span_of};
+use crate::partitions::Partitions;
+use crate::peers::Peers;
+use crate::settings::Settings;
+use crate::startup::cluster::{self, Cluster};
+use crate::tasks::dispatcher_host::{self, Destinations};
+use crate::tasks::mover;
+
+/// The parts of a node that the tasks of its partitions need.
+pub(super) struct PartitionTasks {
+    pub(super) partitions: Arc<Partitions>,
+    pub(super) peers: Arc<Peers>,
+    /// `None` for a node without `peer_listen`.
+    pub(super) joining: Option<Joining>,
+    pub(super) destinations: Arc<Destinations>,
+    pub(super) reports: mpsc::UnboundedSender<(u32, PartitionReport)>,
+    pub(super) runtime: Handle,
+}
+
+/// The way in which a node without the setting `replicas` becomes a member.
+#[derive(Clone, Copy)]
+pub(super) struct Joining {
+    has_created_homes: bool,
+    vote: bool,
+    replaces: Option<PeerId>,
+}
+
+impl Joining {
+    pub(super) fn new(cluster: &Cluster, settings: &Settings) -> Joining {
+        // The creator of the cluster must then join their partitions like any other node.
+        let has_deleted_replicas = partition_folders(&settings.data)
+            .any(|folder| matches!(vacancy::floor(&Folder::existing(&folder)), Ok(Some(_))));
+        let has_created_homes = !cluster.joined && !has_deleted_replicas;
+        Joining { has_created_homes, vote: settings.vote, replaces: cluster.replaces }
+    }
+}
+
+impl PartitionTasks {
+    pub(super) fn start(&self, handle: &Arc<PartitionHandle>) {
+        let PartitionTasks { partitions, peers, runtime, .. } = self;
+        runtime.spawn(Arc::clone(handle).run_request_ticks());
+        runtime.spawn(run_ends::watch(Arc::clone(handle)));
+        runtime.spawn(mover::run(Arc::clone(partitions), Arc::clone(handle)));
+        if handle.is_placed() {
+            runtime.spawn(Arc::clone(handle).watch_remote(Arc::clone(peers)));
+        } else if let Some(Joining { has_created_homes, vote, replaces }) = self.joining
+            && (!has_created_homes || handle.partition >= handle.homes)
+        {
+            let node = PeerId(peers.local_node());
+            let member = cluster::become_member(Arc::clone(handle), node, vote, replaces);
+            runtime.spawn(member.instrument(span_of(handle.partition, handle.partitions())));
+        }
+        self.start_dispatcher(Arc::clone(handle));
+    }
+
+    /// Starts the thread that delivers messages and events.
+    fn start_dispatcher(&self, handle: Arc<PartitionHandle>) {
+        let (events, number) = (self.reports.clone(), handle.partition);
+        // The receiver is gone once the node has stopped.
+        let reports: Reports = Arc::new(move |report| drop(events.send((number, report))));
+        let (destinations, runtime) = (Arc::clone(&self.destinations), self.runtime.clone());
+        threads::spawn("dispatcher", &reports, move || {
+            dispatcher_host::run(&handle, &destinations, &runtime)
+        });
+    }
+}

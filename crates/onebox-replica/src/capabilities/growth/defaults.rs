@@ -1,0 +1,138 @@
+//! Copies the state that operators set for all partitions from partition 0 to an added partition.
+//!
+//! Invariant: a late copy changes neither a partition with tenants nor a newer copy.
+
+use onebox_service::function::ModuleId;
+use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
+use onebox_service::migration::progress::{PartitionProgress, Stage};
+use onebox_service::usage::Quota;
+use onebox_service::{Code, Fault, Format, Keyspace, TenantId, format, version};
+use prost::Message;
+
+use crate::capabilities::erasure::removal;
+use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refuse};
+use crate::capabilities::timelines::{self, PauseOutgoing, ResumeOutgoing};
+use crate::capabilities::versions::{self, ActivateFormat, Version};
+use crate::tenants::{directory, quotas};
+
+const PLATFORM: TenantId = TenantId::PLATFORM;
+
+/// The state that all partitions of a cluster should have in common.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct Defaults {
+    #[prost(uint32, tag = "1")]
+    format: u32,
+    #[prost(uint32, tag = "2")]
+    version: u32,
+    #[prost(message, required, tag = "3")]
+    quota: Quota,
+    #[prost(bool, tag = "4")]
+    is_paused: bool,
+    #[prost(message, repeated, tag = "5")]
+    pub(super) modules: Vec<Module>,
+}
+
+/// One part of a copy.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct Inheritance {
+    #[prost(message, required, tag = "1")]
+    pub(super) defaults: Defaults,
+    /// The entry of partition 0 at which the defaults were read.
+    #[prost(uint64, tag = "2")]
+    pub(super) as_of: u64,
+    /// The code of one module. The last part has none.
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) code: Vec<u8>,
+}
+
+impl Defaults {
+    pub(super) fn read(space: &dyn Keyspace) -> Result<Defaults, Fault> {
+        Ok(Defaults {
+            format: format::active(space)?.0,
+            version: version::active(space)?,
+            quota: quotas::own(space, PLATFORM)?,
+            is_paused: timelines::is_paused(space)?,
+            modules: Registry::read(space)?.modules,
+        })
+    }
+
+    /// Raises the format and the version. The founders support both, because they vote in partition 0.
+    fn activate(&self, entry: &mut EntryContext<'_>) -> Result<(), Fault> {
+        if entry.writer.active_format()? < Format(self.format) {
+            entry.log(PLATFORM, &ActivateFormat(Format(self.format)))?;
+        }
+        let state = &entry.writer.state;
+        if version::active(state)? < self.version
+            && PartitionProgress::read(state)?.stage() == Stage::Idle
+        {
+            entry.log(PLATFORM, &Version(self.version))?;
+        }
+        Ok(())
+    }
+
+    fn write(&self, entry: &mut EntryContext<'_>) -> Result<(), Fault> {
+        let own = Defaults::read(&entry.writer.state)?;
+        if own.quota != self.quota {
+            entry.log(PLATFORM, &self.quota)?;
+        }
+        match (own.is_paused, self.is_paused) {
+            (false, true) => entry.log(PLATFORM, &PauseOutgoing)?,
+            (true, false) => entry.log(PLATFORM, &ResumeOutgoing)?,
+            (false, false) | (true, true) => {}
+        }
+        for (verb, modules) in [(Verb::Deactivate, &own.modules), (Verb::Activate, &self.modules)] {
+            let mut active = modules.iter().filter(|it| it.activated_at.is_some());
+            active.try_for_each(|module| change_module(entry, verb, module, Vec::new()))?;
+        }
+        Ok(())
+    }
+}
+
+impl Inheritance {
+    /// Logs this part. The last part becomes `last`.
+    pub(super) fn adopt(
+        self,
+        leader: &mut impl LeaderContext,
+        last: &mut Option<Inheritance>,
+    ) -> Result<(), CommandError> {
+        let (EntryContext { writer, memory }, defaults) = (leader.entry(), &self.defaults);
+        if last.as_ref().is_some_and(|it| it.as_of >= self.as_of || it.defaults == *defaults)
+            || directory::last_tenant(&writer.state)? > TenantId::DEFAULT
+        {
+            return Ok(());
+        }
+        if versions::check_is_supported(&*writer.service, defaults.version).is_err()
+            || !(Format::V4..=Format::NEWEST).contains(&Format(defaults.format))
+        {
+            let message = "the leader's build cannot read partition 0; upgrade that node";
+            return refuse(Code::FailedPrecondition, message);
+        }
+        memory.growth.first_version = Some(defaults.version);
+        let entry = &mut leader.begin_entry()?;
+        defaults.activate(entry)?;
+        // The keyring may come from a timeline that had a partition with this number.
+        removal::erase_unreadable_tenants(entry)?;
+        let id = ModuleId::of(&self.code);
+        if let Some(module) = defaults.modules.iter().find(|it| it.id() == id) {
+            return Ok(change_module(entry, Verb::Store, module, self.code)?);
+        }
+        defaults.write(entry)?;
+        *last = Some(self);
+        Ok(())
+    }
+}
+
+fn change_module(
+    entry: &mut EntryContext<'_>,
+    verb: Verb,
+    module: &Module,
+    code: Vec<u8>,
+) -> Result<(), Fault> {
+    let registry = Registry::read(&entry.writer.state)?;
+    let (verb, revision) = (verb as i32, registry.revision);
+    let command = FunctionCommand { verb, module: module.clone(), code, revision };
+    match registry.after(&command, entry.writer.open.time) {
+        Ok(Some(_)) => entry.log(PLATFORM, &command),
+        Ok(None) | Err(_) => Ok(()),
+    }
+}

@@ -1,0 +1,42 @@
+//! `cluster add-partitions`: adds empty partitions to a running cluster.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::value_parser;
+use onebox_node::admin;
+use onebox_node::admin::capabilities::growth::PARTITIONS_MAX;
+
+use super::wait::Retries;
+use super::{Cluster, print};
+use crate::cli::context::Context;
+use crate::cli::values;
+
+/// Adds empty partitions, which get the new tenants; a partition cannot be removed
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Number of partitions that the cluster has afterwards
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(PARTITIONS_MAX)))]
+    total: u32,
+    /// Fails after this time; the cluster continues by itself
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = values::duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (at, total) = (&arguments.cluster.address(context)?, arguments.total);
+    let mut retries = Retries::within(arguments.timeout);
+    loop {
+        let open = admin::add_partitions(context.schema(), context.settings()?, at, total)?;
+        if open == total {
+            break;
+        }
+        retries.pause(format!("{open} of {total} partitions accept tenants"))?;
+    }
+    print(&format!(
+        "the cluster has {total} partitions; `tenant rebalance` moves existing tenants\n"
+    ));
+    Ok(ExitCode::SUCCESS)
+}
