@@ -23,6 +23,7 @@ pub(crate) mod source;
 
 use std::ops::ControlFlow;
 
+use onebox_service::migration::Migration;
 use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, TenantId, Time, keyspace, row_numbers};
 use onebox_store::LogIndex;
 use prost::{Enumeration, Message};
@@ -182,8 +183,11 @@ pub(crate) struct Context {
     pub(crate) now: Time,
     pub(crate) uptime: u64,
     pub(crate) committed: LogIndex,
-    /// The active version of `apply`. `None` during the fill of an index, and during a migration.
+    /// The active version of `apply`. `None` during the fill of an index, and during a migration
+    /// before format 4.
     pub(crate) version: Option<u32>,
+    /// The migration whose version is not active yet, if it is in progress.
+    pub(crate) migration: Option<Migration>,
     pub(crate) is_disk_low: bool,
     /// The size at which a batch ends.
     pub(crate) batch_bytes: usize,

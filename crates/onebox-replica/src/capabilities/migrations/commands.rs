@@ -1,6 +1,6 @@
 //! Executes a [`MigrationCommand`] into the open entry.
 //!
-//! Invariant: a migration and a move of a tenant never overlap in a partition, and the version of a
+//! Invariant: a migration leaves out a tenant that arrives or has departed, and the version of a
 //! migration is activated only in a state in which all tenants have complete new tables.
 
 use onebox_service::attempt::Reply;
@@ -79,7 +79,7 @@ fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
         tenants.push(ListedTenant {
             id: tenant.0,
             name: directory::tenant_name(state, tenant)?,
-            progress: (!is_removed(state, tenant)?).then_some(progress),
+            progress: is_present(state, tenant)?.then_some(progress),
             last_event: entry
                 .writer
                 .requests
@@ -109,6 +109,11 @@ pub(super) fn find_tenant(
         }
     }
     Ok(None)
+}
+
+/// Returns true if the partition serves an id.
+pub(super) fn is_present(space: &dyn Keyspace, tenant: TenantId) -> Result<bool, Fault> {
+    Ok(!is_removed(space, tenant)? && !moves::Residence::of(space, tenant)?.is_suspended)
 }
 
 fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
@@ -202,7 +207,7 @@ fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), Com
 
 fn existing(entry: &EntryContext<'_>, id: u64) -> Result<Option<TenantId>, Fault> {
     let ids = TenantId::DEFAULT.0..=directory::last_tenant(&entry.writer.state)?.0;
-    Ok((ids.contains(&id) && !is_removed(&entry.writer.state, TenantId(id))?)
+    Ok((ids.contains(&id) && is_present(&entry.writer.state, TenantId(id))?)
         .then_some(TenantId(id)))
 }
 

@@ -9,10 +9,9 @@ use onebox_service::migration::step::{self, Action, Quantum, Work};
 use onebox_service::migration::{Kind, Migration};
 use onebox_service::{Fault, TenantId, Time};
 
-use super::commands::find_tenant;
+use super::commands::{find_tenant, is_present};
 use super::steps::{is_migration_held, last_event, take_migration_step};
 use crate::capabilities::seam::{EntryContext, LeaderContext};
-use crate::is_removed;
 use crate::limits::REPLAY_EVENTS_MAX;
 use crate::protocol::notice::Notice;
 use crate::tenants::directory;
@@ -179,7 +178,7 @@ fn next_action(
 ) -> Result<Option<Action>, Fault> {
     let row = TenantProgress::read(&entry.writer.state, tenant)?;
     let work = step::next_work(current.kind, &current.partition, row.as_ref());
-    if work.is_none() || is_removed(&entry.writer.state, tenant)? {
+    if work.is_none() || !is_present(&entry.writer.state, tenant)? {
         return Ok(None);
     }
     if work != Some(Work::AwaitEvents) {

@@ -5,8 +5,9 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::execute::RecordedEvents;
+use onebox_service::migration::Migration;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
-use onebox_service::{Fault, Keyspace, Refusal, TenantId, Time, added_index, version};
+use onebox_service::{Fault, Format, Keyspace, Refusal, TenantId, Time, added_index, version};
 use onebox_store::state::State;
 use prost::Message;
 
@@ -162,13 +163,20 @@ fn move_context(
     is_disk_low: bool,
 ) -> Result<Context, Fault> {
     let fill = added_index::next_fill(entry.writer.service.schema(), &entry.writer.state)?;
-    let is_stable =
-        fill.is_none() && PartitionProgress::read(&entry.writer.state)?.stage() == Stage::Idle;
+    let stage = PartitionProgress::read(&entry.writer.state)?.stage();
+    // A leader of the previous release would migrate a tenant while it arrives.
+    let is_stable = fill.is_none()
+        && (stage == Stage::Idle
+            || onebox_service::format::active(&entry.writer.state)? >= Format::V4);
+    let pending = Migration::pending(entry.writer.service.schema(), &entry.writer.state)?;
+    let is_running = matches!(stage, Stage::Running | Stage::Cancelling);
+    let is_stable = is_stable && (pending.is_some() || !is_running);
     Ok(Context {
         now: entry.writer.open.time,
         uptime,
         committed: entry.writer.state.applied().index,
         version: is_stable.then_some(version::active(&entry.writer.state)?),
+        migration: pending.filter(|_| is_running),
         is_disk_low,
         batch_bytes: entry
             .writer

@@ -37,7 +37,9 @@ pub(crate) fn admit_batch(
     } else if directory::erased_refusal(space, &sent.name)?.is_some() {
         Some(ERASED)
     } else if context.version != Some(sent.version) {
-        Some("the destination has another version of apply, fills an index, or migrates tables")
+        Some(
+            "the destination has another version of apply, fills an index, or migrates in format 3",
+        )
     } else if has_newer_format {
         Some("the destination has an older format; run `cluster format activate` again")
     } else if context.is_disk_low {

@@ -8,11 +8,13 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use onebox_service::keyspace::PLATFORM_TABLE;
+use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, Keyspace, TenantId, keyspace, row_numbers, usage};
 use onebox_store::state::State;
 
-use super::{Batch, Move, MoveCommand, Step, platform_index, prefix};
+use super::{Batch, Move, MoveCommand, Step, prefix};
 use crate::limits::{
     MOVE_BATCH_ROWS_MAX, MOVE_CHANGED_BYTES_MAX, MOVE_LONG_PAUSES_MAX, MOVE_PAUSE_MAX,
 };
@@ -26,6 +28,8 @@ pub(crate) struct Export {
     /// The command with the last batch.
     pending: MoveCommand,
     prefix: Vec<u8>,
+    /// The tables of a migration that do not serve the tenant.
+    unused_tables: Vec<u32>,
     /// The first key that was not read yet. `None` after the last row.
     cursor: Option<Vec<u8>>,
     changed: BTreeSet<Vec<u8>>,
@@ -49,10 +53,11 @@ enum Pause {
 }
 
 impl Export {
-    pub(super) fn new(state: Move) -> Export {
+    pub(super) fn new(state: Move, unused_tables: Vec<u32>) -> Export {
         Export {
             prefix: prefix(state.source.id()),
             pending: MoveCommand::new(Step::Import, state),
+            unused_tables,
             cursor: Some(Vec::new()),
             changed: BTreeSet::new(),
             changed_bytes: 0,
@@ -71,10 +76,10 @@ impl Export {
 
     /// Notes the keys that the records of the open entry have written so far.
     pub(crate) fn track(&mut self, state: &State) {
-        for key in state.written_keys().skip(self.tracked_writes) {
+        for whole in state.written_keys().skip(self.tracked_writes) {
             self.tracked_writes += 1;
-            if let Some(key) = key.strip_prefix(&self.prefix[..])
-                && is_copied(key)
+            if let Some(key) = whole.strip_prefix(&self.prefix[..])
+                && is_copied(whole, &self.unused_tables)
                 && self.cursor.as_deref().is_none_or(|cursor| key < cursor)
                 && (self.cursor.is_none() || !mutant("writes during the copy of a move lost"))
                 && !self.has_overflowed()
@@ -145,7 +150,7 @@ impl Export {
             let size = whole.len() + value.len();
             (count, bytes) = (count + 1, bytes + size);
             self.read_bytes += if usage::is_counted(whole) { size as u64 } else { 0 };
-            if is_copied(&key) {
+            if is_copied(whole, &self.unused_tables) {
                 rows.push(RowChange { key, value: Some(value.to_vec()) });
             }
             ControlFlow::Continue(())
@@ -202,13 +207,14 @@ impl Export {
     }
 }
 
-/// Responses belong to the sessions of this partition. The destination derives the other two kinds.
-fn is_copied(key: &[u8]) -> bool {
-    match platform_index(key) {
-        Some((row_numbers::RESPONSES | row_numbers::TENANT_ROW | row_numbers::KEY_EXPIRY, _)) => {
-            false
-        }
-        Some((row_numbers::KEY, _)) => !mutant("idempotency keys not moved"),
-        Some(_) | None => true,
-    }
+fn is_copied(key: &[u8], unused_tables: &[u32]) -> bool {
+    use row_numbers::{KEY, KEY_EXPIRY, OUTDATED_ROW, RESPONSES, TENANT_MIGRATION, TENANT_ROW};
+    keyspace::split(key).is_none_or(|parts| match (parts.table, parts.index) {
+        // Responses belong to the sessions of this partition. The destination derives the other two.
+        (PLATFORM_TABLE, RESPONSES | TENANT_ROW | KEY_EXPIRY) => false,
+        (PLATFORM_TABLE, KEY) => !mutant("idempotency keys not moved"),
+        // The tenant arrives as before its migration, or as after the wipe.
+        (PLATFORM_TABLE, TENANT_MIGRATION | OUTDATED_ROW) | (SCRATCH_TABLES.., _) => false,
+        (table, _) => !unused_tables.contains(&table),
+    })
 }

@@ -3,6 +3,8 @@
 //! Invariant: the switch happens only while the destination has committed the current rows. A
 //! response of the destination counts only in the epoch and the phase of its command.
 
+use onebox_service::migration::progress::{PartitionProgress, TenantProgress};
+use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, KeyspaceMut, TenantId, row_numbers};
 
 use super::export::Export;
@@ -14,6 +16,9 @@ use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::MOVE_CLOCK_SKEW_MAX;
 use crate::tenants::directory;
 use crate::tenants::tenant_rows::TenantRows;
+
+const SWITCHED: &str =
+    "the tenant uses the new tables of a migration; retry after `migrate finish`";
 
 /// The source during one command.
 pub(crate) struct Source<'s> {
@@ -60,9 +65,12 @@ impl Source<'_> {
             return rejected(code, &why);
         }
         let Some(version) = self.context.version else {
-            let why = "the partition fills an index, or has an unwiped migration; retry later";
+            let why = "the partition fills an index, or migrates tables in format 3; retry later";
             return rejected(Code::FailedPrecondition, why);
         };
+        if self.has_switched(new.source.id())? {
+            return rejected(Code::FailedPrecondition, SWITCHED);
+        }
         new.origin = Residence::of(self.space, new.source.id())?.origin.unwrap_or(new.source);
         Ok(self.begin_copy(Move { version, epoch: last.epoch, ..new })?.state)
     }
@@ -98,10 +106,22 @@ impl Source<'_> {
         // The epoch grows with log time, so that a restored partition does not repeat an epoch.
         let epoch = (row.epoch + 1).max(self.context.now.0);
         let row = self.store(Phase::Copying, Move { epoch, ..row })?;
-        Ok(self.export.insert(Export::new(row)).pending().clone())
+        let unused_tables = match self.context.migration {
+            Some(migration) => migration.new_tables().map(|table| table.id).collect(),
+            None => PartitionProgress::read(self.space)?.old_tables,
+        };
+        Ok(self.export.insert(Export::new(row, unused_tables)).pending().clone())
+    }
+
+    /// Returns true if a tenant uses another version of `apply` than its partition.
+    fn has_switched(&self, tenant: TenantId) -> Result<bool, Fault> {
+        Ok(self.context.migration.is_some()
+            && TenantProgress::read(self.space, tenant)?.is_some_and(|it| it.uses_new_tables())
+            && !mutant("switched tenant moved"))
     }
 
     fn continue_copy(&mut self, imported: Move) -> Result<MoveCommand, Fault> {
+        let has_switched = self.has_switched(imported.source.id())?;
         let is_awaited = |export: &&mut Export| export.pending().state.batches == imported.batches;
         let Some(export) = self.export.as_mut().filter(is_awaited) else {
             return Ok(MoveCommand::default());
@@ -121,6 +141,9 @@ impl Source<'_> {
         }
         if self.context.version != Some(row.version) {
             return self.cancel(row, "a new version of apply was activated; retry");
+        }
+        if has_switched {
+            return self.cancel(row, SWITCHED);
         }
         let tenant = self.tenants.get(self.space, row.source.id())?;
         let (last_event, bytes) = tenant.map_or((0, 0), |tenant| (tenant.last_event, tenant.bytes));

@@ -7,6 +7,7 @@ use onebox_replica::capabilities::moves::mover::{COMMAND_TIME_MAX, MoverStep};
 use onebox_replica::capabilities::moves::{MoveCommand, Step, is_moving};
 use onebox_replica::{Input, PartitionCommand};
 use onebox_service::attempt::Reply;
+use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Code, Keyspace, Outcome, keyspace};
 use prost::Message;
 
@@ -68,6 +69,13 @@ impl Simulation {
                     Some(Ok(end)) if end.error.is_empty() => {
                         self.tally.meet(Capability::Moves);
                         self.tally.reach("moves: finished");
+                        let stage =
+                            PartitionProgress::read(running.replica.view()).map(|it| it.stage());
+                        if let Ok(stage @ (Stage::Running | Stage::Cancelling | Stage::Finished)) =
+                            stage
+                        {
+                            self.tally.reach(&format!("moves: during a migration: {stage:?}"));
+                        }
                     }
                     Some(Ok(end)) => self.tally.reach(&format!("moves: cancelled: {}", end.error)),
                     Some(Err(_)) | None => {}
