@@ -256,6 +256,10 @@ impl Plan {
         (plan.homes, plan.partitions_max) = (plan.partitions, plan.partitions);
         if options.replicas.is_some() && options.partitions.is_none() {
             let mut random = Random::stream(options.seed, "added partitions", 0);
+            // Only a log with such large segments begins with small ones.
+            if random.one_in(4) {
+                plan.segment_bytes = 1024 * KIB as u64;
+            }
             plan.homes = 1 + random.index(plan.partitions.min(2));
             (plan.partitions, plan.partitions_max) =
                 (plan.homes, plan.partitions.max(plan.homes + 1));

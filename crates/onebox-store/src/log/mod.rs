@@ -43,6 +43,9 @@ pub const SEGMENT_BYTES_MIN: u64 = 4 * SECTOR_BYTES;
 /// The maximum of [`LogOptions::segment_bytes`]. Lengths and offsets within a segment fit 32 bits.
 pub const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
+/// Segments below 64 times this size have no small form.
+const SMALL_SEGMENT_BYTES_MIN: u64 = 16 << 10;
+
 /// Options of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogOptions {
@@ -57,6 +60,14 @@ impl LogOptions {
     /// Returns the maximum of [`Batch::frame_bytes`]. A frame must fit one segment.
     pub fn frame_bytes_max(&self) -> u64 {
         self.segment_bytes - format::SEGMENT_HEADER_BYTES
+    }
+
+    /// Returns the size of the segments of a log that has hardly been written: 1 MiB by default.
+    pub fn small_segment_bytes(&self) -> u64 {
+        match self.segment_bytes / 64 / SECTOR_BYTES * SECTOR_BYTES {
+            small @ SMALL_SEGMENT_BYTES_MIN.. => small,
+            _ => self.segment_bytes,
+        }
     }
 
     /// Returns the bytes of entries in a block of the history: 1 MiB by default. A block is the

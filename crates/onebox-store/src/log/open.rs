@@ -451,9 +451,9 @@ fn create_log(
         disk.remove(&segment::path(number))?;
         disk.sync_folder(segment::FOLDER)?;
     }
-    segment::create(&*disk, &options, &header)?;
+    let (_, bytes) = segment::create(&*disk, &options, &header, options.small_segment_bytes())?;
     let (replay, path) = (Replay::at(&header), segment::path(number));
-    let read = Read { replay, path, bytes: options.segment_bytes, nonzero: None, torn_write: None };
+    let read = Read { replay, path, bytes, nonzero: None, torn_write: None };
     let found = Found { headers: BTreeMap::from([(number, header)]), incomplete: None };
     let reader = reader_of(&disk, options, history, &found, (number, applied), &read);
     finish(disk, options, &found, read, reader)

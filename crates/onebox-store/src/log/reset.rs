@@ -49,6 +49,6 @@ pub fn reset(disk: &Arc<dyn Disk>, options: LogOptions, reset: &Reset) -> Result
         restarted_after: reset.snapshot_index,
         membership: reset.membership.clone(),
     };
-    segment::create(&**disk, &options, &header)?;
+    segment::create(&**disk, &options, &header, options.small_segment_bytes())?;
     Ok(())
 }

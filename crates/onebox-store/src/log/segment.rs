@@ -86,19 +86,21 @@ pub(super) fn is_preallocated(disk: &dyn Disk, segment_bytes: u64) -> Result<boo
     Ok(disk.open(&path_in_log(PREALLOCATED), OpenMode::Read)?.len()? == segment_bytes)
 }
 
-/// Creates a segment with this header, durably. Renames the preallocated file if there is one.
+/// Creates a segment with this header, durably. Renames the preallocated file if there is one, and
+/// otherwise writes `bytes` zeros. Returns the file and its size.
 pub(super) fn create(
     disk: &dyn Disk,
     options: &LogOptions,
     header: &SegmentHeader,
-) -> Result<Arc<dyn DiskFile>, Fault> {
+    bytes: u64,
+) -> Result<(Arc<dyn DiskFile>, u64), Fault> {
     let path = path(header.number);
     ensure_absent(disk, FOLDER, &file_name(header.number))?;
-    let file = if is_preallocated(disk, options.segment_bytes)? {
+    let (file, bytes) = if is_preallocated(disk, options.segment_bytes)? {
         disk.rename(&path_in_log(PREALLOCATED), &path)?;
-        disk.open(&path, OpenMode::Write)?
+        (disk.open(&path, OpenMode::Write)?, options.segment_bytes)
     } else {
-        create_zeroed(disk, &path, options.segment_bytes)?
+        (create_zeroed(disk, &path, bytes)?, bytes)
     };
     // Sync the name before writing the header. Otherwise a power loss after the header's sync could
     // undo the rename: `log/preallocated` would contain a header, and the next segment made from it
@@ -110,7 +112,7 @@ pub(super) fn create(
         let _ = write_zeros(&*file, 0, SEGMENT_HEADER_BYTES);
         return Err(fault);
     }
-    Ok(file)
+    Ok((file, bytes))
 }
 
 fn create_zeroed(

@@ -118,7 +118,11 @@ impl LogWriter {
     /// Returns whether the caller should run [`preallocate_segment`](super::preallocate_segment)
     /// and then call [`LogWriter::on_preallocated`].
     pub fn needs_preallocation(&self) -> bool {
-        !self.preallocated
+        let LogOptions { segment_bytes, .. } = self.options;
+        // An idle log saves the space of the next segment.
+        let is_due = self.options.small_segment_bytes() == segment_bytes
+            || self.durable.end.offset > (self.segment_bytes / 2).min(segment_bytes / 16);
+        is_due && !self.preallocated
     }
 
     /// Records that a segment was preallocated.
@@ -197,7 +201,7 @@ impl LogWriter {
             || buggify("a segment ends early", 64)
             || self.durable.end.offset + bytes > self.segment_bytes;
         let new_segment_first = full.then(|| self.last.next());
-        let position = if full { self.create_segment()? } else { self.durable.end };
+        let position = if full { self.create_segment(bytes)? } else { self.durable.end };
         let sequence = self.durable.sequence.next();
         encode_frame(batch, self.options.node, sequence, position, self.durable, &mut self.frame);
         assert_eq!(self.frame.len() as u64, bytes, "the frame size was computed correctly");
@@ -226,7 +230,7 @@ impl LogWriter {
         Ok(Appended { position, end, entries, new_segment_first })
     }
 
-    fn create_segment(&mut self) -> Result<LogPosition, Fault> {
+    fn create_segment(&mut self, frame_bytes: u64) -> Result<LogPosition, Fault> {
         let header = SegmentHeader {
             writer: WRITER.to_owned(),
             node: self.options.node,
@@ -238,8 +242,14 @@ impl LogWriter {
             restarted_after: self.restarted_after,
             membership: self.membership.clone(),
         };
-        self.file = segment::create(&*self.disk, &self.options, &header)?;
-        self.segment_bytes = self.options.segment_bytes;
+        // A sudden load must not wait for the zeros of a whole segment. Small ones follow each other
+        // until the preallocation has ended.
+        let small = self.options.small_segment_bytes();
+        let stays_small =
+            self.segment_bytes <= small && SEGMENT_HEADER_BYTES + frame_bytes <= small;
+        let bytes = if stays_small { small } else { self.options.segment_bytes };
+        (self.file, self.segment_bytes) =
+            segment::create(&*self.disk, &self.options, &header, bytes)?;
         self.start_new_segment = false;
         self.preallocated = false;
         Ok(LogPosition { segment: header.number, offset: SEGMENT_HEADER_BYTES })
