@@ -86,6 +86,8 @@ pub enum PartitionCommand {
     Growth(growth::GrowthCommand),
     /// Counts the tenants.
     CountTenants(growth::CountTenants),
+    /// Removes the outboxes and inboxes for an erased tenant.
+    ForgetErased(erasure::peers::ForgetErased),
 }
 
 /// A command on its way to another node.
@@ -114,6 +116,7 @@ impl PartitionCommand {
             Placement(command) => (6, command.encode_to_vec()),
             Growth(command) => (7, command.encode_to_vec()),
             CountTenants(_) => (8, Vec::new()),
+            ForgetErased(command) => (9, command.encode_to_vec()),
             ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
             | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
             | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
@@ -133,6 +136,7 @@ impl PartitionCommand {
             (6, request) => Message::decode(request).ok().map(PartitionCommand::Placement),
             (7, request) => Message::decode(request).ok().map(PartitionCommand::Growth),
             (8, []) => Some(PartitionCommand::CountTenants(growth::CountTenants)),
+            (9, request) => Message::decode(request).ok().map(PartitionCommand::ForgetErased),
             _ => None,
         }
     }
@@ -162,6 +166,7 @@ impl PartitionCommand {
             PartitionCommand::Placement(command) => admission.admit(command),
             PartitionCommand::Growth(command) => admission.admit(command),
             PartitionCommand::CountTenants(command) => admission.admit(command),
+            PartitionCommand::ForgetErased(command) => admission.admit(command),
         }
     }
 }
@@ -188,6 +193,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         ForgetImport => record.apply::<imports::ForgetImport>(entry),
         AdoptRow => record.apply::<imports::AdoptedRow>(entry),
         Growth => record.apply::<growth::Growth>(entry),
+        ForgetErased => record.apply::<erasure::peers::ForgetErased>(entry),
         Delivery | MoveTenant => record.copy_rows(entry),
         // The executor applies events, tenants and sessions.
         Call | Refuse | Timer | Received | CreateTenant | PlaceTenant | OpenSession

@@ -8,8 +8,10 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::erasure::peers::ForgetErased;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
-use onebox_service::{Schema, Time, Timestamp};
+use onebox_service::{Format, Schema, Time, Timestamp};
 use onebox_store::keys::KeyTree;
 use prost::Message;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
@@ -63,13 +65,28 @@ impl Erasure<'_> {
             let mut text = format!(
                 "receipt of erasure\ntenant: {name}\nservice: {service}\ncluster: {cluster}\n"
             );
-            for client in clients {
+            for &client in &clients {
                 text += &self.await_members(client, until, progress).await?;
             }
             first.confirm_partitions(self.at, partitions).await?;
+            for client in clients {
+                self.forget(client, partitions).await?;
+            }
             text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
             Ok(keyring.tree().map(|tree| sign(&tree, text)))
         })
+    }
+
+    /// Removes the outboxes and inboxes that the tenants of a partition have for the erased one.
+    async fn forget(self, client: AdminClient<'_>, partitions: u32) -> Result<(), String> {
+        let mut command = ForgetErased { tenant: self.tenant.to_owned(), partitions, first: 0 };
+        let mut has_more = client.status(self.at).await?.format >= Format::V4;
+        while has_more {
+            let request = PartitionCommand::ForgetErased(command.clone()).into();
+            command.first = response_of(Some(client.ask_leader(self.at, &request).await?))?;
+            has_more = command.first > 0;
+        }
+        Ok(())
     }
 
     /// Checks all partitions before the first change.
@@ -194,9 +211,13 @@ impl Erasure<'_> {
 }
 
 fn status_of(reply: Option<ReplyMessage>) -> Result<ErasureStatus, String> {
+    response_of(reply)
+}
+
+fn response_of<M: Message + Default>(reply: Option<ReplyMessage>) -> Result<M, String> {
     match reply {
         Some(ReplyMessage::Done(done)) => {
-            ErasureStatus::decode(&done.response[..]).map_err(|error| error.to_string())
+            M::decode(&done.response[..]).map_err(|error| error.to_string())
         }
         Some(ReplyMessage::Refused(refusal)) => Err(refusal.message),
         other => Err(format!("a node sent an unexpected reply: {other:?}")),

@@ -9,6 +9,7 @@
 //! original state. The states are equal again at the end of the removal. A partial state is never
 //! sent to a peer or an archive.
 
+pub mod peers;
 pub(crate) mod removal;
 
 use std::collections::BTreeSet;
@@ -57,6 +58,9 @@ pub struct ErasureStatus {
     /// The tenant is leaving this partition.
     #[prost(bool, tag = "5")]
     pub is_moving: bool,
+    /// The number of partitions that have all erased the name, once this one has [logged](peers) it.
+    #[prost(uint32, tag = "6")]
+    pub partitions: u32,
 }
 
 impl Command for ErasureCommand {
@@ -95,14 +99,19 @@ impl Command for ErasureCommand {
 
 /// Returns the time and the ids of an erasure. Before an erasure, returns the present ids.
 pub(crate) fn status(space: &dyn Keyspace, name: &str) -> Result<ErasureStatus, Fault> {
-    if let Some(row) = space.get(&rows::key(PLATFORM, row_numbers::ERASED_NAME, &name))? {
-        return Ok(ErasureStatus::decode(&row[..]).expect("rows of the platform are valid"));
+    if let Some(row) = stored(space, name)? {
+        return Ok(row);
     }
     let names = rows::all::<u64>(space, row_numbers::TENANT_NAME)?.into_iter();
     let ids = names.filter(|(_, other)| other == name.as_bytes()).map(|(id, _)| id).collect();
     // A restore can leave an arrival without its source, so only a departure counts.
     let is_moving = MoveCommand::first(space)?.is_some_and(|next| next.state.name == name);
     Ok(ErasureStatus { ids, is_moving, ..ErasureStatus::default() })
+}
+
+fn stored(space: &dyn Keyspace, name: &str) -> Result<Option<ErasureStatus>, Fault> {
+    let row = space.get(&rows::key(PLATFORM, row_numbers::ERASED_NAME, &name))?;
+    Ok(row.map(|row| ErasureStatus::decode(&row[..]).expect("rows of the platform are valid")))
 }
 
 /// Blocks a name, and begins the removal of all its ids. Does nothing if the name is blocked.

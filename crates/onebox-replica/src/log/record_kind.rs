@@ -75,6 +75,9 @@ pub enum RecordKind {
     /// Replaces the row about added partitions. `request` is an encoded
     /// [`Growth`](crate::capabilities::growth::Growth).
     Growth = 28,
+    /// Removes the rows of a tenant for an erased one. `request` is an encoded
+    /// [`ForgetErased`](crate::capabilities::erasure::peers::ForgetErased).
+    ForgetErased = 29,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -131,6 +134,7 @@ impl RecordKind {
             OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
             ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
+            ForgetErased => Properties { format: Format::V4, has_ties: true, ..plain },
             PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
         }
     }

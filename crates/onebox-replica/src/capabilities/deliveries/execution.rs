@@ -22,6 +22,7 @@ use prost::Message;
 
 use super::inboxes::OpenInbox;
 use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
+use crate::capabilities::erasure::peers::is_forgotten;
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::limits::SUBSCRIPTIONS_MAX;
 use crate::log::entry::NewRecord;
@@ -172,6 +173,11 @@ fn receive(
     if batch.messages.is_empty() {
         // The sender only checks that the tenant exists.
         return Ok(DeliveryResponse::default());
+    }
+    if batch.from.service == entry.writer.service.schema().name
+        && is_forgotten(&entry.writer.state, &batch.from.tenant)?
+    {
+        return refuse(Code::FailedPrecondition, format!("the sender {} was erased", batch.from));
     }
     let inbox = OpenInbox::open(&entry.writer.state, tenant, batch)?;
     let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, entry.writer.rows_used);

@@ -8,6 +8,7 @@
 //! | a step of a move | the previous step, in the other partition |
 //! | a tenant stores a position in a followed service | that service has the entry |
 //! | a partition serves a name | the home partition of the name leads there |
+//! | a partition removes the outboxes and inboxes for a name | all partitions have erased it |
 //!
 //! Invariant: each cause is a number that only grows. A later state of the other partition
 //! therefore proves the cause, too.
@@ -106,6 +107,9 @@ impl<'c> Causes<'c> {
             let rows = served
                 .chain([Change::Departure(Box::new(ties.departure.clone()))])
                 .chain(arrivals)
+                .chain(
+                    ties.forgotten.iter().map(|(name, all)| Change::Forgotten(name.clone(), *all)),
+                )
                 .chain(outboxes.map(|((id, _), row)| Change::Outbox(*id, row.clone())))
                 .chain(inboxes.map(|((id, name), row)| Change::Inbox(*id, name.clone(), *row)))
                 .chain(sources.map(|((id, name), at)| Change::Source(*id, name.clone(), *at)));
@@ -120,6 +124,15 @@ impl<'c> Causes<'c> {
     pub(super) fn missing(self, place: Place, before: &Ties, change: &Change) -> Option<String> {
         match change {
             Change::Served(name, Some(_)) => self.missing_placement(place, name),
+            Change::Forgotten(name, partitions) => {
+                let has_erased = |it: &u32| {
+                    self.of_place(place)
+                        .get(*it as usize)
+                        .is_some_and(|it| it.erased.contains(name))
+                };
+                let partition = (0..*partitions).find(|it| !has_erased(it))?;
+                Some(format!("partition {partition} lacks the erasure of {name:?}"))
+            }
             Change::Departure(row) => missing_arrival(self.of_place(place), row),
             Change::Arrival(row) => missing_departure(self.of_place(place), row),
             Change::Outbox(tenant, row) => {
@@ -170,6 +183,10 @@ impl<'c> Causes<'c> {
     fn missing_send(self, (from, to): &InboxName, inbox: Inbox) -> Option<String> {
         let Address { service, tenant } = Address::parse(from);
         let senders = self.of_service(&service)?;
+        let receiver = Address::parse(to);
+        if receiver.service == service && is_forgotten(senders, &receiver.tenant) {
+            return None;
+        }
         let lacks = |number: u64, count: fn(&Outbox) -> u64| {
             !has_reached(senders, &tenant, |ties, id| {
                 let outbox = ties.outboxes.get(&(id, to.clone()));
@@ -209,6 +226,9 @@ fn missing_execution(all: &[Ties], from: &Address, outbox: &Outbox) -> Option<St
     let tenant = if to.tenant.is_empty() { sender } else { &to.tenant };
     // Any partition that has erased a name confirms the skipped messages to it.
     if delivered <= skipped && all.iter().any(|ties| ties.erased.contains(tenant)) {
+        return None;
+    }
+    if from.service == to.service && is_forgotten(all, sender) {
         return None;
     }
     let is_executed = has_reached(all, tenant, |ties, id| {
@@ -296,6 +316,10 @@ fn is_switched(ties: &Ties, name: &str) -> bool {
     ties.departure.phase() == Phase::Switched && ties.departure.name == name
 }
 
+fn is_forgotten(all: &[Ties], name: &str) -> bool {
+    all.iter().any(|ties| ties.forgotten.contains_key(name))
+}
+
 fn is_unreadable(all: &[Ties], name: &str) -> bool {
     all.iter().any(|it| it.ids.get(name).into_iter().flatten().any(|id| it.unreadable.contains(id)))
 }
@@ -315,6 +339,47 @@ fn served_once(all: &[Ties], name: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const CLUSTER: Cluster = Cluster {
+        service: "s",
+        partitions: 2,
+        homes: 2,
+        oldest_version: 1,
+        home_partition: |_, _| 0,
+    };
+
+    #[test]
+    fn rows_for_an_erased_tenant_are_needed_until_all_partitions_have_erased_it() {
+        let (name, id) = (|| "gone".to_owned(), TenantId(2));
+        let misfits = |all: &[Ties]| Causes { clusters: &[CLUSTER], all }.misfits();
+        let mut all = [Ties::default(), Ties::default()];
+        let outbox =
+            Outbox { to: Address::new("s", "default"), sent: 1, delivered: 1, ..Outbox::default() };
+        let inbox = Change::Inbox(
+            id,
+            ("s/default".into(), "s/gone".into()),
+            Inbox { executed: 1, ..Inbox::default() },
+        );
+        all[0].extend([
+            Change::Named(id, name()),
+            Change::Served(name(), Some(id)),
+            Change::Outbox(id, outbox),
+            inbox,
+        ]);
+        all[1].extend([Change::Erased(name())]);
+        assert_eq!(misfits(&all).len(), 2);
+        all[1].extend([Change::Forgotten(name(), 2)]);
+        assert_eq!(misfits(&all), ["in partition 1, partition 0 lacks the erasure of \"gone\""]);
+        all[0].extend([Change::Erased(name())]);
+        assert!(misfits(&all).is_empty());
+    }
+
+    #[test]
+    fn a_move_to_a_partition_without_a_copy_lacks_its_cause() {
+        let mut departure = Move { epoch: 1, phase: Phase::Switched as i32, ..Move::default() };
+        departure.destination.partition = 1;
+        assert!(missing_arrival(&[Ties::default()], &departure).is_some());
+    }
 
     #[test]
     fn the_erasure_of_a_sender_stays_a_cause_when_another_partition_creates_it() {

@@ -17,6 +17,7 @@ use onebox_store::keys::Keys;
 use prost::Message;
 
 use crate::capabilities::erasure::removal::RemovalChange;
+use crate::capabilities::erasure::{ErasureStatus, peers};
 use crate::capabilities::events::EventCursor;
 use crate::capabilities::moves::{Batch, Move};
 use crate::log::entry::Record;
@@ -37,6 +38,9 @@ pub struct Ties {
     /// The names that this partition has redirected at any time.
     pub(super) placed: BTreeSet<String>,
     pub(super) erased: BTreeSet<String>,
+    /// The erased names whose outboxes and inboxes may be gone, each with the number of partitions
+    /// that had erased it by then.
+    pub(super) forgotten: BTreeMap<String, u32>,
     /// The ids whose keys are destroyed.
     pub(super) unreadable: BTreeSet<TenantId>,
     pub(super) departure: Move,
@@ -58,6 +62,7 @@ pub(super) enum Change {
     Served(String, Option<TenantId>),
     Placed(String),
     Erased(String),
+    Forgotten(String, u32),
     Departure(Box<Move>),
     Arrival(Box<Move>),
     Outbox(TenantId, Outbox),
@@ -134,6 +139,10 @@ impl Ties {
                 self.served.remove(&name);
                 self.erased.insert(name);
             }
+            Change::Forgotten(name, partitions) => {
+                self.forgotten.entry(name.clone()).or_insert(partitions);
+                self.apply(Change::Erased(name));
+            }
             Change::Departure(row) => self.departure = *row,
             Change::Arrival(row) => drop(self.arrivals.insert(row.source.partition, *row)),
             Change::Outbox(tenant, row) => {
@@ -194,6 +203,13 @@ impl Change {
                 let change = RemovalChange::decode(private.request).map_err(invalid)?;
                 out.extend(change.name.map(Change::Erased));
             }
+            ForgetErased => {
+                let it = peers::ForgetErased::decode(private.request).map_err(invalid)?;
+                out.extend(
+                    (record.tenant == TenantId::PLATFORM)
+                        .then_some(Change::Forgotten(it.tenant, it.partitions)),
+                );
+            }
             kind => assert!(!kind.properties().has_ties, "no rule reads the ties of {kind:?}"),
         }
         Ok(())
@@ -211,7 +227,12 @@ impl Change {
                 Change::Named(TenantId(unpack(fields).ok()?), name)
             }
             (true, row_numbers::PLACEMENT) => Change::Placed(value.and(name())?),
-            (true, row_numbers::ERASED_NAME) => Change::Erased(name()?),
+            (true, row_numbers::ERASED_NAME) => {
+                match ErasureStatus::decode(value?).ok()?.partitions {
+                    0 => Change::Erased(name()?),
+                    partitions => Change::Forgotten(name()?, partitions),
+                }
+            }
             (true, row_numbers::DEPARTURE) => {
                 Change::Departure(Box::new(Move::decode(value?).ok()?))
             }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use onebox_replica::capabilities::erasure::peers::ForgetErased;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
 use onebox_replica::{Input, PartitionCommand, PeerId};
 use onebox_service::attempt::Reply;
@@ -56,6 +57,7 @@ impl Simulation {
             let tenant = self.erasures.random.choose(&serving);
             self.begin_erasure(tenant);
         }
+        self.forget_erased();
         for (replica, tenant) in self.unconfirmed_erasures() {
             let name = self.tenants.all[tenant].name.clone();
             let begins = !self.partitions[replica.partition].checker.erased.names.contains(&name);
@@ -72,6 +74,27 @@ impl Simulation {
                     ),
                 );
             }
+        }
+    }
+
+    /// Removes the rows for a tenant that all partitions have erased. This is earlier than in the
+    /// command, which waits for all nodes.
+    fn forget_erased(&mut self) {
+        let is_erased = |name: &&String| {
+            self.partitions.iter().all(|it| it.checker.erased.names.contains(*name))
+        };
+        let erased = Vec::from_iter(self.tenants.all.iter().map(|it| &it.name).filter(is_erased));
+        if erased.is_empty() || self.placement.is_none() {
+            return;
+        }
+        let (random, partitions) = (&mut self.erasures.random, self.partitions.len() as u32);
+        let command = ForgetErased { tenant: random.choose(&erased).clone(), partitions, first: 0 };
+        let partition = random.index(self.partitions.len());
+        if let Some(leader) = self.leader(partition) {
+            self.tally.reach("erasures: removals of outboxes and inboxes");
+            self.admin_request(leader, |token| {
+                Input::command(token, PartitionCommand::ForgetErased(command))
+            });
         }
     }
 
