@@ -20,6 +20,9 @@ use super::{Batch, HardState, LogOptions};
 use crate::disk::{Disk, DiskFile, SECTOR_BYTES};
 use crate::names::{LogIndex, Term};
 
+/// The small segments after which a writer without preallocation, as in a restore, creates whole ones.
+const SMALL_SEGMENTS_MAX: u64 = 16;
+
 /// The entries that an append made durable. Pass them to
 /// [`LogReader::extend`](super::LogReader::extend).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +68,8 @@ pub struct LogWriter {
     /// segment.
     start_new_segment: bool,
     preallocated: bool,
+    /// The number of segments that this writer has created.
+    created: u64,
     durable: DurableEnd,
     last: LogIndex,
     last_term: Term,
@@ -93,6 +98,7 @@ impl LogWriter {
             segment_bytes,
             start_new_segment,
             preallocated,
+created: 0,
             durable: replay.durable(),
             last,
             last_term: replay.index.term(last).expect("the last entry's term is known"),
@@ -246,12 +252,13 @@ impl LogWriter {
         // until the preallocation has ended.
         let small = self.options.small_segment_bytes();
         let stays_small =
-            self.segment_bytes <= small && SEGMENT_HEADER_BYTES + frame_bytes <= small;
+            self.segment_bytes <= small && self.created < SMALL_SEGMENTS_MAX && SEGMENT_HEADER_BYTES + frame_bytes <= small;
         let bytes = if stays_small { small } else { self.options.segment_bytes };
         (self.file, self.segment_bytes) =
             segment::create(&*self.disk, &self.options, &header, bytes)?;
         self.start_new_segment = false;
         self.preallocated = false;
+self.created += 1;
         Ok(LogPosition { segment: header.number, offset: SEGMENT_HEADER_BYTES })
     }
 
