@@ -1,5 +1,6 @@
 //! The clocks of the machine, and the processor time, memory limit and build of this process.
 
+pub(crate) mod beat;
 pub(crate) mod build_id;
 pub(crate) mod clocks;
 pub(crate) mod held_abort;

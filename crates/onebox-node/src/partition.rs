@@ -1,5 +1,6 @@
 //! The partitions of a running node: their threads, and the handles that send them requests.
 
+pub(crate) mod bell;
 pub(crate) mod disk_faults;
 pub(crate) mod event_feed;
 pub(crate) mod handle;

@@ -54,6 +54,7 @@ use crate::directory::keyring::Keyring;
 use crate::directory::partition_count::PartitionCount;
 use crate::machine::clocks::Clocks;
 use crate::machine::mutex::lock;
+use crate::partition::bell::Bell;
 use crate::partition::disk_faults::DiskFaults;
 use crate::partition::event_feed::EventFeed;
 use crate::partition::recent_syncs::RecentSyncs;
@@ -142,6 +143,10 @@ pub(crate) struct PartitionHandle {
     is_vacant: AtomicBool,
     /// The highest log index in the responses of other nodes.
     remote_published: AtomicU64,
+    /// The uptime until which a vacant partition expects a change.
+    alert_until: AtomicU64,
+    /// Wakes the dispatcher after a new state.
+    pub(crate) dispatcher_bell: Bell,
     health: Mutex<Health>,
     /// The uptime at which the scheduler last updated status and health.
     updated_at: AtomicU64,
@@ -223,6 +228,8 @@ impl PartitionHandle {
             is_remote: AtomicBool::new(false),
             is_vacant: AtomicBool::new(false),
             remote_published: AtomicU64::new(0),
+            alert_until: AtomicU64::new(0),
+            dispatcher_bell: Bell::default(),
             health: Mutex::new(health),
             updated_at: AtomicU64::new(0),
             requests: Mutex::new(requests),

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 
 use crate::directory::folder::Folder;
 use crate::exit::StartError;
+use crate::machine::beat;
 use crate::partition::threads::span_of;
 use crate::partitions::leader_commands;
 use crate::startup::opening::{OpenPartition, PartitionOpener, PartitionSlot};
@@ -123,7 +124,7 @@ impl LocalReplicas {
                     Ok(Err(error)) => return error,
                     Err(panic) => return panic.to_string().into(),
                 },
-                () = tokio::time::sleep(ADJUSTMENT_INTERVAL), if self.opener.is_placed() => self.adjust(),
+                () = beat::wait(ADJUSTMENT_INTERVAL), if self.opener.is_placed() => self.adjust(),
             }
         }
     }

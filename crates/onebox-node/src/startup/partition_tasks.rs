@@ -1,15 +1,17 @@
 //! Starts the tasks that a node runs for each partition, with or without a replica of it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use onebox_replica::PeerId;
 use onebox_replica::capabilities::placement::vacancy;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tracing::Instrument;
 
 use crate::directory::data_format::partition_folders;
 use crate::directory::folder::Folder;
+use crate::machine::beat;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::run_ends;
 use crate::partition::threads::{self, PartitionReport, Reports, span_of};
@@ -19,6 +21,8 @@ use crate::settings::Settings;
 use crate::startup::cluster::{self, Cluster};
 use crate::tasks::dispatcher_host::{self, Destinations};
 use crate::tasks::mover;
+
+const VACANCY_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The parts of a node that the tasks of its partitions need.
 pub(super) struct PartitionTasks {
@@ -67,14 +71,26 @@ impl PartitionTasks {
         self.start_dispatcher(Arc::clone(handle));
     }
 
-    /// Starts the thread that delivers messages and events.
+    /// Starts the thread that delivers messages and events, whenever the node has a replica.
     fn start_dispatcher(&self, handle: Arc<PartitionHandle>) {
         let (events, number) = (self.reports.clone(), handle.partition);
         // The receiver is gone once the node has stopped.
         let reports: Reports = Arc::new(move |report| drop(events.send((number, report))));
         let (destinations, runtime) = (Arc::clone(&self.destinations), self.runtime.clone());
-        threads::spawn("dispatcher", &reports, move || {
-            dispatcher_host::run(&handle, &destinations, &runtime)
+        self.runtime.spawn(async move {
+            while !handle.is_stopping() {
+                if !handle.is_vacant() {
+                    let (handle, destinations, runtime) =
+                        (Arc::clone(&handle), Arc::clone(&destinations), runtime.clone());
+                    let (running, ended) = oneshot::channel::<()>();
+                    threads::spawn("dispatcher", &reports, move || {
+                        let _running = running;
+                        dispatcher_host::run(&handle, &destinations, &runtime)
+                    });
+                    let _ = ended.await;
+                }
+                beat::wait(VACANCY_CHECK_INTERVAL).await;
+            }
         });
     }
 }

@@ -20,8 +20,9 @@ use crate::tasks::census::CensusTaker;
 
 /// The interval between two searches for new work. Polling costs a write nothing, unlike a wake-up.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The same interval on a node without a replica of the partition.
-const VACANT_INTERVAL: Duration = Duration::from_millis(250);
+/// The same interval on a follower, and on a leader that has had no work for [`IDLE_AFTER`].
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+const IDLE_AFTER: Duration = Duration::from_secs(2);
 /// The deadline of a command.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
 /// The shortest time between two warnings about failed actions.
@@ -36,7 +37,7 @@ pub(crate) struct Destinations {
     pub(crate) kafka: Kafka,
 }
 
-/// Dispatches until the node stops.
+/// Dispatches until the node stops, or has deleted its replica.
 pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, runtime: &Handle) {
     let is_home = onebox_client::home_partition("default", handle.homes) == handle.partition;
     let mut dispatcher = Dispatcher::new(&**handle.service(), DispatcherConfig::default(), is_home);
@@ -50,9 +51,20 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
         warned_at = if is_due { Some(Instant::now()) } else { warned_at };
         is_due
     };
-    while !handle.is_stopping() {
-        let interval = if handle.is_vacant() { VACANT_INTERVAL } else { POLL_INTERVAL };
-        let first = completions.recv_timeout(interval).ok();
+    let (mut interval, mut busy_at, mut polled_at) = (POLL_INTERVAL, Instant::now(), None);
+    while !handle.is_stopping() && !handle.is_vacant() {
+        let first = crossbeam_channel::select! {
+            recv(completions) -> completed => completed.ok(),
+            recv(handle.dispatcher_bell.rings()) -> _ => None,
+            default(interval) => None,
+        };
+        let published = Some(handle.published());
+        if std::mem::replace(&mut polled_at, published) != published || first.is_some() {
+            busy_at = Instant::now();
+        }
+        let (leads, is_idle) = (handle.view_of_leader().is_some(), busy_at.elapsed() > IDLE_AFTER);
+        interval = if leads && !is_idle { POLL_INTERVAL } else { IDLE_INTERVAL };
+        handle.dispatcher_bell.set_armed(leads && is_idle);
         for (id, completion) in first.into_iter().chain(completions.try_iter()) {
             if let Completion::Failed(error)
             | Completion::Rejected(error)

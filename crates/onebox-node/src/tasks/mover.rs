@@ -8,6 +8,7 @@ use onebox_replica::capabilities::moves::mover::{self, MoverStep};
 use onebox_service::Outcome;
 use tokio::task::spawn_blocking;
 
+use crate::machine::beat;
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
 use crate::partitions::move_commands::{COMMAND_TIME_MAX, send};
@@ -16,9 +17,12 @@ use crate::partitions::move_commands::{COMMAND_TIME_MAX, send};
 pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle>) {
     let idle = || MoverStep::Wait(mover::SEARCH_INTERVAL, None);
     let (mut step, mut tenant, mut to) = (idle(), String::new(), 0);
+    // The entry at which the last search found no move.
+    let mut searched = None;
     while !source.is_stopping() {
         step = match step {
             MoverStep::Send(partition, command) => {
+                searched = None;
                 (tenant, to) = (command.state.name.clone(), command.state.destination.partition);
                 match partitions.get(partition) {
                     Some(handle) => {
@@ -30,8 +34,9 @@ pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle
             }
             MoverStep::Wait(micros, result) => {
                 result.into_iter().for_each(|result| report(&tenant, to, result));
-                tokio::time::sleep(Duration::from_micros(micros)).await;
-                match source.view_of_leader().filter(|_| partitions.count() > 1) {
+                beat::wait(Duration::from_micros(micros)).await;
+                let view = source.view_of_leader().filter(|_| partitions.count() > 1);
+                match view.filter(|it| searched.replace(it.position().index) != searched) {
                     None => idle(),
                     Some(view) => match spawn_blocking(move || MoverStep::search(&view)).await {
                         Ok(Ok(step)) => step,

@@ -80,6 +80,7 @@ impl PlannerHost {
         let mut obstacles = self.disagreements(&layout, agrees);
         if let Some((partition, command)) = next.filter(|_| obstacles.is_empty()) {
             let handle = self.partitions.get(partition as u32)?;
+            handle.expect_change();
             let reply = handle.command_leader(PartitionCommand::Placement(command));
             // The next round repeats a change that has not happened.
             if let Ok(Ok(Reply::Refused(refusal))) = timeout(RESPONSE_TIME_MAX, reply).await {

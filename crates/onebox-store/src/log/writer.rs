@@ -98,7 +98,7 @@ impl LogWriter {
             segment_bytes,
             start_new_segment,
             preallocated,
-created: 0,
+            created: 0,
             durable: replay.durable(),
             last,
             last_term: replay.index.term(last).expect("the last entry's term is known"),
@@ -251,14 +251,15 @@ created: 0,
         // A sudden load must not wait for the zeros of a whole segment. Small ones follow each other
         // until the preallocation has ended.
         let small = self.options.small_segment_bytes();
-        let stays_small =
-            self.segment_bytes <= small && self.created < SMALL_SEGMENTS_MAX && SEGMENT_HEADER_BYTES + frame_bytes <= small;
+        let stays_small = self.segment_bytes <= small
+            && self.created < SMALL_SEGMENTS_MAX
+            && SEGMENT_HEADER_BYTES + frame_bytes <= small;
         let bytes = if stays_small { small } else { self.options.segment_bytes };
         (self.file, self.segment_bytes) =
             segment::create(&*self.disk, &self.options, &header, bytes)?;
         self.start_new_segment = false;
         self.preallocated = false;
-self.created += 1;
+        self.created += 1;
         Ok(LogPosition { segment: header.number, offset: SEGMENT_HEADER_BYTES })
     }
 

@@ -13,6 +13,7 @@ use onebox_store::LogIndex;
 use super::requests::{ReplyTo, Requests};
 use super::timings::RequestKey;
 use super::{Completed, PartitionHandle, ReadRequest, refusal_of};
+use crate::machine::beat;
 use crate::machine::mutex::lock;
 use crate::partition::turn_scheduler::InputRejected;
 use crate::peers::SendError;
@@ -22,21 +23,21 @@ use crate::telemetry::traces::phases::Timing;
 /// The `Retry-After` of an overloaded node.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The interval at which the client checks its deadlines, timeouts and retries.
-const CLIENT_TICK: Duration = Duration::from_millis(20);
+const CLIENT_TICK: Duration = Duration::from_millis(25);
 
 impl PartitionHandle {
     /// Delivers queued replies. Enforces deadlines, timeouts and retries, even while the scheduler
     /// is busy. Runs as long as the node.
     pub(crate) async fn run_request_ticks(self: Arc<PartitionHandle>) {
-        let mut ticks = tokio::time::interval(CLIENT_TICK);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut tick = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
             let is_tick = tokio::select! {
-                _ = ticks.tick() => true,
+                () = &mut tick => true,
                 () = self.has_replies.notified() => false,
             };
             self.deliver_replies();
             if is_tick {
+                tick.as_mut().reset(beat::next(CLIENT_TICK));
                 let mut requests = lock(&self.requests);
                 self.tick_client(&mut requests, self.now());
             }

@@ -26,6 +26,7 @@ impl PartitionHandle {
     /// Passes a message to the local replica. If the inbox is full, drops the message, and its
     /// sender repeats it.
     pub(crate) fn handle_replica_message(&self, message: PeerMessage) {
+        self.expect_change();
         let _ = self.submit(Input::Peer(Box::new(message)));
         self.scheduler.schedule_turn();
     }
@@ -275,6 +276,7 @@ impl PartitionHandle {
 
     /// Handles the end of the connection to a node.
     pub(crate) fn handle_disconnect(&self, node: u64) {
+        self.expect_change();
         let why = "the connection to the leader ended before its reply";
         self.fail_requests_to(node, &Reply::Unknown(why.to_owned()));
         self.scheduler.schedule_turn();

@@ -55,6 +55,7 @@ impl PartitionHandle {
     /// Records the log index of the state that readers see.
     pub(crate) fn set_published(&self, index: LogIndex) {
         if self.published.swap(index.0, Ordering::AcqRel) != index.0 {
+            self.dispatcher_bell.ring();
             self.events.wake();
         }
     }

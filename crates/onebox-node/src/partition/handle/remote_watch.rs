@@ -2,15 +2,17 @@
 //! the local replica is a ready voter.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onebox_replica::Membership;
 use onebox_service::{Format, TenantId};
 use onebox_store::LogIndex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::PartitionHandle;
 use super::remote::Overview;
+use crate::machine::beat;
 use crate::machine::mutex::lock;
 use crate::peers::Peers;
 use crate::peers::gateway_wire::LeaderStatus;
@@ -18,9 +20,11 @@ use crate::peers::gateway_wire::LeaderStatus;
 /// The interval between two checks of the local replica, and between two attempts to find the leader.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval between two statuses on a node without a replica.
-const VACANT_INTERVAL: Duration = Duration::from_millis(250);
+const VACANT_INTERVAL: Duration = Duration::from_secs(1);
+/// Microseconds for which the shorter interval applies after a sign of change.
+const ALERT_TIME: u64 = 1_000_000;
 /// The time for which a leader without a response still counts. It covers an election.
-const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(2);
+const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(3);
 /// The shortest time between two writes of the keyring.
 const KEYRING_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -30,7 +34,7 @@ impl PartitionHandle {
         let mut node = peers.next_connected(self.local_node);
         let (mut heard_at, mut destroy_at) = (Instant::now(), Instant::now());
         loop {
-            sleep(CHECK_INTERVAL).await;
+            beat::wait(CHECK_INTERVAL).await;
             if self.is_ready_voter() {
                 self.set_remote(false);
                 node = self.overview().leader.unwrap_or(node);
@@ -39,6 +43,7 @@ impl PartitionHandle {
             // The first partition has the API keys, whose changes must arrive soon.
             if self.is_vacant()
                 && self.partition > 0
+                && self.alert_until.load(Ordering::Relaxed) < self.uptime()
                 && self.overview().leader.is_some()
                 && heard_at.elapsed() < VACANT_INTERVAL
             {
@@ -62,6 +67,13 @@ impl PartitionHandle {
             if heard_at.elapsed() > LEADERLESS_TIME_MAX {
                 lock(&self.remote).overview.leader = None;
             }
+        }
+    }
+
+    /// Fetches the status of the leader often for a while, because the members or the leader change.
+    pub(crate) fn expect_change(&self) {
+        if self.is_vacant() {
+            self.alert_until.store(self.uptime() + ALERT_TIME, Ordering::Relaxed);
         }
     }
 
