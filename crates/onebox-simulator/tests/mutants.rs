@@ -325,15 +325,13 @@ fn the_simulation_of_migrations_finds_its_mutants() {
         ("rebuild writes serving tables", Kind::Rebuild, 1),
         ("old tables miss events", Kind::Rebuild, 8),
         ("earlier events applied twice", Kind::Rebuild, 1),
+        ("switched tenant moved", Kind::Conversion, 1),
     ] {
         let run = |seed| {
             let (faults, micros) = (vec![Fault::Transfer], 12_000_000);
-            let options = Options {
-                faults,
-                micros,
-                partitions: Some(1),
-                ..Options::only(seed, &[Migration])
-            };
+            let mix = if name.ends_with("moved") { &[Migration, Moves][..] } else { &[Migration] };
+            let options =
+                Options { faults, micros, partitions: Some(mix.len()), ..Options::only(seed, mix) };
             run(&options, &mut || Box::new(RegisterWorkload::with_migration(kind))).verdict
         };
         enable_mutant(name);
@@ -364,9 +362,11 @@ fn the_simulation_of_placement_finds_its_mutants() {
         ("replica removed too early", 1),
         ("late change of replicas accepted", 4),
         ("deleted replica forgotten", 101),
+        ("partition opened without its defaults", 1),
     ] {
         let run = |seed| {
-            let (replicas, partitions, micros) = (Some(3), Some(1), 15_000_000);
+            let (replicas, partitions, micros) =
+                (Some(3), (!name.starts_with("partition")).then_some(1), 15_000_000);
             let options = Options {
                 replicas,
                 partitions,

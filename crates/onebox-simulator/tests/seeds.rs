@@ -433,7 +433,12 @@ fn nodes_form_exactly_one_cluster() {
 
 #[test]
 fn replicas_move_among_machines_that_leave_and_are_lost() {
-    let mut missing = vec!["deleted replicas", "interrupted deletions", "lost disks"];
+    let mut missing = vec![
+        "deleted replicas",
+        "interrupted deletions",
+        "lost disks",
+        "partitions added during faults",
+    ];
     for seed in 1..=40 {
         let report =
             simulate(&Options { replicas: Some(3), micros: 12_000_000, ..Options::of_seed(seed) });

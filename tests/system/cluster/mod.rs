@@ -1,5 +1,6 @@
 //! Several nodes: their roles, their partitions, and the failure of one of them.
 
+mod added_partitions;
 pub(crate) mod gateway_nodes;
 pub(crate) mod membership;
 pub(crate) mod memory_quorum;

@@ -72,7 +72,7 @@ impl Placed {
     /// Returns the partitions that have a checkpoint on the disk of a node.
     fn stored(&self, name: &str) -> Vec<usize> {
         let file = |number| self.site.path(&format!("{name}/partition-{number}/checkpoint.redb"));
-        (0..PARTITIONS).filter(|number| fs::exists(file(*number)).unwrap()).collect()
+        (0..2 * PARTITIONS).filter(|number| fs::exists(file(*number)).unwrap()).collect()
     }
 
     /// Waits until nothing moves, and the nodes have so many replicas, in ascending order.
@@ -177,6 +177,10 @@ fn a_placed_cluster_grows_shrinks_and_replaces_a_lost_node_without_a_failed_requ
         // The node returns with replicas that still count themselves as voters.
         cluster.start("c");
         cluster.await_loads(&[2, 2, 2, 3]);
+
+        cluster.run("cluster add-partitions --total 4");
+        cluster.run("tenant move t1 --to-partition 3");
+        cluster.await_loads(&[3; 4]);
         drop(stop);
         load.join().unwrap()
     });

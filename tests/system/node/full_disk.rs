@@ -82,7 +82,9 @@ fn drill() {
     // Fill the disk to slightly above the minimum, and continue to write. Wait for the preallocated
     // segment first, which takes space too.
     await_condition("the next log segment is preallocated", || {
-        data.join("log/preallocated").exists()
+        assert_eq!(worker.step(&mut connection), Step::Completed);
+        // The log begins with a small segment.
+        bytes_in(&data.join("log")) >= 128 << 20 && data.join("log/preallocated").exists()
     });
     grow(&ballast, DISK - LEFT - bytes_in(&data));
     let mut taken = 0;

@@ -71,6 +71,10 @@ impl Partitions {
     /// Returns the partition with the fewest tenants. Without added partitions, that is `home`, because
     /// the hash spreads the tenants.
     pub(crate) async fn emptiest(&self, home: u32) -> u32 {
+        if self.open_count() < self.count() {
+            // Without a response, the partitions that are known to be open suffice.
+            let _ = self.for_tenants(self.count() - 1, Instant::now() + COUNT_TIME_MAX).await;
+        }
         let open = self.open_count();
         if open == self.first().homes {
             return home;

@@ -9,6 +9,7 @@ use onebox_service::function::registry::{self, Module, Registry};
 use onebox_service::function::{self, ModuleId, Runtime};
 use onebox_service::{Fault, Schema};
 
+use crate::machine::beat;
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
@@ -26,11 +27,19 @@ pub(crate) async fn run(partitions: Arc<Partitions>) {
     let has_functions =
         partitions.service().schema().methods.iter().any(|it| it.function.is_some());
     let interval = if has_functions { POLL_INTERVAL } else { POLL_INTERVAL_WITHOUT_FUNCTIONS };
+    let mut searched = Vec::new();
     loop {
+        let states =
+            Vec::from_iter(partitions.all().map(|it| it.has_view().then(|| it.published())));
+        if states == searched {
+            beat::wait(interval).await;
+            continue;
+        }
         let partitions = Arc::clone(&partitions);
         let pass = tokio::task::spawn_blocking(move || compile_next(&partitions));
         if !pass.await.unwrap_or(false) {
-            tokio::time::sleep(interval).await;
+            searched = states;
+            beat::wait(interval).await;
         }
     }
 }

@@ -167,6 +167,29 @@ fn a_preallocated_file_becomes_the_next_segment() {
 }
 
 #[test]
+fn a_log_stays_small_until_it_is_written() {
+    let disk = MemoryDisk::new();
+    let mut opened = open_all(&disk, 2 << 20).expect("opens");
+    let mut due = Vec::new();
+    for (index, kib) in (1..).zip([1, 15, 15, 40, 100]) {
+        let entry =
+            LogEntry { index: LogIndex(index), term: Term(1), kind: 0, data: vec![1; kib << 10] };
+        opened.reader.extend(
+            opened
+                .writer
+                .append(&Batch { entries: vec![entry], ..Batch::default() })
+                .expect("appends"),
+        );
+        due.push(opened.writer.needs_preallocation());
+    }
+    assert_eq!(due, [false, true, true, false, true]);
+    let sizes = [1, 2, 3].map(|number| disk.read_file(&segment(number)).unwrap().len() >> 10);
+    assert_eq!(sizes, [32, 32, 2048]);
+    drop(opened);
+    assert_eq!(open_all(&disk, 2 << 20).expect("opens").reader.last(), LogIndex(5));
+}
+
+#[test]
 fn only_batches_larger_than_a_segment_are_rejected() {
     let disk = MemoryDisk::new();
     let mut opened = open_all(&disk, SEGMENT_BYTES).expect("opens");
