@@ -169,6 +169,11 @@ impl Collector for NodeMetrics {
                 "Obstacles in `cluster plan`; only the leader of partition 0 counts them",
                 obstacles.len(),
             ),
+            (
+                "partitions_opening",
+                "Added partitions that accept no tenants yet",
+                self.partitions.count().saturating_sub(self.partitions.open_count()) as usize,
+            ),
         ] {
             encoder
                 .encode_descriptor(name, about, None, MetricType::Gauge)?

@@ -31,7 +31,7 @@ pub(crate) async fn run(partitions: Arc<Partitions>) {
     loop {
         let states =
             Vec::from_iter(partitions.all().map(|it| it.has_view().then(|| it.published())));
-        if states == searched {
+        if states == searched && lock(&partitions.module_states).is_empty() {
             beat::wait(interval).await;
             continue;
         }
