@@ -163,6 +163,9 @@ impl Partitions {
             .map(|handle| (handle.partition, handle.health()))
             .find(|(_, health)| !health.ready);
         match not_ready {
+            None if self.count() < self.established() => {
+                Health { ready: false, reason: "opening the added partitions".to_owned() }
+            }
             None => own.health(),
             Some((_, health)) if self.count() == 1 => health,
             Some((partition, Health { reason, ready })) => {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::capabilities::erasure::Site;
 use crate::capabilities::functions::{on, quote, write_module};
 use crate::cluster::gateway_nodes::start_gateway;
-use crate::setup::client::{Request, number};
+use crate::setup::client::Request;
 use crate::setup::server::{Server, await_condition};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -41,7 +41,7 @@ fn create(node: &Server, name: &str) -> String {
 }
 
 fn has(node: &Server, name: &str) -> bool {
-    let read = Request::get("/v1/products").with("Onebox-Consistency", "stale");
+    let read = Request::get("/v1/products").with("Onebox-Read", "stale");
     let reply = node.connect().request(&read.with("Onebox-Tenant", name));
     reply.status == 200 && reply.json()["products"][0]["sku"] == name
 }
@@ -83,7 +83,7 @@ fn added_partitions_inherit_the_defaults_and_get_the_new_tenants_on_all_nodes() 
     });
     for (name, partition) in [("one", 1), ("two", 2), ("three", 0)] {
         create(&b, name);
-        assert_eq!(number(&locate(&a, name)["partition"]), partition);
+        assert_eq!(locate(&a, name)["partition"], partition);
         assert!(gateway.connect().succeed(&quote(name)).to_string().contains("777"));
         assert!(run(&site, &a, &format!("tenant quota {name}")).contains("4321"));
     }

@@ -147,6 +147,9 @@ impl AdminClient<'_> {
         command: Command,
     ) -> Result<(), String> {
         let partitions = self.status(address).await?.partitions;
+        if matches!(command, Command::Remove(_)) && partitions > self.status(address).await?.homes {
+            self.confirm_partitions(address, partitions).await?;
+        }
         let mut already_active = Vec::new();
         for partition in 0..partitions {
             let client = AdminClient { partition, ..self };

@@ -95,7 +95,8 @@ impl AdminApi {
             change.module.caller.clone_from(&request.caller);
             command(handle, change).await?;
         }
-        Ok(id)
+        let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
+        self.partitions.confirm_count(registries.len() as u32, until).await.map(|()| id)
     }
 
     async fn registries(&self) -> Outcome<Vec<Registry>> {

@@ -119,6 +119,8 @@ pub(crate) struct PartitionHandle {
     partitions: AtomicU32,
     /// The added partitions, as far as this node has learned of them. Only the first handle has any.
     pub(crate) growth: watch::Sender<Growth>,
+    /// The partitions below this number were open already when this node learned of them.
+    pub(crate) established: AtomicU32,
     /// True from the addition of the partition until it is first ready on this node.
     pub(crate) is_starting: AtomicBool,
     scheduler: Arc<TurnScheduler>,
@@ -211,6 +213,7 @@ impl PartitionHandle {
             homes: count.homes,
             partitions: AtomicU32::new(count.all),
             growth: watch::Sender::default(),
+            established: AtomicU32::new(0),
             is_starting: AtomicBool::new(false),
             scheduler,
             peers: OnceLock::new(),
@@ -260,6 +263,9 @@ impl PartitionHandle {
     pub(crate) fn learn_growth(&self, row: Growth) {
         self.growth.send_if_modified(|known| {
             let is_later = (row.partitions(), row.open) > (known.partitions(), known.open);
+            if row.partitions() > known.partitions() {
+                self.established.store(row.open, Ordering::Release);
+            }
             is_later.then(|| *known = row).is_some()
         });
     }

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::growth::{CountTenants, GrowthCommand};
-use onebox_service::{Code, Outcome, Refusal};
+use onebox_replica::capabilities::growth::{CountTenants, Growth, GrowthCommand};
+use onebox_service::{Code, Format, Outcome, Refusal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -32,11 +32,30 @@ impl Partitions {
     /// Appends the handle of the next added partition.
     pub(crate) fn push(&self, handle: &Arc<PartitionHandle>) {
         assert_eq!(handle.partition, self.count(), "partitions are added in order");
-        handle.is_starting.store(true, Ordering::Release);
+        handle.is_starting.store(handle.partition >= self.established(), Ordering::Release);
         handle.set_tracer(Arc::clone(self.first().tracer()));
         handle.set_peers(Arc::clone(self.peers.get().expect("the node has started")));
         self.handles[handle.partition as usize].get_or_init(|| Arc::clone(handle));
         self.all().for_each(|it| it.set_partitions(handle.partition + 1));
+    }
+
+    /// Returns the number of partitions without which a joining node is not ready.
+    pub(super) fn established(&self) -> u32 {
+        self.first().established.load(Ordering::Acquire)
+    }
+
+    /// Fails if the cluster has more than the `known` partitions, which a command for all has visited.
+    pub(crate) async fn confirm_count(&self, known: u32, until: Instant) -> Outcome<()> {
+        let read = PartitionCommand::Growth(GrowthCommand::default());
+        // A leader of the previous release lacks the command.
+        let has_command = self.first().format() >= Format::V4 || self.count() > self.first().homes;
+        if has_command && send::<Growth>(self.first(), read, until).await?.partitions() > known {
+            return Err(Refusal::platform(
+                Code::Unavailable,
+                "the cluster has added partitions meanwhile; retry",
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the number of partitions that are known to accept tenants.

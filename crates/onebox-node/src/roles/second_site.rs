@@ -19,9 +19,9 @@ use onebox_replica::capabilities::placement::vacancy;
 use onebox_replica::copies::restore::RestoredPartition;
 pub use onebox_replica::copies::second_site::promotion::DataLoss;
 use onebox_replica::copies::second_site::promotion::{Takeover, take_over};
-use onebox_replica::copies::second_site::{Follower, convert_to_replica};
+use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
 use onebox_replica::{
-    Bootstrap, EndedTimeline, Input, PartitionCommand, Replica, ReplicaConfig, StopReason,
+    Bootstrap, EndedTimeline, Input, PartitionCommand, PeerId, Replica, ReplicaConfig, StopReason,
     TimelineId,
 };
 use onebox_service::{Fault, Service};
@@ -43,7 +43,7 @@ use crate::peers::network_threads::network_runtime;
 use crate::routing::clients::{ClientPort, client_access, listen};
 use crate::startup::cluster;
 use crate::startup::opening::{PROGRESS_INTERVAL, replica_config};
-use crate::tools::added_partitions;
+use crate::tools::added_partitions::{self, Mentioned};
 use crate::tools::archive::{ClusterArchive, Progress};
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
 use crate::tools::offline_replica::OfflineReplica;
@@ -174,7 +174,10 @@ fn keep_following(
         std::thread::sleep(due[partition].saturating_duration_since(Instant::now()));
         let (follower, sender) = (&mut followers[partition], &senders[partition]);
         let has_more = follower.step(clocks.read().wall, &mut leaders)?;
-        let published = Published::of(follower, Some(&sender.borrow()))?;
+        let mut published = Published::of(follower, Some(&sender.borrow()))?;
+        if follower.growth()?.partitions() as usize > senders.len() {
+            published.keep_age_of(&sender.borrow());
+        }
         let source = published.source();
         if sender.send_replace(published).source() != source {
             tracing::info!(partition, "{source}");
@@ -225,7 +228,7 @@ pub fn promote(
         site.write(data)?;
     }
     let keyring = Keyring::open(service.schema(), settings)?;
-    let (mut ties, mut listed) = (Vec::new(), 0);
+    let (mut ties, mut mentioned) = (Vec::new(), Mentioned::default());
     let open = |partition| -> Result<_, StartError> {
         let (disk, config) = site.partition(settings, &keyring, partition)?;
         let mut opened = Replica::open(&disk, Arc::clone(service), config)?;
@@ -240,7 +243,7 @@ pub fn promote(
         let options = LogOptions { segment_bytes: config.segment_bytes, node: config.node };
         convert_to_replica(&disk, options)?;
         let mut replica = open(partition)?;
-        listed = replica.listed_partitions()?.max(listed);
+        mentioned = mentioned.with(&replica)?;
         let ended = EndedTimeline { id, last: LogIndex(*last) };
         replica.execute(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))?;
         ties.push(replica.ties()?);
@@ -249,7 +252,7 @@ pub fn promote(
     // A failed attempt to follow the next partition may have left files.
     remove_folder(&own_folder(data, site.count().all))?;
     let open = |partition| open(partition).map_err(|error| error.to_string());
-    let warnings = added_partitions::reconcile(data, site.count(), listed, open)?;
+    let warnings = added_partitions::reconcile(data, site.count(), mentioned, open)?;
     site.report += &warnings;
     site.report += &CutPlan::uncut(vec![cluster_of(&**service, site.count())]).check(&ties)?;
     cluster::create_restored(data, identity::node_id(data)?)?;
@@ -350,6 +353,18 @@ impl Site {
                 if let Err(error) = added {
                     takeover.report +=
                         &format!("cannot follow the added partitions from {known} on: {error}\n");
+                    takeover.report +=
+                        "  a restore from the archive keeps those that have uploaded\n";
+                    let site = PeerId::of(identity::node_id(&settings.data)?);
+                    for partition in known as u32..followers[0].growth()?.partitions() {
+                        if loss == DataLoss::Allowed
+                            && let Err(error) = leaders.fence(partition, site)
+                        {
+                            takeover.report += &format!(
+                                "  partition {partition} is NOT fenced, so keep the primary stopped: {error}\n"
+                            );
+                        }
+                    }
                     (takeover.is_ready, takeover.is_complete) = (loss == DataLoss::Allowed, false);
                 }
                 return Ok(takeover);

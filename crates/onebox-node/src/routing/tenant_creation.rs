@@ -58,7 +58,7 @@ pub(super) async fn create_tenant(
     let Some(placed) = answer.outcome.as_ref().err().and_then(Refusal::tenant_partition) else {
         return answer;
     };
-    let refusal = match (wanted, partitions.get(placed)) {
+    let refusal = match (wanted, partitions.for_tenants(placed, until).await.ok()) {
         (None, Some(handle)) => return create(handle).await,
         (None, None) => residences::lagging(),
         (Some(_), _) => {

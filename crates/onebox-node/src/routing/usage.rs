@@ -41,11 +41,11 @@ pub(super) async fn change_quota(
 ) -> Result<Quota, Refusal> {
     let command = || PartitionCommand::ChangeQuota(change.clone());
     let Some(tenant) = &change.tenant else {
-        let mut quota = Quota::default();
+        let (mut quota, known) = (Quota::default(), partitions.count());
         for handle in partitions.all() {
             quota = send(handle, command(), until).await?;
         }
-        return Ok(quota);
+        return partitions.confirm_count(known, until).await.map(|()| quota);
     };
     let send =
         |handle: Arc<PartitionHandle>, _| async move { send(&handle, command(), until).await };

@@ -59,7 +59,9 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
             default(interval) => None,
         };
         let published = Some(handle.published());
-        if std::mem::replace(&mut polled_at, published) != published || first.is_some() {
+        if std::mem::replace(&mut polled_at, published) != published
+            || first.as_ref().is_some_and(|(_, it)| !matches!(it, Completion::Read(_)))
+        {
             busy_at = Instant::now();
         }
         let (leads, is_idle) = (handle.view_of_leader().is_some(), busy_at.elapsed() > IDLE_AFTER);

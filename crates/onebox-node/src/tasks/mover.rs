@@ -24,11 +24,11 @@ pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle
             MoverStep::Send(partition, command) => {
                 searched = None;
                 (tenant, to) = (command.state.name.clone(), command.state.destination.partition);
-                match partitions.get(partition) {
+                match partitions.get(partition).filter(|_| partition < partitions.open_count()) {
                     Some(handle) => {
                         MoverStep::after(send(handle, *command, COMMAND_TIME_MAX).await)
                     }
-                    // This node has not yet learned of the added partition.
+                    // The added partition is not open yet, as after a restore.
                     None => idle(),
                 }
             }

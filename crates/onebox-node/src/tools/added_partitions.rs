@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use onebox_replica::capabilities::growth::GrowthCommand;
+use onebox_replica::capabilities::growth::{Growth, GrowthCommand, last_destination};
 use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::{Input, PartitionCommand};
 use onebox_service::Format;
@@ -12,18 +12,36 @@ use onebox_service::Format;
 use crate::directory::partition_count::{PartitionCount, own_folder};
 use crate::tools::offline_replica::OfflineReplica;
 
+/// The numbers of partitions that the restored rows imply.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Mentioned {
+    /// By the list in the first partition; 0 without added partitions.
+    pub(crate) listed: u32,
+    /// By the placements and moves of tenants.
+    pub(crate) used: u32,
+}
+
+impl Mentioned {
+    pub(crate) fn with(self, replica: &OfflineReplica) -> Result<Mentioned, String> {
+        let listed = Growth::read(replica.view()).map_err(|it| it.to_string())?.partitions();
+        let used = last_destination(replica.view()).map_err(|it| it.to_string())? + 1;
+        Ok(Mentioned { listed: self.listed.max(listed), used: self.used.max(used) })
+    }
+}
+
 /// Creates the partitions that have no folder, lists those that the first partition lacks, and stores
-/// the count. The first partition has `listed` partitions. Returns warnings for the operator.
+/// the count. Returns warnings for the operator.
 pub(crate) fn reconcile(
     data: &Path,
     copied: PartitionCount,
-    listed: u32,
+    Mentioned { listed, used }: Mentioned,
     open: impl Fn(u32) -> Result<OfflineReplica, String>,
 ) -> Result<String, String> {
     let has_copy =
         |partition: &u32| *partition < copied.all && own_folder(data, *partition).exists();
     let homes = copied.homes;
-    let all = (homes..copied.all).rfind(has_copy).map_or(homes, |last| last + 1).max(listed);
+    let all =
+        (homes..copied.all).rfind(has_copy).map_or(homes, |last| last + 1).max(listed).max(used);
     let mut warnings = String::new();
     for partition in (homes..all).filter(|it| !has_copy(it)) {
         open(partition)?.finish()?;

@@ -19,6 +19,7 @@ use onebox_store::objects::ObjectStore;
 use prost::Message;
 
 use crate::access::client_ids::timeline_of;
+use crate::admin::client::{AdminClient, block_on};
 use crate::admin::leaders::Leaders;
 use crate::admin::{self, Address};
 use crate::directory::identity;
@@ -33,6 +34,7 @@ pub struct MigrationClient {
     schema: &'static Schema,
     settings: Settings,
     leaders: Leaders,
+    at: Address,
     partitions: u32,
     timeline: TimelineId,
     /// The archive with the compacted streams, if a replay should use them.
@@ -73,6 +75,7 @@ impl MigrationClient {
             schema,
             settings,
             leaders,
+            at: at.clone(),
             partitions,
             timeline,
             compacted: None,
@@ -107,6 +110,11 @@ impl MigrationClient {
     /// # Errors
     /// A partition has no leader, or has refused the command.
     pub fn send_to_all(&mut self, command: &MigrationCommand) -> Result<(), String> {
+        if command.verb() == Verb::Finish {
+            let client =
+                AdminClient { settings: &self.settings, schema: self.schema, partition: 0 };
+            block_on(client.confirm_partitions(&self.at, self.partitions))?;
+        }
         (0..self.partitions).try_for_each(|number| self.send(number, command.clone()).map(drop))
     }
 

@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use onebox_replica::capabilities::growth::Growth;
 use onebox_replica::copies::consistent_cut::Ties;
 use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
@@ -87,9 +86,8 @@ impl OfflineReplica {
         }
     }
 
-    /// Returns the number of partitions by the row of the first one, or 0 if none was added.
-    pub(crate) fn listed_partitions(&self) -> Result<u32, String> {
-        Ok(Growth::read(self.replica.view()).map_err(|fault| fault.to_string())?.partitions())
+    pub(crate) fn view(&self) -> &View {
+        self.replica.view()
     }
 
     /// Reads the rows that refer to other partitions.

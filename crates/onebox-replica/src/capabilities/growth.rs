@@ -19,6 +19,7 @@ use onebox_store::state::View;
 use prost::{Message, Oneof};
 
 use self::defaults::{Defaults, Inheritance};
+use super::moves::MoveCommand;
 use super::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
     Policy, Response, Room, RunsOn, decode_message, refuse,
@@ -126,6 +127,18 @@ impl Growth {
     fn write(&self, space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
         rows::put(space, TenantId::PLATFORM, row_numbers::GROWTH, &(), &self.encode_to_vec())
     }
+}
+
+/// Returns the highest partition to which a partition has assigned a tenant, or moves one.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn last_destination(space: &dyn Keyspace) -> Result<u32, Fault> {
+    let mut last = MoveCommand::first(space)?.map(|it| it.state.destination.partition);
+    for (name, _) in rows::all::<String>(space, row_numbers::PLACEMENT)? {
+        last = last.max(directory::placement(space, &name)?);
+    }
+    Ok(last.unwrap_or(0))
 }
 
 /// Makes a new timeline open the added partitions again, because their copies may be empty.
@@ -243,7 +256,8 @@ impl PlatformRecord for Growth {
 
 impl Command for CountTenants {
     fn policy(&self) -> Policy {
-        READ
+        // A partition with a full disk must not attract the new tenants.
+        Policy { needs_disk_space: true, ..READ }
     }
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {

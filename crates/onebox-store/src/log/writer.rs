@@ -133,7 +133,10 @@ impl LogWriter {
 
     /// Records that a segment was preallocated.
     pub fn on_preallocated(&mut self) {
-        self.preallocated = true;
+        // A small segment may have ended meanwhile, and the file has then become the next one.
+        let bytes = self.options.segment_bytes;
+        self.preallocated = self.options.small_segment_bytes() == bytes
+            || segment::is_preallocated(&*self.disk, bytes) == Ok(true);
     }
 
     /// Writes and syncs a batch. Creates a new segment if the batch does not fit the open one.
@@ -251,7 +254,7 @@ impl LogWriter {
         // A sudden load must not wait for the zeros of a whole segment. Small ones follow each other
         // until the preallocation has ended.
         let small = self.options.small_segment_bytes();
-        let stays_small = self.segment_bytes <= small
+        let stays_small = (self.segment_bytes <= small || self.start_new_segment)
             && self.created < SMALL_SEGMENTS_MAX
             && SEGMENT_HEADER_BYTES + frame_bytes <= small;
         let bytes = if stays_small { small } else { self.options.segment_bytes };

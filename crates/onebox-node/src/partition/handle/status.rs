@@ -38,6 +38,10 @@ impl PartitionHandle {
         }
         let previous_leadership = previous.and_then(|previous| previous.leadership());
         let leadership_changed = previous_leadership != status.leadership();
+        if leadership_changed {
+            self.dispatcher_bell.set_armed(true);
+            self.dispatcher_bell.ring();
+        }
         let leader_of = |(leader, ..): (u64, u64, bool)| leader;
         if let Some((leader, ..)) = status.leadership()
             && previous_leadership.map(leader_of) != Some(leader)

@@ -67,6 +67,11 @@ impl Published {
         Ok(Published { view, lag, is_fenced, api_keys })
     }
 
+    /// Lets the reported lag grow, because the site lacks the writes of an added partition.
+    pub(super) fn keep_age_of(&mut self, last: &Published) {
+        self.lag.complete_until = last.lag.complete_until;
+    }
+
     fn lag_entries(&self) -> u64 {
         self.lag.newest.0 - self.view.position().index.0
     }

@@ -26,7 +26,7 @@ use crate::directory::partition_count::{self, PartitionCount, folder_of};
 use crate::settings::Settings;
 use crate::startup::cluster;
 use crate::startup::opening::replica_config;
-use crate::tools::added_partitions;
+use crate::tools::added_partitions::{self, Mentioned};
 use crate::tools::consistent_cut::{CutPlan, Inconsistency, RestoredService, cluster_of};
 use crate::tools::offline_replica::OfflineReplica;
 
@@ -159,8 +159,7 @@ pub(crate) struct NewData<'a> {
     restoring: Restoring,
     node: NodeId,
     partitions: PartitionCount,
-    /// The number of partitions by the first one, once its timeline has begun.
-    listed: Cell<u32>,
+    mentioned: Cell<Mentioned>,
 }
 
 impl NewData<'_> {
@@ -194,7 +193,7 @@ impl NewData<'_> {
             restoring,
             node,
             partitions,
-            listed: Cell::new(0),
+            mentioned: Cell::default(),
         })
     }
 
@@ -242,15 +241,13 @@ impl NewData<'_> {
         let begun =
             replica.execute(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)));
         begun.map_err(|error| format!("cannot restore partition {partition}: {error}"))?;
-        if partition == 0 {
-            self.listed.set(replica.listed_partitions()?);
-        }
+        self.mentioned.set(self.mentioned.get().with(&replica)?);
         Ok(replica)
     }
 
     /// Leaves the list in the first partition as it is, because no node will use the directory.
     pub(crate) fn keep_list(&self) {
-        self.listed.set(self.partitions.all);
+        self.mentioned.set(Mentioned { listed: self.partitions.all, used: 0 });
     }
 
     /// Removes an added partition that had no entry at the restored moment.
@@ -260,7 +257,7 @@ impl NewData<'_> {
 
     /// See [`added_partitions::reconcile`].
     pub(crate) fn reconcile(&self, service: &Arc<dyn Service>) -> Result<String, String> {
-        added_partitions::reconcile(&self.data, self.partitions, self.listed.get(), |it| {
+        added_partitions::reconcile(&self.data, self.partitions, self.mentioned.get(), |it| {
             self.open(service, it)
         })
     }

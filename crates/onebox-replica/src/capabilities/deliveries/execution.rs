@@ -22,7 +22,6 @@ use prost::Message;
 
 use super::inboxes::OpenInbox;
 use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
-use crate::capabilities::erasure::peers::is_forgotten;
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::limits::SUBSCRIPTIONS_MAX;
 use crate::log::entry::NewRecord;
@@ -174,8 +173,9 @@ fn receive(
         // The sender only checks that the tenant exists.
         return Ok(DeliveryResponse::default());
     }
+    // The inbox for an erased tenant may be gone.
     if batch.from.service == entry.writer.service.schema().name
-        && is_forgotten(&entry.writer.state, &batch.from.tenant)?
+        && directory::erased_refusal(&entry.writer.state, &batch.from.tenant)?.is_some()
     {
         return refuse(Code::FailedPrecondition, format!("the sender {} was erased", batch.from));
     }

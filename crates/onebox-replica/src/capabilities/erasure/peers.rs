@@ -2,7 +2,7 @@
 //!
 //! These rows prove that each message executes once, also in a
 //! [consistent cut](crate::copies::consistent_cut). Invariant: they go only after all partitions have
-//! erased the name, and after this partition has logged that fact. It then refuses late messages of
+//! erased the name, and after this partition has logged that fact. All refuse late messages of
 //! the erased tenant, and a cut with that entry contains the whole erasure.
 
 use std::ops::ControlFlow;
@@ -41,11 +41,6 @@ pub struct ForgetErased {
     /// The first id to visit.
     #[prost(uint64, tag = "3")]
     pub first: u64,
-}
-
-/// Returns true if the inboxes for a name may be gone.
-pub(crate) fn is_forgotten(space: &dyn Keyspace, name: &str) -> Result<bool, Fault> {
-    Ok(stored(space, name)?.is_some_and(|row| row.partitions > 0))
 }
 
 impl ForgetErased {

@@ -76,15 +76,18 @@ fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
     let mut tenants = Vec::new();
     for tenant in (first..end).map(TenantId) {
         let progress = TenantProgress::read(state, tenant)?.unwrap_or_default();
+        // The command waits for a tenant in transit, but must not send its events.
+        let takes_events = is_present(state, tenant)?;
         tenants.push(ListedTenant {
             id: tenant.0,
             name: directory::tenant_name(state, tenant)?,
-            progress: is_present(state, tenant)?.then_some(progress),
+            progress: (!is_removed(state, tenant)?).then_some(progress),
             last_event: entry
                 .writer
                 .requests
                 .tenants
                 .get(state, tenant)?
+                .filter(|_| takes_events)
                 .map_or(0, |it| it.last_event),
         });
     }

@@ -17,8 +17,7 @@ use crate::limits::MOVE_CLOCK_SKEW_MAX;
 use crate::tenants::directory;
 use crate::tenants::tenant_rows::TenantRows;
 
-const SWITCHED: &str =
-    "the tenant uses the new tables of a migration; retry after `migrate finish`";
+const SWITCHED: &str = "`migrate switch` has selected the tenant; retry after `migrate finish`";
 
 /// The source during one command.
 pub(crate) struct Source<'s> {
@@ -113,10 +112,13 @@ impl Source<'_> {
         Ok(self.export.insert(Export::new(row, unused_tables)).pending().clone())
     }
 
-    /// Returns true if a tenant uses another version of `apply` than its partition.
+    /// Returns true if a tenant uses another version of `apply` than its partition, or if the
+    /// destination would switch it although an operator may have held it back.
     fn has_switched(&self, tenant: TenantId) -> Result<bool, Fault> {
         Ok(self.context.migration.is_some()
-            && TenantProgress::read(self.space, tenant)?.is_some_and(|it| it.uses_new_tables())
+            && (PartitionProgress::read(self.space)?.wants_new
+                || TenantProgress::read(self.space, tenant)?
+                    .is_some_and(|it| it.uses_new_tables()))
             && !mutant("switched tenant moved"))
     }
 

@@ -39,7 +39,7 @@ struct Recorded {
     /// The tenants that it serves.
     served: BTreeMap<usize, Messages>,
     /// The tenant that it has given up, if the move has not ended.
-    switched: Option<(usize, Messages)>,
+    switched: Option<(usize, Messages, (usize, TenantId))>,
 }
 
 /// The numbers of a tenant's messages.
@@ -191,7 +191,11 @@ impl Simulation {
             let served = served.map(|(id, tenant)| (*tenant, Messages::of(state, *id))).collect();
             let departure = MoveCommand::first(state).expect(READABLE).map(|it| it.state);
             let switched = departure.filter(|it| it.phase() == Phase::Switched).and_then(|it| {
-                Some((self.tenants.named(&it.name)?, Messages::of(state, it.source.id())))
+                Some((
+                    self.tenants.named(&it.name)?,
+                    Messages::of(state, it.source.id()),
+                    (partition, it.source.id()),
+                ))
             });
             let ties = Ties::read(state.keys(), state, index).expect(READABLE);
             ((partition, index), Recorded { ties, served, switched })
@@ -207,9 +211,12 @@ impl Simulation {
         for (number, tenant) in self.tenants.all.iter().enumerate() {
             let serving =
                 Vec::from_iter(states.iter().filter_map(|state| state.served.get(&number)));
+            // A tenant can leave its destination before the first source has finished the move.
             let switched =
-                states.iter().filter_map(|it| it.switched.as_ref()).find(|it| it.0 == number);
-            let found = serving.first().copied().or(switched.map(|(_, messages)| messages));
+                states.iter().filter_map(|it| it.switched.as_ref()).filter(|it| it.0 == number);
+            let switched =
+                switched.max_by_key(|it| tenant.history.ids.iter().position(|id| *id == it.2));
+            let found = serving.first().copied().or(switched.map(|(_, messages, _)| messages));
             let History { ids, commits, .. } = &tenant.history;
             let creation =
                 commits.iter().find(|it| ids.first().is_some_and(|id| id.0 == it.partition));

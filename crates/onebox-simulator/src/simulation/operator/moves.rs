@@ -84,7 +84,10 @@ impl Simulation {
             MoverStep::Send(partition, command) => {
                 running.mover_due = self.now + COMMAND_TIME_MAX;
                 let mover = Mover { replica, deadline: running.mover_due };
-                match self.leader(partition as usize) {
+                match self
+                    .leader(partition as usize)
+                    .filter(|_| (partition as usize) < self.additions.open)
+                {
                     Some(leader) => self.send_move_command(mover, leader, *command),
                     None => self.continue_move(mover, Err(Code::Unavailable.into())),
                 }
