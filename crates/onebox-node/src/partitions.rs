@@ -6,6 +6,7 @@
 //! After moves, placements form a chain that ends at the tenant.
 
 mod added;
+mod copy_throttle;
 pub(crate) mod forwarded_requests;
 mod leader_balance;
 pub(crate) mod leader_commands;
@@ -213,10 +214,22 @@ impl Partitions {
 
 impl PeerHandler for Partitions {
     fn handle_replica_message(&self, message: ReplicaMessage) {
-        if let Some(handle) = self.get(message.partition)
-            && let Some(message) = message.message
-        {
-            handle.handle_replica_message(message);
+        let Some((handle, message)) = self.get(message.partition).zip(message.message) else {
+            return;
+        };
+        // A voter that has fallen behind catches up at full speed.
+        let placement = self.placement.get().filter(|_| handle.is_remote());
+        let Some((placement, bytes)) =
+            placement.and_then(|it| Some((it, copy_throttle::copied_bytes(&message)?)))
+        else {
+            return handle.handle_replica_message(message);
+        };
+        if let Some(due) = placement.throttle.admit(tokio::time::Instant::now(), bytes) {
+            let handle = Arc::clone(handle);
+            tokio::spawn(async move {
+                tokio::time::sleep_until(due).await;
+                handle.handle_replica_message(message);
+            });
         }
     }
 

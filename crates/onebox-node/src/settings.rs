@@ -110,6 +110,8 @@ declare_settings! {
         node_lost_after_seconds: u64 = 600,
         /// with replicas: milliseconds before each move of a replica that only improves the balance
         rebalance_interval_ms: u64 = 1_000,
+        /// with replicas: bytes per second at which a node receives a new replica; at least 4 MiB
+        rebalance_bytes_per_second: u64 = 64 << 20,
         /// whether this node becomes a voter after it has joined a cluster
         vote: bool = true,
         /// whether administrators can inject faults, as in `demo`; never in production

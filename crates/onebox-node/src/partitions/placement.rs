@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::identity::write_durably;
 use crate::machine::mutex::lock;
+use crate::partitions::copy_throttle::CopyThrottle;
 use crate::peers::gateway_wire::done;
 use crate::peers::placement_wire::{Plan, SetLeaving};
 use crate::settings::{PARTITIONS_MAX, Settings};
@@ -25,6 +26,7 @@ pub(crate) struct NodePlacement {
     data: PathBuf,
     disk_free_min: u64,
     offer: Mutex<Offer>,
+    pub(super) throttle: CopyThrottle,
     /// `None` unless this node runs the planner.
     pub(crate) plan: Mutex<Option<Plan>>,
 }
@@ -49,7 +51,8 @@ impl NodePlacement {
             is_full: false,
         });
         let (data, disk_free_min) = (settings.data.clone(), settings.disk_free_min);
-        Ok(NodePlacement { node, data, disk_free_min, offer, plan: Mutex::default() })
+        let throttle = CopyThrottle::new(settings.rebalance_bytes_per_second);
+        Ok(NodePlacement { node, throttle, data, disk_free_min, offer, plan: Mutex::default() })
     }
 
     pub(crate) fn offer(&self) -> Offer {

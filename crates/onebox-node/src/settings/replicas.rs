@@ -6,6 +6,9 @@ use onebox_replica::limits::MEMORY_QUORUM_VOTERS_MIN;
 use crate::settings::addresses::{HOST_CHARS_MAX, is_host};
 use crate::settings::{DurabilitySetting, Settings};
 
+/// At a lower rate, a replica would request a block of its history again before it arrives.
+const COPY_RATE_MIN: u64 = 4 << 20;
+
 impl Settings {
     /// Returns a number for each of so many partitions. It is 0 if every node holds the partition.
     pub(crate) fn replicas_by_partition(&self, partitions: u32) -> Result<Vec<usize>, String> {
@@ -20,6 +23,9 @@ impl Settings {
             return Err(
                 "node_lost_after_seconds is 0; it must exceed the time of a restart".to_owned()
             );
+        }
+        if self.rebalance_bytes_per_second < COPY_RATE_MIN {
+            return Err("rebalance_bytes_per_second must be at least 4 MiB".to_owned());
         }
         if !is_host(zone) {
             return Err(format!(
