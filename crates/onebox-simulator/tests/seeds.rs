@@ -454,7 +454,14 @@ fn replicas_move_among_machines_that_leave_and_are_lost() {
 #[test]
 fn a_late_message_of_a_deleted_replica_does_not_stop_its_successor() {
     let (replicas, micros, requests_per_second) = (Some(3), 12_000_000, 20);
-    let report =
-        simulate(&Options { replicas, micros, requests_per_second, ..Options::of_seed(1051) });
-    assert_eq!(report.verdict, Verdict::Passed);
+    for partitions in (1..=3).map(Some) {
+        let report = simulate(&Options {
+            replicas,
+            partitions,
+            micros,
+            requests_per_second,
+            ..Options::of_seed(1051)
+        });
+        assert_eq!(report.verdict, Verdict::Passed);
+    }
 }

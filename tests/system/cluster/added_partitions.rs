@@ -162,9 +162,9 @@ fn copies_from_before_and_after_an_addition_become_whole_clusters() {
         let timeline = descriptor.file_name().to_str().unwrap().replace('-', "/");
         fs::remove_dir_all(site.path(&format!("archive/{timeline}"))).unwrap();
         fs::remove_file(descriptor.path()).unwrap();
-        let (data, count) = (format!("lost{lost}"), if lost == "-2" { "1+3" } else { "1+2" });
+        let data = format!("lost{lost}");
         let report =
-            check(&format!("restore --from @archive --data {data}"), &data, count, [true; 2]);
+            check(&format!("restore --from @archive --data {data}"), &data, "1+3", [true; 2]);
         assert!(report.contains("partition 2 has no copy"), "{report}");
     }
 }
