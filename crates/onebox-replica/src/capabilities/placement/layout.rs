@@ -82,7 +82,8 @@ impl Layout {
         for voter in self.partitions.iter().flat_map(|it| &it.members.voters) {
             *loads.entry(*voter).or_default() += 1;
         }
-        let mut led = Vec::from_iter(self.partitions.iter().enumerate());
+        // The last partitions move first, because added ones are still empty.
+        let mut led = Vec::from_iter(self.partitions.iter().enumerate().rev());
         led.retain(|(_, it)| it.leader.is_some());
         // A move that has begun ends first. Then follows the partition with the fewest good voters.
         led.sort_by_key(|(_, it)| {

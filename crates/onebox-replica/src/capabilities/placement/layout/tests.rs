@@ -39,6 +39,15 @@ fn new_nodes_get_their_share_in_the_fewest_moves() {
 }
 
 #[test]
+fn added_partitions_spread_without_a_move_of_the_full_ones() {
+    let mut layout = grown(6, 1, 4).forecast().1;
+    layout.partitions.resize(12, layout.partitions[0].clone());
+    let (moves, end) = layout.forecast();
+    assert_eq!(loads(&end), [6; 6]);
+    assert!(moves.iter().all(|it| it.partition >= 4), "{moves:?}");
+}
+
+#[test]
 fn zones_and_hosts_count_before_the_balance() {
     assert_eq!(loads(&grown(4, 3, 12).forecast().1), [6, 12, 12, 6]);
     let mut shared = grown(4, 1, 12);
