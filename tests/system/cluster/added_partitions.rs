@@ -72,11 +72,13 @@ fn added_partitions_inherit_the_defaults_and_get_the_new_tenants_on_all_nodes() 
     run(&site, &a, "tenant quota --all --messages 4321");
     run(&site, &a, "pause");
 
+    site.check_failure("a", "cluster add-partitions --total 40 --at a", "add --yes");
+
     // One founder learns of the partitions only at its next start.
     c.stop();
-    run(&site, &b, "cluster add-partitions --total 3");
-    run(&site, &b, "cluster add-partitions --total 3");
-    let fewer = format!("cluster add-partitions --total 2 --at {}", a.peer_address());
+    run(&site, &b, "cluster add-partitions --yes --total 3");
+    run(&site, &b, "cluster add-partitions --yes --total 3");
+    let fewer = format!("cluster add-partitions --yes --total 2 --at {}", a.peer_address());
     site.check_failure("a", &fewer, "none can be removed");
     await_condition("the nodes know", || {
         [&a, &b].iter().all(|it| locate(it, "old")["partitions"] == 3)
@@ -115,7 +117,7 @@ fn copies_from_before_and_after_an_addition_become_whole_clusters() {
         Server::run(site.command("site", &format!("mirror --to db --data mirror --at {at}")));
     mirror.await_line("lag of the mirror");
 
-    run(&site, &a, "cluster add-partitions --total 3");
+    run(&site, &a, "cluster add-partitions --yes --total 3");
     create(&a, "new");
     run(&site, &a, "tenant move old --to-partition 2");
     await_condition("the mirror has both", || {
@@ -129,7 +131,7 @@ fn copies_from_before_and_after_an_addition_become_whole_clusters() {
     second.stop();
 
     // Only the promotion finds the fourth partition.
-    run(&site, &a, "cluster add-partitions --total 4");
+    run(&site, &a, "cluster add-partitions --yes --total 4");
     run(&site, &a, "tenant move new --to-partition 3");
     run(&site, &a, "backup --to @archive");
     let check = |line: &str, data: &str, count: &str, tenants: [bool; 2]| {
@@ -137,7 +139,7 @@ fn copies_from_before_and_after_an_addition_become_whole_clusters() {
         assert_eq!(stored_count(&site, data), count, "{report}");
         let node = site.serve("a", &format!("--data {data}"));
         assert_eq!(["old", "new"].map(|name| has(&node, name)), tenants, "{report}");
-        run(&site, &node, "cluster add-partitions --total 5");
+        run(&site, &node, "cluster add-partitions --yes --total 5");
         run(&site, &node, "tenant move old --to-partition 3");
         assert!(has(&node, "old"));
         report
@@ -175,7 +177,7 @@ fn a_partition_is_added_again_after_a_restore_with_its_erased_keys() {
     let node = site.serve("a", "--data a");
     create(&node, "old");
     run(&site, &node, "backup --to file");
-    run(&site, &node, "cluster add-partitions --total 2");
+    run(&site, &node, "cluster add-partitions --yes --total 2");
     await_condition("the node knows", || locate(&node, "old")["partitions"] == 2);
     create(&node, "erased");
     assert!(run(&site, &node, "tenant erase erased --yes").contains("partition 1: blocked"));
@@ -183,7 +185,7 @@ fn a_partition_is_added_again_after_a_restore_with_its_erased_keys() {
 
     site.run("a", "restore --from file --data b").unwrap();
     let node = site.serve("a", "--data b");
-    run(&site, &node, "cluster add-partitions --total 2");
+    run(&site, &node, "cluster add-partitions --yes --total 2");
     run(&site, &node, "tenant move old --to-partition 1");
     node.kill();
     assert!(has(&site.serve("a", "--data b"), "old"));

@@ -178,7 +178,7 @@ fn a_placed_cluster_grows_shrinks_and_replaces_a_lost_node_without_a_failed_requ
         cluster.start("c");
         cluster.await_loads(&[2, 2, 2, 3]);
 
-        cluster.run("cluster add-partitions --total 4");
+        cluster.run("cluster add-partitions --yes --total 4");
         cluster.run("tenant move t1 --to-partition 3");
         cluster.await_loads(&[3; 4]);
         drop(stop);

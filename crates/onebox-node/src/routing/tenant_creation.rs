@@ -39,7 +39,17 @@ pub(super) async fn create_tenant(
         let receiver = home.call(Command::PlaceTenant { name: name.clone(), partition }, left());
         let placed = answer(Arc::clone(home), (name.clone(), caller.clone()), receiver).await;
         match placed.outcome {
-            Ok(_) => return create(handle).await,
+            Ok(_) => {
+                let mut created = create(handle).await;
+                if let Err(refusal) = &mut created.outcome
+                    && matches!(refusal.code, Code::DeadlineExceeded | Code::Unavailable)
+                {
+                    refusal.message += &format!(
+                        " in partition {partition}, to which the name stays assigned; retry"
+                    );
+                }
+                return created;
+            }
             // The home partition may have recorded the placement, but the tenant was not created. The
             // id of the response therefore states that nothing took effect. A retry finds the
             // placement.

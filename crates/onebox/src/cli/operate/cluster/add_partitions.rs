@@ -4,9 +4,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::value_parser;
-use onebox_node::admin;
 use onebox_node::admin::capabilities::growth::PARTITIONS_MAX;
+use onebox_node::admin::{self, ClusterStatus};
 
+use super::recover::is_confirmed;
 use super::wait::Retries;
 use super::{Cluster, print};
 use crate::cli::context::Context;
@@ -18,6 +19,9 @@ pub(super) struct Args {
     /// Number of partitions that the cluster has afterwards
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(PARTITIONS_MAX)))]
     total: u32,
+    /// Adds them without a question
+    #[arg(long)]
+    yes: bool,
     /// Fails after this time; the cluster continues by itself
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = values::duration)]
     timeout: Duration,
@@ -27,13 +31,27 @@ pub(super) struct Args {
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (at, total) = (&arguments.cluster.address(context)?, arguments.total);
+    let ClusterStatus { partitions, homes, .. } =
+        admin::status(context.schema(), context.settings()?, at, 0)?;
+    if total > partitions {
+        print(&format!(
+            "The cluster grows from {partitions} to {total} partitions, which cannot be undone.\n\
+             The setting partitions must stay {homes}, or be absent. Check the memory and \
+             disk_free_min of the nodes (see docs/operate/partitions.md#settings).\n"
+        ));
+        if !arguments.yes && !is_confirmed("add them", "add them")? {
+            return Err("nothing was changed".to_owned());
+        }
+    } else if total == partitions {
+        print("no partition is missing\n");
+    }
     let mut retries = Retries::within(arguments.timeout);
     loop {
         let open = admin::add_partitions(context.schema(), context.settings()?, at, total)?;
         if open == total {
             break;
         }
-        retries.pause(format!("{open} of {total} partitions accept tenants"))?;
+        retries.pause(format!("partition {open} is starting"))?;
     }
     print(&format!(
         "the cluster has {total} partitions; `tenant rebalance` moves existing tenants\n"

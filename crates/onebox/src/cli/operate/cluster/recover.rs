@@ -55,7 +55,7 @@ pub(super) fn run(
              the writes of that site. Continue only if that site is permanently stopped.\n",
         );
     }
-    if !arguments.yes && !is_confirmed()? {
+    if !arguments.yes && !is_confirmed("recover", "create the new cluster")? {
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
     }
@@ -115,12 +115,12 @@ fn describe_time_reset(partitions: &[PartitionPlan]) -> String {
             also those in the future.\n"
 }
 
-fn is_confirmed() -> Result<bool, String> {
+pub(super) fn is_confirmed(verb: &str, action: &str) -> Result<bool, String> {
     let input = std::io::stdin();
     if !input.is_terminal() {
-        return Err("a confirmation is required; to recover without one, add --yes".to_owned());
+        return Err(format!("a confirmation is required; to {verb} without one, add --yes"));
     }
-    print("Type yes to create the new cluster: ");
+    print(&format!("Type yes to {action}: "));
     let mut answer = String::new();
     let read = input.lock().read_line(&mut answer);
     read.map_err(|error| format!("cannot read the confirmation: {error}"))?;

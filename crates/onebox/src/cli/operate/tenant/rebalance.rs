@@ -12,6 +12,8 @@ use crate::cli::terminal::{Form, ProgressBar, Step, print, table};
 
 /// The number of measurements of the load. Each covers one second.
 const LOAD_SAMPLES: u64 = 10;
+/// Fewer measured requests are chance.
+const REQUESTS_MIN: u64 = 100;
 /// Two partitions are equal if the lighter one lacks at most one part in so many.
 const TOLERANCE_PARTS: u64 = 10;
 
@@ -61,6 +63,12 @@ pub(super) fn run(api: &AdminApi, arguments: &Args) -> Result<(), String> {
         Measure::Load => (measure(api, "requestsPerSecond", LOAD_SAMPLES)?, "requests"),
         Measure::Size => (measure(api, "bytes", 1)?, "bytes"),
     };
+    let total: u64 = tenants.values().map(|(_, weight)| weight).sum();
+    if matches!(arguments.by, Measure::Load) && total < REQUESTS_MIN {
+        return Err(format!(
+            "{total} requests in {LOAD_SAMPLES} seconds are too few to compare the load; use --by size"
+        ));
+    }
     let partitions = (0..count).filter(|it| !arguments.except.contains(it));
     let proposed = propose(tenants, partitions, arguments.moves_max);
     arguments.form.print(&json!({ "unit": unit, "moves": proposed }), || {
