@@ -21,7 +21,7 @@ const SECOND: u64 = 1_000_000;
 const DAY: u64 = 86_400 * SECOND;
 
 /// The largest number of partitions.
-pub const PARTITIONS_MAX: usize = 16;
+pub const PARTITIONS_MAX: usize = 64;
 
 /// The options of a run.
 #[derive(Debug, Clone)]

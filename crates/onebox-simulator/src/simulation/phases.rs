@@ -3,7 +3,7 @@
 
 use onebox_replica::Bootstrap;
 use onebox_replica::capabilities::timelines;
-use onebox_replica::limits::REQUEST_RESTART_AFTER;
+use onebox_replica::limits::{MEMBERS_MAX, REQUEST_RESTART_AFTER};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Format, added_index, buggify, version};
@@ -86,8 +86,11 @@ impl Simulation {
                 let recovered = self.partitions.iter().all(|partition| partition.has_recovered)
                     && self.have_lagging_caught_up()
                     && self.is_placement_settled()
+                    && (self.machines.len() <= MEMBERS_MAX || self.is_placement_balanced())
                     && self.additions.open == self.partitions.len();
-                if recovered && self.now > since + self.plan.election_timeout() {
+                if recovered && self.placement.is_some() && self.machines.len() > MEMBERS_MAX {
+                    self.end_unfinished("too many machines to give each one all partitions");
+                } else if recovered && self.now > since + self.plan.election_timeout() {
                     self.phase = Phase::CatchingUp { since: self.now };
                     for partition in &mut self.partitions {
                         partition.goal = partition.checker.entries.last();

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use onebox_replica::limits::MEMBERS_MAX;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Bootstrap, Membership, PeerId};
 use onebox_service::{Format, buggify};
@@ -93,7 +94,15 @@ impl Simulation {
         let nodes: Vec<NodeId> = (0..plan.machines)
             .map(|_| NodeId(u128::from(random.next_u64()) << 64 | u128::from(random.next_u64())))
             .collect();
-        let voters: Vec<PeerId> = nodes.iter().map(|node| PeerId::of(*node)).collect();
+        let mut voters: Vec<PeerId> = nodes.iter().map(|node| PeerId::of(*node)).collect();
+        // No partition can have so many members, so the cluster grows from its last machines.
+        if let Some(replicas) = options.replicas.filter(|_| plan.machines > MEMBERS_MAX) {
+            voters.drain(..plan.machines - replicas);
+        }
+        let bootstrap = |node| match voters.contains(&PeerId::of(node)) {
+            true => Bootstrap::Voters(voters.clone()),
+            false => Bootstrap::Join,
+        };
         let build = if plan.upgrades { Build::Old } else { Build::New };
         let archive = plan
             .has(Capability::Archive)
@@ -104,7 +113,7 @@ impl Simulation {
             format_max: if plan.upgrades_format { Format::OLDEST } else { Format::NEWEST },
             archive: archive.clone(),
             keyring: keyring.original(),
-            ..Machine::new(options.seed, number, *node, Bootstrap::Voters(voters.clone()))
+            ..Machine::new(options.seed, number, *node, bootstrap(*node))
         };
         Simulation {
             now: 0,

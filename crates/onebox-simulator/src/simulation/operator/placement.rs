@@ -292,6 +292,15 @@ impl Simulation {
         })
     }
 
+    /// Returns true if the planner has no further move. The placement must be settled.
+    pub(crate) fn is_placement_balanced(&self) -> bool {
+        let Some(placement) = &self.placement else { return true };
+        let layout = self.layout_seen_by(0, placement);
+        layout.nodes.values().all(|it| it.condition != Condition::Down)
+            && layout.partitions.iter().all(|it| it.leader.is_some())
+            && layout.next_change().is_none()
+    }
+
     /// Returns true if the cluster serves, and its replicas may still move, one after the other.
     pub(crate) fn is_placement_settling(&self) -> bool {
         self.placement.as_ref().is_some_and(|it| self.now < it.settling.1)

@@ -37,6 +37,16 @@ const BUDGET_DEFAULT: Duration = Duration::from_secs(30);
 const FIRST_LOOK_MICROS: u64 = 10_000_000;
 /// The largest number of runs for `--shrink`.
 const SHRINK_RUNS_MAX: usize = 400;
+/// The faults that the simulator injects only if every machine votes in every partition.
+const WITHOUT_PLACEMENT: [Fault; 7] = [
+    Fault::CorruptLog,
+    Fault::CorruptCluster,
+    Fault::OldCopy,
+    Fault::MisdirectedWrite,
+    Fault::WipedDisk,
+    Fault::Removal,
+    Fault::BrokenMinority,
+];
 
 /// Checks all invariants on a simulated cluster with faults
 #[derive(clap::Args)]
@@ -217,7 +227,13 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             [Fault::SlowRequest, Fault::StaleLeader].contains(fault)
                 && !matches!(job.source, Source::Registers(_))
         };
-        if let Some(fault) = summary.never_injected().into_iter().find(|fault| !may_lack(fault))
+        let mut never = summary.never_injected();
+        if job.options.replicas.is_some() {
+            let names = WITHOUT_PLACEMENT.map(|fault| fault.to_string()).join(", ");
+            print(&format!("\nonly runs without --replicas test these faults: {names}\n"))?;
+            never.retain(|fault| !WITHOUT_PLACEMENT.contains(fault));
+        }
+        if let Some(fault) = never.into_iter().find(|fault| !may_lack(fault))
             && are_applicable
         {
             print(&format!(
