@@ -123,7 +123,8 @@ fn segments_of_another_program_version_are_not_changed() {
 #[test]
 fn an_append_is_one_write_and_one_sync() {
     let disk = MemoryDisk::new();
-    let mut opened = open_all(&disk, 1 << 20).expect("opens");
+    // The first segment has 1 MiB, and holds all frames.
+    let mut opened = open_all(&disk, 64 << 20).expect("opens");
     let mut model = Model::default();
     for seed in 0..50 {
         let batch = model.next_batch(&mut Rng::with_seed(seed), 300);
