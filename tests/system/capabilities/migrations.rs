@@ -249,7 +249,7 @@ impl Drill<'_> {
         self.check("finish --wipe-after 7", Err("with its unit"));
         self.check("finish --wipe-after 1s", Err("has not switched all tenants"));
         let moved = tenant_command(self.cluster.server(0), "move acme --to-partition 0");
-        assert!(moved.contains("migration"), "{moved}");
+        assert!(moved.contains("retry after `migrate finish`"), "{moved}");
         self.check("switch", Ok("new tables: globex, acme\n"));
         self.check("back", Ok(started));
         self.check("cancel", Ok("is not started"));
