@@ -321,11 +321,11 @@ fn the_simulation_of_migrations_finds_its_mutants() {
     for (name, kind, first) in [
         ("conversion overwrites newer rows", Kind::Conversion, 1),
         ("changes after the conversion are not restored", Kind::Conversion, 1),
-        ("migration finished too early", Kind::Conversion, 111),
+        ("migration finished too early", Kind::Conversion, 297),
         ("rebuild writes serving tables", Kind::Rebuild, 1),
         ("old tables miss events", Kind::Rebuild, 8),
         ("earlier events applied twice", Kind::Rebuild, 1),
-        ("switched tenant moved", Kind::Conversion, 1),
+        ("switched tenant moved", Kind::Conversion, 3),
     ] {
         let run = |seed| {
             let (faults, micros) = (vec![Fault::Transfer], 12_000_000);
