@@ -274,6 +274,8 @@ def reinstall() -> None:
     run("helm", "uninstall", "shop")
     wait_until("all pods have ended", lambda: not api(f"{CORE}/pods")["items"])
     run("kubectl", "delete", "pvc", "data-shop-0")
+    # The chart refuses an installation beside the claims of removed nodes.
+    run("kubectl", "delete", "pvc", "--ignore-not-found", "data-shop-3", "data-shop-4")
     for log in LOGS.glob("shop-init-*"):
         log.unlink()
     try:

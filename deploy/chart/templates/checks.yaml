@@ -23,7 +23,7 @@
   {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
     {{- $number := trimPrefix (printf "data-%s-" $name) .metadata.name }}
     {{- if and (regexMatch "^[0-9]+$" $number) (ge (atoi $number) (int $.Values.nodes)) }}
-      {{- fail (printf "the claim %s may have the data of an earlier cluster; set nodes to the size of that cluster" .metadata.name) }}
+      {{- fail (printf "the claim %s may have the data of an earlier cluster; set nodes to the size of that cluster, or delete the claim if its node was removed" .metadata.name) }}
     {{- end }}
   {{- end }}
 {{- end }}
