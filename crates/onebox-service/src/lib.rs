@@ -56,6 +56,8 @@ pub use platform::timer::Missed;
 pub use platform::{
     canvas, delivery, delivery_rows, journal, kafka, message, ordering, outside_call, script, timer,
 };
+#[doc(hidden)]
+pub use runtime::untyped;
 pub use runtime::{dialogue, execute, expected_keys, function, migration, prefetch, workflow};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};

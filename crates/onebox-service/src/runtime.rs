@@ -15,4 +15,6 @@ mod nested;
 pub mod prefetch;
 pub(crate) mod read_access;
 mod steps;
+#[doc(hidden)]
+pub mod untyped;
 pub mod workflow;

@@ -8,9 +8,9 @@
 
 use std::fmt;
 use std::ops::ControlFlow;
-use std::panic::resume_unwind;
+use std::panic::{RefUnwindSafe, resume_unwind};
 
-use prost::{DecodeError, Message};
+use prost::Message;
 
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
@@ -28,8 +28,11 @@ pub struct AddedIndex {
     pub(crate) number: u32,
     name: &'static str,
     pub(crate) since_version: u32,
-    indexed_fields: fn(&[u8], u32) -> Result<Vec<u8>, DecodeError>,
+    indexed_fields: &'static IndexedFields,
 }
+
+/// Returns the encoded fields of an encoded row in the index with a number.
+type IndexedFields = dyn Fn(&[u8], u32) -> Result<Vec<u8>, String> + Sync + RefUnwindSafe;
 
 /// A step of a fill, as the log stores it. The step contains its limits, so that a changed setting
 /// does not change a replay.
@@ -109,16 +112,23 @@ fn all(schema: &Schema) -> impl Iterator<Item = &'static AddedIndex> {
 
 impl AddedIndex {
     /// Describes an index of the table with rows of type `R`.
-    pub const fn of<R: Row>(number: u32, name: &'static str, since_version: u32) -> AddedIndex {
-        let indexed_fields = indexed_fields::<R>;
-        AddedIndex {
-            table: R::TABLE,
-            table_name: R::NAME,
-            number,
-            name,
-            since_version,
-            indexed_fields,
-        }
+    pub const fn of<R: Row + 'static>(
+        number: u32,
+        name: &'static str,
+        since_version: u32,
+    ) -> AddedIndex {
+        AddedIndex::new((R::TABLE, R::NAME), (number, name), since_version, &indexed_fields::<R>)
+    }
+
+    /// Describes an index of a table whose rows have no Rust type.
+    #[doc(hidden)]
+    pub const fn new(
+        (table, table_name): (u32, &'static str),
+        (number, name): (u32, &'static str),
+        since_version: u32,
+        indexed_fields: &'static IndexedFields,
+    ) -> AddedIndex {
+        AddedIndex { table, table_name, number, name, since_version, indexed_fields }
     }
 
     /// Returns a step of this index with these limits.
@@ -240,9 +250,9 @@ impl fmt::Debug for AddedIndex {
 }
 
 /// Returns the encoded fields of index `number` for an encoded row.
-fn indexed_fields<R: Row>(row: &[u8], number: u32) -> Result<Vec<u8>, DecodeError> {
+fn indexed_fields<R: Row>(row: &[u8], number: u32) -> Result<Vec<u8>, String> {
     let mut found = Vec::new();
-    R::decode(row)?.pack_indexes(&mut |index, _, fields| {
+    R::decode(row).map_err(|error| error.to_string())?.pack_indexes(&mut |index, _, fields| {
         if index == number {
             found = fields;
         }

@@ -48,6 +48,8 @@ pub struct RecordedEvents {
     pub(crate) fuel: u64,
     pub(crate) dry_run_cost: u64,
     pub(crate) has_run_script: bool,
+    /// An `apply` of a pushed service has read the active version.
+    pub(crate) has_read_version: bool,
 }
 
 impl RecordedEvents {
@@ -61,6 +63,7 @@ impl RecordedEvents {
         self.fuel = 0;
         self.dry_run_cost = 0;
         self.has_run_script = false;
+        self.has_read_version = false;
     }
 
     /// Returns true if the request ran a script of its tenant. Such a script can give another

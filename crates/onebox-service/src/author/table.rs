@@ -99,19 +99,7 @@ impl<'t, R: Row> Table<'t, R> {
             }
             key
         };
-        let from = match range.start_bound() {
-            Bound::Included(first) => bound(Some(first)),
-            Bound::Excluded(before) => keyspace::end_of_prefix(bound(Some(before))),
-            Bound::Unbounded => bound(None),
-        };
-        let to = match range.end_bound() {
-            Bound::Included(last) => keyspace::end_of_prefix(bound(Some(last))),
-            Bound::Excluded(after) => bound(Some(after)),
-            Bound::Unbounded => keyspace::end_of_prefix(bound(None)),
-        };
-        // A range whose end precedes its start is empty.
-        let to = to.max(from.clone());
-        Scan::between(self.read, index, bound(None).len(), (from, to))
+        Scan::between(self.read, index, bound(None).len(), keys_of_range(range, bound))
     }
 
     /// Returns true if index number `index` contains all rows of the tenant, and can be read.
@@ -125,6 +113,26 @@ impl<'t, R: Row> Table<'t, R> {
     pub fn all(&self) -> Scan<'t, R> {
         Scan::new(self.read, 0, &|_| {})
     }
+}
+
+/// Returns the first key of a range, and the key after it. `bound` appends a value to the prefix.
+pub(crate) fn keys_of_range<K>(
+    range: &impl RangeBounds<K>,
+    bound: impl Fn(Option<&K>) -> Vec<u8>,
+) -> (Vec<u8>, Vec<u8>) {
+    let from = match range.start_bound() {
+        Bound::Included(first) => bound(Some(first)),
+        Bound::Excluded(before) => keyspace::end_of_prefix(bound(Some(before))),
+        Bound::Unbounded => bound(None),
+    };
+    let to = match range.end_bound() {
+        Bound::Included(last) => keyspace::end_of_prefix(bound(Some(last))),
+        Bound::Excluded(after) => bound(Some(after)),
+        Bound::Unbounded => keyspace::end_of_prefix(bound(None)),
+    };
+    // A range whose end precedes its start is empty.
+    let to = to.max(from.clone());
+    (from, to)
 }
 
 /// An iterator over rows. It reads them in pages of growing size.
@@ -216,7 +224,7 @@ impl Cursor {
     }
 
     /// Removes a key from the range, and all keys that the scan visits before it.
-    fn skip_past(&mut self, mut key: Vec<u8>) {
+    pub(crate) fn skip_past(&mut self, mut key: Vec<u8>) {
         match self.direction {
             Direction::Forward if key >= self.from => {
                 key.push(0);
@@ -274,25 +282,34 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
         let old = read_row::<R>(rows, &|out| out.extend_from_slice(&primary));
         let stale = old.as_ref().map(|old| entries(rows, old, &primary)).unwrap_or_default();
         let fresh = entries(rows, row, &primary);
-        for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
-            rows.delete_raw(R::TABLE, entry.index, &entry.fields);
-        }
-        for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
-            let taken = entry.unique
-                && rows
-                    .get(R::TABLE, entry.index, &|out| out.extend_from_slice(&entry.fields))
-                    .is_some();
-            assert!(
-                !taken,
-                "unique index {} of table {} already contains another row with these values; the \
-                 feature must refuse such a request",
-                entry.index,
-                R::NAME
-            );
-            rows.put_raw(R::TABLE, entry.index, &entry.fields, &primary);
-        }
+        replace_entries(rows, (R::TABLE, R::NAME), &primary, &stale, &fresh);
     }
     rows.put_message(row);
+}
+
+/// Replaces the index entries of the row with this primary key.
+#[inline]
+pub(crate) fn replace_entries(
+    rows: &mut Rows<'_>,
+    (table, name): (u32, &str),
+    primary: &[u8],
+    stale: &[Entry],
+    fresh: &[Entry],
+) {
+    for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
+        rows.delete_raw(table, entry.index, &entry.fields);
+    }
+    for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
+        let taken = entry.unique
+            && rows.get(table, entry.index, &|out| out.extend_from_slice(&entry.fields)).is_some();
+        assert!(
+            !taken,
+            "unique index {} of table {} already contains another row with these values; the \
+                 feature must refuse such a request",
+            entry.index, name
+        );
+        rows.put_raw(table, entry.index, &entry.fields, primary);
+    }
 }
 
 /// Deletes a row and its index entries. Does nothing if the row does not exist.
@@ -319,6 +336,16 @@ pub(crate) struct Entry {
     pub(crate) fields: Vec<u8>,
 }
 
+impl Entry {
+    #[inline]
+    pub(crate) fn new(index: u32, unique: bool, mut fields: Vec<u8>, primary: &[u8]) -> Entry {
+        if !unique {
+            fields.extend_from_slice(primary);
+        }
+        Entry { index, unique, fields }
+    }
+}
+
 /// The type of [`index_entries`].
 pub(crate) type IndexEntries = fn(&[u8], u32) -> (Vec<u8>, Vec<Entry>);
 
@@ -341,14 +368,11 @@ fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
 
 fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8]) -> Vec<Entry> {
     let mut entries = Vec::new();
-    row.pack_indexes(&mut |index, unique, mut fields| {
+    row.pack_indexes(&mut |index, unique, fields| {
         if added::<R>(index).is_some_and(|added| version() < added.since_version) {
             return;
         }
-        if !unique {
-            fields.extend_from_slice(primary);
-        }
-        entries.push(Entry { index, unique, fields });
+        entries.push(Entry::new(index, unique, fields, primary));
     });
     entries
 }

@@ -363,7 +363,15 @@ impl<'a> Tx<'a> {
     /// If the event, or a field that is set, has a `since_version` that is not active yet: nodes
     /// with an older build could not apply the event. Check `tx.version()` first.
     pub fn record<E: Apply>(&mut self, event: E) {
-        let needed = event.needed_version();
+        self.require_version(E::NAME, event.needed_version());
+        self.access.charge(Resource::Events, 1);
+        let bytes = self.recorded.push(E::ID, &event);
+        self.access.charge(Resource::Bytes, bytes);
+        self.rows().apply(event);
+    }
+
+    #[inline]
+    pub(crate) fn require_version(&self, event: &str, needed: u32) {
         if needed > FIRST_VERSION {
             let active = self.version();
             assert!(
@@ -371,13 +379,9 @@ impl<'a> Tx<'a> {
                 "the event {} has this content from version {needed} on, and version {active} is \
                  active; check tx.version() first, or run `cluster activate` once all nodes have the \
                  new build",
-                E::NAME,
+                event,
             );
         }
-        self.access.charge(Resource::Events, 1);
-        let bytes = self.recorded.push(E::ID, &event);
-        self.access.charge(Resource::Bytes, bytes);
-        self.rows().apply(event);
     }
 
     /// Returns a new id, starting at 1 and unique within the tenant.
@@ -484,6 +488,14 @@ impl<'a> Rows<'a> {
             self.access.newest_event.set((needed, E::ID));
         }
         event.apply(self);
+    }
+
+    pub(crate) fn note_new_id(&mut self, id: u64) {
+        self.ids.created(id);
+    }
+
+    pub(crate) fn keyspace(&self) -> &dyn Keyspace {
+        self.keyspace
     }
 
     /// Writes the id counter if the events contain a new id above the stored counter.

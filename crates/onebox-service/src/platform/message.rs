@@ -94,7 +94,8 @@ pub struct ReplyTemplate {
 
 impl ReplyTemplate {
     /// Takes the numbers as [`ReplyRequest::FIELDS`] has them.
-    pub(crate) fn new(request: AnyRequest, fields: (u32, u32, u32)) -> ReplyTemplate {
+    #[doc(hidden)]
+    pub fn new(request: AnyRequest, fields: (u32, u32, u32)) -> ReplyTemplate {
         let (response_field, refusal_field, reason_field) = fields;
         ReplyTemplate { request, response_field, refusal_field, reason_field }
     }

@@ -192,14 +192,22 @@ impl EndpointCalled {
     /// # Errors
     /// A path or a body cannot have the value of a field.
     pub fn new<R: EndpointRequest>(request: &R, reply: ReplyTemplate) -> Outcome<EndpointCalled> {
-        Ok(EndpointCalled {
-            endpoint: R::ENDPOINT.to_owned(),
-            request: AnyRequest::new(R::FULL_NAME, request.encode_to_vec()),
-            reply,
-            http: request.http_call().map_err(|it| cannot_call::<R>(Code::InvalidArgument, &it))?,
-            key: String::new(),
-            deadline: 0,
-        })
+        let any = AnyRequest::new(R::FULL_NAME, request.encode_to_vec());
+        EndpointCalled::encoded(R::ENDPOINT, any, request.http_call(), reply)
+    }
+
+    /// Like [`EndpointCalled::new`], for a request without a Rust type.
+    #[doc(hidden)]
+    pub fn encoded(
+        endpoint: &str,
+        request: AnyRequest,
+        http: Result<HttpCall, String>,
+        reply: ReplyTemplate,
+    ) -> Outcome<EndpointCalled> {
+        let call =
+            EndpointCalled { endpoint: endpoint.to_owned(), request, reply, ..Default::default() };
+        let http = http.map_err(|it| cannot_call(&call, Code::InvalidArgument, &it))?;
+        Ok(EndpointCalled { http, ..call })
     }
 
     /// Returns the message with the result, from `service` to itself.
@@ -243,32 +251,28 @@ impl Tx<'_> {
         reply: &Q,
     ) {
         let key = (self.now(), self.random());
-        record_call(self, request, ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS), key);
+        let reply = ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS);
+        record_call(self, EndpointCalled::new(request, reply), key);
     }
 }
 
 /// Records a call, or ends the request with a refusal. The time and the number form its key.
 pub(crate) fn record_call(
     tx: &mut Tx<'_>,
-    request: &impl EndpointRequest,
-    reply: ReplyTemplate,
+    call: Outcome<EndpointCalled>,
     (time, random): (Time, u64),
 ) {
-    let call = checked_call(tx, request, reply);
+    let call = checked_call(tx, call);
     let call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
     let key = uuid(time, random);
     tx.record(EndpointCalled { key, ..call });
 }
 
-fn checked_call<R: EndpointRequest>(
-    tx: &Tx<'_>,
-    request: &R,
-    reply: ReplyTemplate,
-) -> Outcome<EndpointCalled> {
+fn checked_call(tx: &Tx<'_>, call: Outcome<EndpointCalled>) -> Outcome<EndpointCalled> {
     let has_format = or_abort(format::active(tx.keyspace())).require(Format::V4, "an outside call");
     has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
-    let call = EndpointCalled::new(request, reply)?;
-    let queue = or_abort(CallQueue::get(tx.keyspace(), tx.tenant(), &R::ENDPOINT));
+    let call = call?;
+    let queue = or_abort(CallQueue::get(tx.keyspace(), tx.tenant(), &call.endpoint));
     let reason = match (call.encoded_len(), queue.map_or(0, |queue| queue.waiting)) {
         (bytes, _) if bytes > OUTSIDE_CALL_BYTES_MAX => {
             format!("it has {bytes} bytes, and the limit is {OUTSIDE_CALL_BYTES_MAX}")
@@ -278,11 +282,14 @@ fn checked_call<R: EndpointRequest>(
         }
         _ => return Ok(call),
     };
-    Err(cannot_call::<R>(Code::ResourceExhausted, &reason))
+    Err(cannot_call(&call, Code::ResourceExhausted, &reason))
 }
 
-fn cannot_call<R: EndpointRequest>(code: Code, reason: &str) -> Refusal {
-    Refusal::platform(code, format!("cannot send {} to {}: {reason}", R::FULL_NAME, R::ENDPOINT))
+fn cannot_call(call: &EndpointCalled, code: Code, reason: &str) -> Refusal {
+    Refusal::platform(
+        code,
+        format!("cannot send {} to {}: {reason}", call.request.name(), call.endpoint),
+    )
 }
 
 /// Returns a UUID of version 7 (RFC 9562). The seed of a request has only 64 bits, so the time

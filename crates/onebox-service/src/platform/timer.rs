@@ -488,7 +488,10 @@ impl Tx<'_> {
 
     /// Cancels the timer of an equal request. Does nothing if there is none.
     pub fn cancel<R: Request>(&mut self, request: &R) {
-        let request = AnyRequest::of(request);
+        self.cancel_encoded(AnyRequest::of(request));
+    }
+
+    pub(crate) fn cancel_encoded(&mut self, request: AnyRequest) {
         if exists(&self.rows(), &request) {
             self.record(TimerCancelled { request: Some(request) });
         }

@@ -15,6 +15,8 @@ mod flow;
 mod replay;
 mod requests;
 mod step;
+#[doc(hidden)]
+pub mod untyped;
 mod wake;
 
 use prost::Message;

@@ -12,9 +12,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Row, Scan, decode, row_of_entry};
+use super::{Cursor, Row, Scan, decode, row_of_entry};
 use crate::storage::keyspace::{self, Bytes};
-use crate::{Code, Outcome, Refusal};
+use crate::{Code, Outcome, Read, Refusal};
 
 /// The rows of a page whose request has no `page_size`.
 pub const PAGE_ROWS_DEFAULT: usize = 50;
@@ -85,18 +85,8 @@ impl<R: Row> Scan<'_, R> {
     /// # Panics
     /// If the scan has begun.
     pub fn page(mut self, page_size: impl Into<i64>, page_token: &str) -> Outcome<Page<R>> {
-        self.cursor.assert_unused();
-        let rows_max = match usize::try_from(page_size.into()) {
-            Ok(0) => PAGE_ROWS_DEFAULT,
-            Ok(size) => size.min(PAGE_ROWS_MAX),
-            Err(_) => {
-                return Err(invalid("field page_size: it is negative; omit it for the default"));
-            }
-        };
-        if !page_token.is_empty() {
-            self.cursor.skip_past(self.key_of_token(page_token)?);
-        }
-        let (rows, has_more) = self.first_rows(rows_max);
+        let request = (page_size.into(), page_token);
+        let (rows, has_more) = self.cursor.page(self.read, self.prefix_bytes, request, decode)?;
         let last = rows.last().filter(|_| has_more);
         Ok(Page {
             next_page_token: last.map(|row| self.token_after(row)).unwrap_or_default(),
@@ -118,35 +108,7 @@ impl<R: Row> Scan<'_, R> {
     /// Returns the token of the page that follows a row of this scan.
     #[must_use]
     pub fn token_after(&self, row: &R) -> String {
-        let key = self.key_of(row);
-        let position = key.get(self.prefix_bytes..).unwrap_or_default();
-        seal(self.checksum(&key), position)
-    }
-
-    /// Also returns whether more rows follow.
-    fn first_rows(&self, rows_max: usize) -> (Vec<R>, bool) {
-        let (mut values, mut bytes, mut has_more) = (Vec::new(), 0, false);
-        self.cursor.scan(self.read, &mut |_, value| {
-            has_more = values.len() == rows_max || bytes >= PAGE_BYTES;
-            if has_more {
-                return ControlFlow::Break(());
-            }
-            bytes += value.len();
-            values.push(Bytes::from(value));
-            ControlFlow::Continue(())
-        });
-        let (mut rows, mut bytes) = (Vec::with_capacity(values.len()), 0);
-        for mut value in values {
-            if bytes >= PAGE_BYTES {
-                return (rows, true);
-            }
-            if self.cursor.index > 0 {
-                value = row_of_entry(self.read, R::TABLE, &value);
-            }
-            bytes += value.len();
-            rows.push(decode(&value));
-        }
-        (rows, has_more)
+        self.cursor.token_after(&self.key_of(row), self.prefix_bytes)
     }
 
     /// Returns the key of a row in the scanned index.
@@ -164,15 +126,74 @@ impl<R: Row> Scan<'_, R> {
         }
         key
     }
+}
 
-    fn key_of_token(&self, token: &str) -> Outcome<Vec<u8>> {
-        let key = |position: &[u8]| [&self.cursor.from[..self.prefix_bytes], position].concat();
+impl Cursor {
+    /// Returns the rows of a page, and whether more rows follow.
+    pub(crate) fn page<R>(
+        &mut self,
+        read: &dyn Read,
+        prefix_bytes: usize,
+        (page_size, page_token): (i64, &str),
+        decode: impl Fn(&[u8]) -> R,
+    ) -> Outcome<(Vec<R>, bool)> {
+        self.assert_unused();
+        let rows_max = match usize::try_from(page_size) {
+            Ok(0) => PAGE_ROWS_DEFAULT,
+            Ok(size) => size.min(PAGE_ROWS_MAX),
+            Err(_) => {
+                return Err(invalid("field page_size: it is negative; omit it for the default"));
+            }
+        };
+        if !page_token.is_empty() {
+            self.skip_past(self.key_of_token(page_token, prefix_bytes)?);
+        }
+        Ok(self.first_rows(read, rows_max, decode))
+    }
+
+    pub(crate) fn token_after(&self, key: &[u8], prefix_bytes: usize) -> String {
+        seal(self.checksum(key), key.get(prefix_bytes..).unwrap_or_default())
+    }
+
+    /// Also returns whether more rows follow.
+    fn first_rows<R>(
+        &self,
+        read: &dyn Read,
+        rows_max: usize,
+        decode: impl Fn(&[u8]) -> R,
+    ) -> (Vec<R>, bool) {
+        let (mut values, mut bytes, mut has_more) = (Vec::new(), 0, false);
+        self.scan(read, &mut |_, value| {
+            has_more = values.len() == rows_max || bytes >= PAGE_BYTES;
+            if has_more {
+                return ControlFlow::Break(());
+            }
+            bytes += value.len();
+            values.push(Bytes::from(value));
+            ControlFlow::Continue(())
+        });
+        let (mut rows, mut bytes) = (Vec::with_capacity(values.len()), 0);
+        for mut value in values {
+            if bytes >= PAGE_BYTES {
+                return (rows, true);
+            }
+            if self.index > 0 {
+                value = row_of_entry(read, self.table, &value);
+            }
+            bytes += value.len();
+            rows.push(decode(&value));
+        }
+        (rows, has_more)
+    }
+
+    fn key_of_token(&self, token: &str, prefix_bytes: usize) -> Outcome<Vec<u8>> {
+        let key = |position: &[u8]| [&self.from[..prefix_bytes], position].concat();
         Ok(key(&unseal(token, |position| self.checksum(&key(position)))?))
     }
 
     fn checksum(&self, key: &[u8]) -> [u8; 8] {
         let key = keyspace::split(key).expect("the key has a head");
-        let covered = (key.table, key.index, self.cursor.direction as u32, key.fields);
+        let covered = (key.table, key.index, self.direction as u32, key.fields);
         xxh3_64(&foundationdb_tuple::pack(&covered)).to_le_bytes()
     }
 }

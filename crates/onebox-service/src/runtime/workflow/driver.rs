@@ -6,25 +6,39 @@ use std::cell::RefMut;
 use std::pin::{Pin, pin};
 use std::task::{Context, Waker};
 
-use prost::Message;
-
-use super::Workflow;
-use super::error::FlowError;
+use super::error::{FlowError, FlowResult};
 use super::flow::Flow;
 use super::replay::{Replay, stop};
-use super::step::{Either, Received, data_of, first};
+use super::step::{Either, Received, first};
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
 use crate::platform::timer::TimerCancelled;
 use crate::simulation_hooks::mutant::mutant;
-use crate::{Code, Read, Time, Tx};
+use crate::{Code, Duration, Read, Time, Tx};
+
+/// The execution of a workflow's function. Its result is encoded.
+pub type Execution<'f> = Pin<Box<dyn Future<Output = FlowResult<Vec<u8>>> + 'f>>;
+
+/// A workflow, without the types of its messages.
+pub struct Definition<'d> {
+    /// The full name of the request.
+    pub request: &'d str,
+    /// The time for which an ended run is kept.
+    pub retention: Duration,
+    /// Begins the function with the first entry of the journal.
+    pub function: &'d dyn for<'f> Fn(&'f Flow<'_>, Entry) -> Execution<'f>,
+}
 
 /// Passes all inputs to the function, and records its new steps. `event` has the run and its new
 /// inputs. Unwinds if the run cannot continue.
-pub(super) fn advance<W: Workflow>(tx: Tx<'_>, event: WorkflowAdvanced) -> (Tx<'_>, Run) {
+pub(super) fn advance<'t>(
+    workflow: &Definition<'_>,
+    tx: Tx<'t>,
+    event: WorkflowAdvanced,
+) -> (Tx<'t>, Run) {
     let stored_next = event.run.next - event.entries.len() as u64;
     let flow = open(tx, event);
-    feed(&flow, pin!(drive::<W>(&flow)));
+    feed(&flow, pin!(drive(workflow, &flow)));
     let (mut tx, received) = (flow.tx.into_inner(), flow.received.into_inner());
     let Replay { mut event, inputs, received: consumed, .. } = flow.replay.into_inner();
     let continuation = flow.continuation.into_inner().filter(|_| !event.run.has_ended());
@@ -43,22 +57,22 @@ pub(super) fn advance<W: Workflow>(tx: Tx<'_>, event: WorkflowAdvanced) -> (Tx<'
         tx.record(Wake::timer(&event.run, WakeAction::Continue, tx.now()));
     }
     let run = event.run.clone();
-    store::<W>(&mut tx, event);
+    store(workflow, &mut tx, event);
     (tx, run)
 }
 
 /// Repeats the earlier executions of a run. Unwinds if this build takes other steps.
-pub(super) fn compare<W: Workflow>(tx: Tx<'_>, run: Run) {
+pub(super) fn compare(workflow: &Definition<'_>, tx: Tx<'_>, run: Run) {
     let consumed = run.consumed as usize;
     let flow = open(tx, WorkflowAdvanced::of(run));
     flow.replay.borrow_mut().inputs.truncate(consumed);
-    feed(&flow, pin!(drive::<W>(&flow)));
+    feed(&flow, pin!(drive(workflow, &flow)));
 }
 
 /// Records the event, and the expiry of a run that has ended.
-pub(super) fn store<W: Workflow>(tx: &mut Tx<'_>, event: WorkflowAdvanced) {
+pub(super) fn store(workflow: &Definition<'_>, tx: &mut Tx<'_>, event: WorkflowAdvanced) {
     if event.run.has_ended() {
-        let expiry = Time(tx.now().0.saturating_add(W::RETENTION.to_micros()));
+        let expiry = Time(tx.now().0.saturating_add(workflow.retention.to_micros()));
         tx.record(Wake::timer(&event.run, WakeAction::Expire, expiry));
     }
     tx.record(WorkflowAdvanced { new_ids: tx.unrecorded_ids(), ..event });
@@ -102,13 +116,13 @@ fn continues(flow: &Flow<'_>) -> bool {
     continuation.is_some()
 }
 
-async fn drive<W: Workflow>(flow: &Flow<'_>) {
-    let request = data_of(&input(flow, &[EntryKind::Start]).await);
-    let error = match first(input(flow, &[EntryKind::Cancel]), W::run(flow, request)).await {
+async fn drive(workflow: &Definition<'_>, flow: &Flow<'_>) {
+    let function = (workflow.function)(flow, input(flow, &[EntryKind::Start]).await);
+    let error = match first(input(flow, &[EntryKind::Cancel]), function).await {
         Either::Left(_) => FlowError::new(Code::Aborted.name(), "the run was cancelled"),
         Either::Right(Err(error)) => error,
         Either::Right(Ok(response)) => {
-            run_of(flow).response = response.encode_to_vec();
+            run_of(flow).response = response;
             return run_of(flow).set_state(RunState::Completed);
         }
     };

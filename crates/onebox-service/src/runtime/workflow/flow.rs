@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::error::{FlowError, FlowResult};
 use super::replay::{Replay, stop};
-use super::step::{Either, Received, Step, data_of, first, result_of};
+use super::step::{Either, Received, Step, check_success, data_of, first};
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
@@ -47,7 +47,7 @@ impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
-        record_call(tx, self, reply, key);
+        record_call(tx, EndpointCalled::new(self, reply), key);
     }
 }
 
@@ -120,11 +120,20 @@ impl<'a> Flow<'a> {
     /// begins at once, so several can be under way before the first `await`.
     pub fn call<R: Callable<V>, V>(&self, request: &R) -> Step<'_, R::Response> {
         let step = call_entry(R::CALL_NAME, request);
-        let random = self.replay.borrow_mut().draw(R::CALL_NAME, &step.data);
+        self.step(self.take_call(step, |tx, reply, key| request.send(tx, reply, key)))
+    }
+
+    /// Returns the number of the step.
+    pub(super) fn take_call(
+        &self,
+        step: Entry,
+        send: impl FnOnce(&mut Tx<'_>, ReplyTemplate, (Time, u64)),
+    ) -> u64 {
+        let random = self.replay.borrow_mut().draw(&step.name, &step.data);
         let entry = self.take_step(step, |tx, run, _| {
-            request.send(tx, Wake::reply(run), (Time(run.started_at), random));
+            send(tx, Wake::reply(run), (Time(run.started_at), random));
         });
-        self.step(entry.number)
+        entry.number
     }
 
     /// Like [`Flow::call`], for the tenant with this name.
@@ -147,6 +156,15 @@ impl<'a> Flow<'a> {
         // A closure that could change a variable would not do so in a replay.
         work: impl Fn(&mut Tx<'_>) -> Outcome<T>,
     ) -> FlowResult<T> {
+        let entry = self.take_transaction(name, |tx| Ok(work(tx)?.encode_to_vec()))?;
+        Ok(data_of(&entry))
+    }
+
+    pub(super) fn take_transaction(
+        &self,
+        name: &str,
+        work: impl FnOnce(&mut Tx<'_>) -> Outcome<Vec<u8>>,
+    ) -> FlowResult<Entry> {
         let mut original = None;
         let entry =
             self.take_step(
@@ -154,7 +172,7 @@ impl<'a> Flow<'a> {
                 |tx, _, step| match nested::run(tx, self.caller, |mut tx| {
                     work(&mut tx).map(|result| (tx, result))
                 }) {
-                    Ok(result) => step.data = result.encode_to_vec(),
+                    Ok(result) => step.data = result,
                     Err(refusal) if refusal.is_temporary() => stop(refusal),
                     Err(refusal) => {
                         let error = FlowError::from(refusal);
@@ -163,7 +181,7 @@ impl<'a> Flow<'a> {
                     }
                 },
             );
-        result_of(&entry).map_err(|error| FlowError { original, ..error })
+        check_success(&entry).map(|()| entry).map_err(|error| FlowError { original, ..error })
     }
 
     /// Records an event once.
@@ -259,13 +277,15 @@ impl<'a> Flow<'a> {
     /// # Panics
     /// If the request belongs to another method, or in a compensation.
     pub async fn continue_as<R: Request, T>(&self, request: &R) -> FlowResult<T> {
-        {
-            let run = &self.replay.borrow().event.run;
-            assert_eq!(R::NAME, run.workflow, "`continue_as` needs a request of its own workflow");
-            assert!(run.state() == RunState::Running, "a compensation cannot use `continue_as`");
-        }
-        self.continuation.replace(Some(request.encode_to_vec()));
+        self.set_continuation(R::NAME, request.encode_to_vec());
         std::future::pending().await
+    }
+
+    pub(super) fn set_continuation(&self, name: &str, request: Vec<u8>) {
+        let run = &self.replay.borrow().event.run;
+        assert_eq!(name, run.workflow, "`continue_as` needs a request of its own workflow");
+        assert!(run.state() == RunState::Running, "a compensation cannot use `continue_as`");
+        self.continuation.replace(Some(request));
     }
 
     pub(super) fn step<T>(&self, number: u64) -> Step<'_, T> {
@@ -284,6 +304,12 @@ impl<'a> Flow<'a> {
     }
 
     fn sleep_to(&self, until: impl FnOnce(Time) -> Time) -> impl Future<Output = ()> {
+        let step = self.step::<()>(self.take_sleep(until));
+        async { step.await.unwrap_or_default() }
+    }
+
+    /// Returns the number of the step.
+    pub(super) fn take_sleep(&self, until: impl FnOnce(Time) -> Time) -> u64 {
         let entry = self.take_step(Entry::new(EntryKind::Sleep, ""), |tx, run, step| {
             let at = until(tx.now());
             step.until = at.0;
@@ -291,12 +317,11 @@ impl<'a> Flow<'a> {
             tx.record(TimerSet { at: Some(at.into()), request, ..TimerSet::default() });
         });
         self.sleeps.borrow_mut().push(entry.number);
-        let step = self.step::<()>(entry.number);
-        async { step.await.unwrap_or_default() }
+        entry.number
     }
 
     /// Returns the entry of a step. Only a new step runs its effect, which can complete the entry.
-    fn take_step(
+    pub(super) fn take_step(
         &self,
         mut step: Entry,
         effect: impl FnOnce(&mut Tx<'a>, &Run, &mut Entry),

@@ -8,7 +8,10 @@ use std::panic::resume_unwind;
 use prost::Message;
 use prost::encoding::{self, bytes, string, uint64};
 
+use super::driver::{Definition, Execution};
+use super::flow::Flow;
 use super::replay::stop;
+use super::step::data_of;
 use super::wake::{Wake, WakeAction};
 use super::{Workflow, WorkflowMethod, driver};
 use crate::author::context::{RecordedEvents, unlimited};
@@ -33,12 +36,28 @@ const PROBLEM_CHARACTERS_MAX: usize = 1_000;
 /// # Errors
 /// The cluster's format has no workflows.
 pub fn start<W: Workflow>(tx: &mut Tx<'_>, request: &W::Request) -> Outcome<W::Response> {
+    response_of::<W>(&start_run(&definition::<W>(), tx, request.encode_to_vec())?)
+}
+
+fn definition<W: Workflow>() -> Definition<'static> {
+    fn function<'f, W: Workflow>(flow: &'f Flow<'_>, start: Entry) -> Execution<'f> {
+        let run = W::run(flow, data_of(&start));
+        Box::pin(async move { Ok(run.await?.encode_to_vec()) })
+    }
+    Definition { request: W::Request::NAME, retention: W::RETENTION, function: &function::<W> }
+}
+
+/// Like [`start`], with an encoded request.
+///
+/// # Errors
+/// The cluster's format has no workflows.
+pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> Outcome<Run> {
     let has_format = or_abort(format::active(tx.keyspace())).require(Format::V4, "a workflow");
     has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
     let caller = tx.caller();
     let mut event = WorkflowAdvanced::of(Run {
         id: tx.new_id(),
-        workflow: W::Request::NAME.to_owned(),
+        workflow: workflow.request.to_owned(),
         caller: caller.name.clone(),
         roles: caller.roles.clone(),
         has_all_roles: caller.has_all_roles,
@@ -46,19 +65,22 @@ pub fn start<W: Workflow>(tx: &mut Tx<'_>, request: &W::Request) -> Outcome<W::R
         seed: tx.random(),
         ..Run::default()
     });
-    let data = request.encode_to_vec();
     event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
-    let run: Outcome<Run> = nested::run(tx, caller, |tx| Ok(driver::advance::<W>(tx, event)));
-    response_of::<W>(&run?)
+    nested::run(tx, caller, |tx| Ok(driver::advance(workflow, tx, event)))
 }
 
 /// Executes a wake.
 pub fn resume<W: Workflow>(tx: &mut Tx<'_>, wake: Wake) {
+    resume_run(&definition::<W>(), tx, wake);
+}
+
+/// Like [`resume`], for a workflow without types.
+pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
     let Some(run) = open_run(tx, &wake) else { return };
     let kind = match wake.action() {
         WakeAction::Expire => return,
-        WakeAction::Check => return compare::<W>(tx, run),
-        WakeAction::Abandon => return abandon::<W>(tx, run),
+        WakeAction::Check => return compare(workflow, tx, run),
+        WakeAction::Abandon => return abandon(workflow, tx, run),
         // The run has continued as a new one.
         WakeAction::Result if wake.step < run.first => return,
         WakeAction::Result => Some(EntryKind::Result),
@@ -74,7 +96,7 @@ pub fn resume<W: Workflow>(tx: &mut Tx<'_>, wake: Wake) {
         event.append(tx.now(), Entry { step, data, refusal, reason, ..Entry::new(kind, "") });
     }
     let advanced =
-        nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance::<W>(tx, event.clone()))));
+        nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance(workflow, tx, event.clone()))));
     if let Err(failure) = advanced {
         park(tx, event, failure);
     }
@@ -119,17 +141,17 @@ fn park(tx: &mut Tx<'_>, mut event: WorkflowAdvanced, failure: Failure) {
     tx.record(event);
 }
 
-fn abandon<W: Workflow>(tx: &mut Tx<'_>, mut run: Run) {
+fn abandon(workflow: &Definition<'_>, tx: &mut Tx<'_>, mut run: Run) {
     driver::unpark(&mut run, RunState::Failed);
     Code::Aborted.name().clone_into(&mut run.refusal);
     "an operator has ended the run without its compensations".clone_into(&mut run.reason);
-    driver::store::<W>(tx, WorkflowAdvanced::of(run));
+    driver::store(workflow, tx, WorkflowAdvanced::of(run));
 }
 
-fn compare<W: Workflow>(tx: &Tx<'_>, run: Run) {
+fn compare(workflow: &Definition<'_>, tx: &Tx<'_>, run: Run) {
     let (mut rows, mut recorded) = (Overlay::new(tx.keyspace()), RecordedEvents::default());
     let caller = run.starter();
-    driver::compare::<W>(tx.fork(&mut rows, &mut recorded).with_caller(&caller), run);
+    driver::compare(workflow, tx.fork(&mut rows, &mut recorded).with_caller(&caller), run);
 }
 
 /// Checks that a build can continue a run. This needs no other rows than the journal.
@@ -156,19 +178,28 @@ pub fn check(service: &dyn Service, run: &Run, journal: &[Entry]) -> Result<(), 
 /// # Errors
 /// NOT_FOUND, also for the run of another caller, unless this caller has the role `admin`.
 pub fn get_run<W: WorkflowMethod>(reader: &Reader<'_>, id: u64) -> Outcome<W::Response> {
+    response_of::<W>(&visible_run(reader, (W::NAME, W::Request::NAME), id)?)
+}
+
+/// Returns a run of the method with this name and request.
+///
+/// # Errors
+/// As for [`get_run`].
+pub fn visible_run(reader: &Reader<'_>, (method, request): (&str, &str), id: u64) -> Outcome<Run> {
     let caller = reader.caller();
     let is_visible = |run: &Run| {
         let is_own = !caller.name.is_empty() && run.caller == caller.name;
-        run.workflow == W::Request::NAME && (is_own || caller.has_role("admin"))
+        run.workflow == request && (is_own || caller.has_role("admin"))
     };
-    response_of::<W>(&find_run(reader, id).filter(is_visible).ok_or_else(|| {
-        let message = format!("{} has no run {id} of this caller; it may have expired", W::NAME);
+    find_run(reader, id).filter(is_visible).ok_or_else(|| {
+        let message = format!("{method} has no run {id} of this caller; it may have expired");
         Refusal::platform(Code::NotFound, message)
-    })?)
+    })
 }
 
-fn response_of<W: WorkflowMethod>(run: &Run) -> Outcome<W::Response> {
-    let ([id, done, response, refusal, reason], mut out) = (W::FIELDS, Vec::new());
+/// Encodes the response that describes a run, with the numbers of [`WorkflowMethod::FIELDS`].
+pub fn encode_response([id, done, response, refusal, reason]: [u32; 5], run: &Run) -> Vec<u8> {
+    let mut out = Vec::new();
     uint64::encode(id, &run.id, &mut out);
     encoding::bool::encode(done, &run.has_ended(), &mut out);
     match run.state() {
@@ -181,7 +212,11 @@ fn response_of<W: WorkflowMethod>(run: &Run) -> Outcome<W::Response> {
         }
         RunState::Running | RunState::Compensating | RunState::Parked => {}
     }
-    W::Response::decode(&out[..]).map_err(|error| {
+    out
+}
+
+fn response_of<W: WorkflowMethod>(run: &Run) -> Outcome<W::Response> {
+    W::Response::decode(&encode_response(W::FIELDS, run)[..]).map_err(|error| {
         let message = format!("this build cannot read the result of run {}: {error}", run.id);
         Refusal::platform(Code::Internal, message)
     })
@@ -193,9 +228,15 @@ impl Tx<'_> {
     pub fn signal_workflow<E: Apply>(&mut self, run: u64, event: E) -> bool {
         let data = event.encode_to_vec();
         self.record(event);
+        self.pass_signal(
+            run,
+            Entry { event: E::ID.0, data, ..Entry::new(EntryKind::Signal, E::NAME) },
+        )
+    }
+
+    pub(super) fn pass_signal(&mut self, run: u64, signal: Entry) -> bool {
         let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };
         let mut advanced = WorkflowAdvanced::of(run);
-        let signal = Entry { event: E::ID.0, data, ..Entry::new(EntryKind::Signal, E::NAME) };
         advanced.append(self.now(), signal);
         if advanced.run.exceeds(Room::Signals) {
             let message = format!(

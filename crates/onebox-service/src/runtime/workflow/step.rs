@@ -123,9 +123,13 @@ impl<T: Message + Default> Future for Step<'_, T> {
     }
 }
 
-pub(super) fn result_of<T: Message + Default>(entry: &Entry) -> FlowResult<T> {
+fn result_of<T: Message + Default>(entry: &Entry) -> FlowResult<T> {
+    check_success(entry).map(|()| data_of(entry))
+}
+
+pub(super) fn check_success(entry: &Entry) -> FlowResult<()> {
     match &entry.refusal[..] {
-        "" => Ok(data_of(entry)),
+        "" => Ok(()),
         refusal => Err(FlowError::new(refusal, &entry.reason)),
     }
 }

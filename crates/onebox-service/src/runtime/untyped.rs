@@ -1,0 +1,201 @@
+//! The transaction for a service whose schema is loaded at run time, and has no Rust types.
+//!
+//! Invariant: each function writes the same rows, in the same order, as its typed counterpart.
+
+use std::ops::RangeBounds;
+use std::panic::resume_unwind;
+
+use crate::author::table::{Cursor, Entry, keys_of_range, replace_entries, row_of_entry};
+use crate::platform::message::MessageSent;
+use crate::platform::outside_call::{EndpointCalled, record_call};
+use crate::platform::timer::AnyRequest;
+use crate::storage::keyspace::{self, Direction};
+use crate::values::failure::{Abort, or_abort};
+use crate::{
+    AddedIndex, Bytes, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource,
+    Rows, TableInfo, To, Tx,
+};
+
+/// The encoded primary key of a row, and then the encoded fields of each index.
+pub type RowKeys = Vec<Vec<u8>>;
+
+/// A table.
+pub trait Table {
+    /// Returns the description.
+    fn info(&self) -> &TableInfo;
+
+    /// Returns the keys of a stored row.
+    fn keys(&self, row: &[u8]) -> RowKeys;
+}
+
+/// Returns the row with these fields in the primary key (index 0) or in a unique index.
+pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Option<Bytes> {
+    let value = read.get(table.id, index, &|out| out.extend_from_slice(fields))?;
+    Some(if index == 0 { value } else { row_of_entry(read, table.id, &value) })
+}
+
+/// Like [`Rows::put`].
+pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
+    let (info, primary) = (table.info(), &keys[0]);
+    if !info.indexes.is_empty() {
+        let stale = stored_entries(rows, table, primary).unwrap_or_default();
+        let fresh = entries(rows, info, keys);
+        replace_entries(rows, (info.id, info.name), primary, &stale, &fresh);
+    }
+    rows.put_raw(info.id, 0, primary, row);
+}
+
+/// Like [`Rows::delete`].
+pub fn delete(rows: &mut Rows<'_>, table: &dyn Table, primary: &[u8]) {
+    let info = table.info();
+    if !info.indexes.is_empty() {
+        let Some(stale) = stored_entries(rows, table, primary) else { return };
+        replace_entries(rows, (info.id, info.name), primary, &stale, &[]);
+    }
+    rows.delete_raw(info.id, 0, primary);
+}
+
+/// Like [`crate::Table::is_complete`].
+pub fn is_complete(read: &dyn Read, table: &TableInfo, index: u32) -> bool {
+    added(table, index).is_none_or(|it| read.version() >= it.since_version && !read.is_filling(it))
+}
+
+fn added(table: &TableInfo, index: u32) -> Option<&'static AddedIndex> {
+    table.added_indexes.iter().find(|added| added.number == index)
+}
+
+fn stored_entries(read: &dyn Read, table: &dyn Table, primary: &[u8]) -> Option<Vec<Entry>> {
+    Some(entries(read, table.info(), &table.keys(&get(read, table.info(), 0, primary)?)))
+}
+
+fn entries(read: &dyn Read, table: &TableInfo, keys: &RowKeys) -> Vec<Entry> {
+    let is_active =
+        |index: &u32| added(table, *index).is_none_or(|it| read.version() >= it.since_version);
+    (1..keys.len() as u32).filter(is_active).map(|index| entry(table, keys, index)).collect()
+}
+
+fn entry(table: &TableInfo, keys: &RowKeys, index: u32) -> Entry {
+    let unique = index == 0 || table.indexes[index as usize - 1].unique;
+    Entry::new(index, unique, keys[index as usize].clone(), &keys[0])
+}
+
+/// Like [`crate::Scan`].
+pub struct Scan {
+    table: &'static dyn Table,
+    index: u32,
+    cursor: Cursor,
+    prefix_bytes: usize,
+}
+
+impl Scan {
+    /// Selects the rows whose first fields in an index are `prefix`, and whose next field is in
+    /// `range`.
+    pub fn new(
+        read: &dyn Read,
+        (table, index): (&'static dyn Table, u32),
+        prefix: &[u8],
+        range: &impl RangeBounds<Vec<u8>>,
+        direction: Direction,
+    ) -> Scan {
+        if let Some(added) = added(table.info(), index) {
+            added.require_complete(read);
+        }
+        let prefix = keyspace::join(read.tenant(), table.info().id, index, prefix);
+        let (from, to) = keys_of_range(range, |value| {
+            [&prefix[..], value.map_or(&[][..], Vec::as_slice)].concat()
+        });
+        let mut cursor = Cursor::new(table.info().id, index, from, to);
+        if direction == Direction::Backward {
+            cursor.reverse();
+        }
+        Scan { table, index, cursor, prefix_bytes: prefix.len() }
+    }
+
+    /// Returns the next row.
+    pub fn next(&mut self, read: &dyn Read) -> Option<Bytes> {
+        self.cursor.next(read)
+    }
+
+    /// Like [`crate::Scan::page`].
+    pub fn page(mut self, read: &dyn Read, size: i64, token: &str) -> Outcome<Page<Vec<u8>>> {
+        let (rows, has_more) =
+            self.cursor.page(read, self.prefix_bytes, (size, token), <[u8]>::to_vec)?;
+        let last = rows.last().filter(|_| has_more);
+        let token =
+            last.map(|row| self.cursor.token_after(&self.key_of(read, row), self.prefix_bytes));
+        Ok(Page { rows, next_page_token: token.unwrap_or_default() })
+    }
+
+    /// Like [`crate::Scan::after`].
+    pub fn skip_past(&mut self, read: &dyn Read, row: &[u8]) {
+        self.cursor.skip_past(self.key_of(read, row));
+    }
+
+    fn key_of(&self, read: &dyn Read, row: &[u8]) -> Vec<u8> {
+        let fields = entry(self.table.info(), &self.table.keys(row), self.index).fields;
+        keyspace::join(read.tenant(), self.table.info().id, self.index, &fields)
+    }
+}
+
+/// Like [`Tx::record`]. The caller must apply the event to the returned rows.
+pub fn record<'t>(
+    tx: &'t mut Tx<'_>,
+    event: &EventInfo,
+    needed_version: u32,
+    bytes: &[u8],
+) -> Rows<'t> {
+    tx.require_version(event.name, needed_version);
+    tx.access().charge(Resource::Events, 1);
+    tx.access().charge(Resource::Bytes, bytes.len());
+    tx.recorded.push_encoded(event.id, bytes);
+    tx.rows()
+}
+
+/// Reports the value of a field `new_id` in an event that is being applied.
+pub fn note_new_id(rows: &mut Rows<'_>, id: u64) {
+    rows.note_new_id(id);
+}
+
+/// Reports the fuel of a request, and whether its `apply` has read the active version.
+pub fn note_use(tx: &mut Tx<'_>, fuel: u64, has_read_version: bool) {
+    tx.recorded.fuel += fuel;
+    tx.recorded.has_read_version |= has_read_version;
+}
+
+/// Like [`Tx::cancel`].
+pub fn cancel(tx: &mut Tx<'_>, request: AnyRequest) {
+    tx.cancel_encoded(request);
+}
+
+/// Like [`Tx::send`].
+pub fn send(tx: &mut Tx<'_>, to: To<'_>, message: MessageSent) {
+    tx.record_message(to, message);
+}
+
+/// Like [`Tx::call_endpoint`].
+pub fn call_endpoint(tx: &mut Tx<'_>, call: Outcome<EndpointCalled>) {
+    let key = (tx.now(), tx.random());
+    record_call(tx, call, key);
+}
+
+/// Ends the request with a refusal.
+pub fn abort(refusal: Refusal) -> ! {
+    resume_unwind(Box::new(Abort::Refused(refusal)))
+}
+
+/// Access to the rows of the platform, outside of the budget of a request.
+pub trait PlatformRows: Read {
+    /// Calls `read`, and ends the request after a fault.
+    fn read_platform<T>(&self, read: impl FnOnce(&dyn Keyspace) -> Result<T, Fault>) -> T;
+}
+
+macro_rules! platform_rows {
+    ($($type:ident),*) => {$(
+        impl PlatformRows for $type<'_> {
+            fn read_platform<T>(&self, read: impl FnOnce(&dyn Keyspace) -> Result<T, Fault>) -> T {
+                or_abort(read(self.keyspace()))
+            }
+        }
+    )*};
+}
+platform_rows!(Tx, Reader, Rows);

@@ -1,0 +1,86 @@
+//! The steps of a workflow whose messages have no Rust types. They write the same journal as the
+//! methods of [`Flow`], so a build in another language can continue a run.
+//!
+//! A step that waits returns its number. The function polls [`result`] with it after each input.
+
+pub use super::driver::{Definition, Execution};
+use super::error::FlowResult;
+use super::flow::Flow;
+pub use super::requests::{encode_response, resume_run, start_run, visible_run};
+use super::step::check_success;
+use super::wake::Wake;
+use crate::platform::journal::{Entry, EntryKind};
+use crate::platform::message::{MessageSent, ReplyTemplate};
+use crate::platform::outside_call::{EndpointCalled, record_call};
+use crate::platform::timer::AnyRequest;
+use crate::{EventInfo, Outcome, Time, To, Tx};
+
+/// Calls a method.
+pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
+    let step = Entry { tenant: message.to.tenant.clone(), ..call_entry(&message.request) };
+    let send = |tx: &mut Tx<'_>, reply| {
+        tx.record_message(to, MessageSent { reply: Some(reply), ..message })
+    };
+    match to {
+        To::SameTenant => flow.take_call(step, |tx, reply, _| send(tx, reply)),
+        To::Tenant(_) => flow.take_step(step, |tx, run, _| send(tx, Wake::reply(run))).number,
+    }
+}
+
+/// Calls an outside endpoint.
+pub fn call_endpoint(
+    flow: &Flow<'_>,
+    request: &AnyRequest,
+    call: impl FnOnce(ReplyTemplate) -> Outcome<EndpointCalled>,
+) -> u64 {
+    flow.take_call(call_entry(request), |tx, reply, key| record_call(tx, call(reply), key))
+}
+
+/// Begins a sleep. `until` receives the current time.
+pub fn sleep(flow: &Flow<'_>, until: impl FnOnce(Time) -> Time) -> u64 {
+    flow.take_sleep(until)
+}
+
+/// Returns the result of a call or a sleep, if it has arrived.
+pub fn result(flow: &Flow<'_>, step: u64) -> Option<FlowResult<Vec<u8>>> {
+    let received = flow.received.borrow();
+    received.results.get(&step).map(|entry| check_success(entry).map(|()| entry.data.clone()))
+}
+
+/// Like [`Flow::transact`].
+pub fn transact(
+    flow: &Flow<'_>,
+    name: &str,
+    work: impl FnOnce(&mut Tx<'_>) -> Outcome<Vec<u8>>,
+) -> FlowResult<Vec<u8>> {
+    flow.take_transaction(name, work).map(|entry| entry.data)
+}
+
+/// Notes that the function waits for a signal.
+pub fn expect_signal(flow: &Flow<'_>, event: &EventInfo) {
+    flow.mark(Entry { event: event.id.0, ..Entry::new(EntryKind::Wait, event.name) });
+}
+
+/// Removes the oldest signal of a type.
+pub fn take_signal(flow: &Flow<'_>, event: &EventInfo) -> Option<Vec<u8>> {
+    let untaken = &mut flow.received.borrow_mut().untaken;
+    let position = untaken.iter().position(|input| input.event == event.id.0)?;
+    Some(untaken.remove(position).data)
+}
+
+/// Like [`Flow::continue_as`]. The function must take no further step.
+pub fn continue_as(flow: &Flow<'_>, request: &AnyRequest) {
+    flow.set_continuation(request.name(), request.value.clone());
+}
+
+/// Like [`Tx::signal_workflow`], for an event that the request has recorded.
+pub fn signal(tx: &mut Tx<'_>, run: u64, event: &EventInfo, data: Vec<u8>) -> bool {
+    tx.pass_signal(
+        run,
+        Entry { event: event.id.0, data, ..Entry::new(EntryKind::Signal, event.name) },
+    )
+}
+
+fn call_entry(request: &AnyRequest) -> Entry {
+    Entry { data: request.value.clone(), ..Entry::new(EntryKind::Call, request.name()) }
+}
