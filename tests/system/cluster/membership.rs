@@ -72,6 +72,8 @@ impl Cluster {
             cluster.server(number).await_voter();
         }
         cluster.await_all_ready();
+        // A node that has joined is ready before it has fetched the older events.
+        cluster.admin(&["wait", "--timeout", "1m"]).unwrap();
         cluster
     }
 
