@@ -10,11 +10,12 @@ use crate::plan::Plan;
 use crate::plan::faults::Fault;
 use crate::report::verdict::Violation;
 
-/// Checks a reply of a replica. `incarnation` counts the processes of its machine, and `is_growing`
-/// is true while a restored cluster has too few voters.
+/// Checks a reply of a replica. `may_lack_dispute` is true after a restart of its machine, and
+/// after a move of one of its tenants. `is_growing` is true while a restored cluster has too few
+/// voters.
 pub(crate) fn check(
     plan: &Plan,
-    (incarnation, is_growing): (u64, bool),
+    (may_lack_dispute, is_growing): (impl Fn() -> bool, bool),
     reply: &Reply,
 ) -> Result<(), Violation> {
     let Reply::Done { response, repeated } = reply else { return Ok(()) };
@@ -24,7 +25,7 @@ pub(crate) fn check(
     let builds_may_differ =
         plan.upgrades || plan.injections.iter().any(|injection| injection.fault == Fault::Upgrade);
     let may_be_sole_voter = plan.machines < 3 || is_growing;
-    let may_have_forgotten = *repeated && incarnation > 1;
+    let may_have_forgotten = *repeated && may_lack_dispute();
     if builds_may_differ || may_be_sole_voter || may_have_forgotten {
         return Ok(());
     }

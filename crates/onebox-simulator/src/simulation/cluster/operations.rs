@@ -248,7 +248,9 @@ impl Simulation {
             CallResult::Unknown => false,
         };
         if is_from_service {
-            reads_never_go_back::check(sent.required[partition], position)?;
+            // A partition that was added after the operation began had no earlier response.
+            let required = sent.required.get(partition).copied().unwrap_or_default();
+            reads_never_go_back::check(required, position)?;
             state.last_response = state.last_response.max(position);
         }
         let Some(id) = id else { return Ok(()) };
