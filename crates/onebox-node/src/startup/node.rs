@@ -163,7 +163,9 @@ pub fn serve(
     let replicas = LocalReplicas::start(opener, opened, tasks);
     runtime.spawn(crate::tasks::compiler::run(Arc::clone(&partitions)));
     runtime.spawn(crate::tasks::partition_opener::run(Arc::clone(&partitions)));
-    tracing::info!(%address, data = %settings.data.display(), "serving {}", schema.name);
+    let data = settings.data.display();
+    // `onebox dev` waits for this line, and selects it by its target.
+    tracing::info!(target: "onebox_node::node", %address, %data, "serving {}", schema.name);
     let serving = runtime.block_on(async { clients.serve_backend(backend, gateway, tls) })?;
     drop(clients);
     let (partition, exit) =
