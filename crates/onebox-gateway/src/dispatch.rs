@@ -5,6 +5,7 @@
 pub(crate) mod cors;
 pub(crate) mod grpc_request;
 pub(crate) mod json_request;
+mod pushed_routes;
 pub(crate) mod request_steps;
 pub(crate) mod router;
 pub(crate) mod shares;

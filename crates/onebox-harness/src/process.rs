@@ -74,7 +74,8 @@ fn cannot_start(command: &Command, error: &io::Error) -> String {
 /// Keeps the settings in the environment of this process from a command.
 pub fn remove_settings(command: &mut Command) {
     for (name, _) in env::vars_os() {
-        if name.as_encoded_bytes().starts_with(b"ONEBOX_") {
+        // The generic server needs its service, as another binary needs its code.
+        if name.as_encoded_bytes().starts_with(b"ONEBOX_") && name != "ONEBOX_SERVICE" {
             command.env_remove(name);
         }
     }

@@ -24,6 +24,7 @@ mod request_details;
 mod rows;
 mod sql;
 mod traffic;
+mod versions;
 mod workflows;
 
 use std::sync::{Arc, Mutex};
@@ -120,7 +121,7 @@ impl AdminApi {
             faults: Arc::new(Semaphore::new(1)),
             compilations: Arc::new(Semaphore::new(1)),
             batch: Arc::default(),
-            sql: sql::SqlQueries::new(partitions.service().schema()),
+            sql: sql::SqlQueries::new(),
         })
     }
 
@@ -136,6 +137,7 @@ impl AdminApi {
             (false, "schema") => data::schema(self.schema()),
             (_, "move") => moves::handle(&self.partitions, &request).await?,
             (_, "functions") => self.functions(&request).await?,
+            (_, "versions") => self.versions(&request).await?,
             (true, "relay") => return self.relay.relay(&request).await,
             // A load balancer may send a poll to another node than the start of the run.
             (_, "batch")
@@ -184,7 +186,7 @@ impl AdminApi {
     }
 
     fn schema(&self) -> &'static Schema {
-        self.partitions.service().schema()
+        onebox_service::pushed::published_schema(&**self.partitions.service())
     }
 
     fn views(&self) -> Result<Vec<View>, Refusal> {

@@ -55,6 +55,7 @@ mod tasks;
 mod telemetry;
 mod tools;
 
+pub use machine::per_schema::PerSchema;
 pub use onebox_gateway::{
     CONSOLE_POLICY, GITHUB_EVENT, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner,
     WebhookSettings, refusal_to_json, sign_webhook, webhook_headers,

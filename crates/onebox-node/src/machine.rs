@@ -6,4 +6,5 @@ pub(crate) mod clocks;
 pub(crate) mod held_abort;
 pub(crate) mod memory_limit;
 pub(crate) mod mutex;
+pub(crate) mod per_schema;
 pub(crate) mod thread_times;

@@ -13,6 +13,7 @@ pub(crate) mod leader_commands;
 pub(crate) mod move_commands;
 pub(crate) mod node_report;
 pub(crate) mod placement;
+pub(crate) mod pushes;
 pub(crate) mod redirects;
 pub(crate) mod tenant_search;
 

@@ -208,8 +208,7 @@ pub struct Status {
 impl Replica {
     /// Connects the replica to an archive. Call it before the first turn.
     pub fn set_archive(&mut self, config: ArchiveConfig) {
-        let samples =
-            Arc::new(SampleBuffer::new(self.executor.writer.service.schema(), config.samples));
+        let samples = Arc::new(SampleBuffer::new(&*self.executor.writer.service, config.samples));
         self.executor.writer.sampler.buffer = (config.samples > 0).then(|| Arc::clone(&samples));
         self.archiver = Some(Archiver::new(config, samples));
     }

@@ -12,7 +12,7 @@ pub mod watchdog;
 use std::sync::Arc;
 
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{Fault, Format, Service, Time, format, version};
+use onebox_service::{Fault, Format, Schema, Service, Time, format, pushed, version};
 use onebox_store::state::{Chain, Savepoint, State};
 
 use self::reexecution::Reexecution;
@@ -116,6 +116,11 @@ impl StateWriter {
         }
     }
 
+    /// Returns the schema whose tables and indexes the state has.
+    pub(crate) fn active_schema(&self) -> Result<&'static Schema, Fault> {
+        pushed::active_schema(&*self.service, &self.state)
+    }
+
     /// Returns the active format, which may not be committed yet.
     pub(crate) fn active_format(&self) -> Result<Format, Fault> {
         format::active(&self.state)
@@ -123,6 +128,8 @@ impl StateWriter {
 
     /// Begins an entry. If the open entry is empty, it is replaced.
     pub(crate) fn begin_entry(&mut self, time: Time, secret: u64) -> Result<(), Fault> {
+        // Loads the methods of a pushed service, for example after a snapshot.
+        self.active_schema()?;
         self.open.time = time;
         self.open.secret = secret;
         self.open.seed = entry_seed(secret);

@@ -25,9 +25,9 @@ mod key_fields;
 mod literals;
 mod messages;
 mod rules;
-mod sendable;
+pub(crate) mod sendable;
 mod service;
-mod tables;
+pub(crate) mod tables;
 mod times;
 mod workflows;
 

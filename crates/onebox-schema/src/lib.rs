@@ -12,6 +12,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use crate::load::Checked;
 use crate::lock::{Lock, LockFile, first_format};
 use crate::model::Model;
 
@@ -19,10 +20,15 @@ mod build;
 mod compatibility;
 mod declaration;
 mod generate;
+#[doc(hidden)]
+pub mod load;
 mod lock;
-mod model;
-mod options;
-mod public_names;
+#[doc(hidden)]
+pub mod model;
+#[doc(hidden)]
+pub mod options;
+#[doc(hidden)]
+pub mod public_names;
 mod source;
 mod stored_parts;
 #[cfg(test)]
@@ -135,22 +141,11 @@ fn compile_sources(
     name: &str,
     lock: Option<&str>,
 ) -> Result<Compiled, SchemaErrors> {
-    let sources = source::read(resolver, name)?;
-    let model = model::read(&sources).map_err(SchemaErrors::new)?;
-    model::workflows::check(&model).map_err(SchemaErrors::new)?;
-    model::webhooks::check(&model).map_err(SchemaErrors::new)?;
-    model::declared::check(&model).map_err(SchemaErrors::new)?;
-    let (public, mut descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
-    let (next, text) = next_lock(&public, lock)?;
-    descriptors.extend(stored_parts::encoded(&next, public.versions.0));
-    let rust = generate::module(&model, &public, &sources, next.built.draft)?;
-    Ok(Compiled {
-        package: model.package.clone(),
-        rust,
-        lock: text,
-        descriptors,
-        files: sources.files,
-    })
+    let Checked { sources, model, public, mut descriptors, locked, lock } =
+        Checked::new(resolver, name, lock)?;
+    descriptors.extend(stored_parts::encoded(&locked, public.versions.0));
+    let rust = generate::module(&model, &public, &sources, locked.built.draft)?;
+    Ok(Compiled { package: model.package.clone(), rust, lock, descriptors, files: sources.files })
 }
 
 /// Checks a schema against the committed lock. Returns the lock of the schema, and its text.

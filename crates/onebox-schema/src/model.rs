@@ -11,8 +11,8 @@ use crate::options::{FunctionOptions, LimitOptions, MethodOptions};
 use crate::source::Sources;
 use crate::{SchemaError, keep};
 
-pub(crate) mod calls;
-pub(crate) mod declared;
+pub mod calls;
+pub mod declared;
 mod events;
 mod functions;
 mod hooks;
@@ -29,49 +29,51 @@ mod routes;
 mod rules;
 mod secrets;
 mod tables;
-pub(crate) mod webhooks;
-pub(crate) mod workflows;
+pub mod webhooks;
+pub mod workflows;
 
 pub(crate) use messages::{
     WELL_KNOWN, is_optional, is_scalar, is_singular, is_time, map_value_field,
 };
-pub(crate) use migrations::{Origin, equal_indexes};
+pub use migrations::Origin;
+pub(crate) use migrations::equal_indexes;
 pub(crate) use refusals::CODE_NAMES;
-pub(crate) use replies::ReplyFields;
+pub use replies::ReplyFields;
 pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
 pub(crate) use rules::contains_rules;
-pub(crate) use secrets::{contains_newer_field, contains_secret};
+pub(crate) use secrets::contains_newer_field;
+pub use secrets::contains_secret;
 
 /// A validated schema.
-pub(crate) struct Model {
-    pub(crate) package: String,
-    pub(crate) service: ServiceDescriptor,
+pub struct Model {
+    pub package: String,
+    pub service: ServiceDescriptor,
     /// The oldest and the newest version of `apply` that a build supports.
-    pub(crate) versions: (u32, u32),
+    pub versions: (u32, u32),
     /// JSON responses contain 64-bit integers as numbers.
-    pub(crate) json_numbers: bool,
+    pub json_numbers: bool,
     /// All messages of the package, including nested messages, without map entries.
-    pub(crate) messages: Vec<MessageDescriptor>,
-    pub(crate) methods: Vec<Method>,
+    pub messages: Vec<MessageDescriptor>,
+    pub methods: Vec<Method>,
     /// Sorted by id.
-    pub(crate) events: Vec<Event>,
+    pub events: Vec<Event>,
     /// In declaration order.
-    pub(crate) refusals: Vec<Refusal>,
+    pub refusals: Vec<Refusal>,
     /// In declaration order.
-    pub(crate) hooks: Vec<Hook>,
+    pub hooks: Vec<Hook>,
     /// In declaration order.
-    pub(crate) calls: Vec<calls::OutsideCall>,
+    pub calls: Vec<calls::OutsideCall>,
     /// Sorted by id.
-    pub(crate) tables: Vec<Table>,
+    pub tables: Vec<Table>,
     /// The schemas of other services that this schema imports, directly or indirectly. Empty in an
     /// imported schema.
-    pub(crate) imports: Vec<Model>,
+    pub imports: Vec<Model>,
 }
 
 impl Model {
     /// Returns the short name of the service in Rust, for example `inventory`.
-    pub(crate) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         names::service(&self.service)
     }
 
@@ -86,37 +88,37 @@ impl Model {
 }
 
 /// A method.
-pub(crate) struct Method {
-    pub(crate) descriptor: MethodDescriptor,
-    pub(crate) read_only: bool,
+pub struct Method {
+    pub descriptor: MethodDescriptor,
+    pub read_only: bool,
     /// The roles that may call the method.
-    pub(crate) allow: Vec<String>,
-    pub(crate) is_public: bool,
-    pub(crate) routes: Vec<Route>,
+    pub allow: Vec<String>,
+    pub is_public: bool,
+    pub routes: Vec<Route>,
     /// The public short name of the imported service, if the request is an event of that service.
-    pub(crate) follows: Option<String>,
-    pub(crate) function: Option<FunctionOptions>,
-    pub(crate) limits: LimitOptions,
+    pub follows: Option<String>,
+    pub function: Option<FunctionOptions>,
+    pub limits: LimitOptions,
 }
 
 /// An HTTP route of a method.
-pub(crate) struct Route {
-    pub(crate) verb: Verb,
-    pub(crate) path: String,
+pub struct Route {
+    pub verb: Verb,
+    pub path: String,
     /// True if the request is sent as a JSON body, false if its fields are query parameters.
-    pub(crate) body: bool,
+    pub body: bool,
 }
 
 impl Route {
     /// Returns the verb and the path, for example `GET /v1/items/{id}`.
-    pub(crate) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         format!("{} {}", format!("{:?}", self.verb).to_ascii_uppercase(), self.path)
     }
 }
 
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Verb {
+pub enum Verb {
     Get,
     Post,
     Put,
@@ -125,71 +127,71 @@ pub(crate) enum Verb {
 }
 
 /// An event.
-pub(crate) struct Event {
-    pub(crate) id: u32,
+pub struct Event {
+    pub id: u32,
     /// The first version of `apply` with which the event can be recorded.
-    pub(crate) since_version: u32,
-    pub(crate) message: MessageDescriptor,
+    pub since_version: u32,
+    pub message: MessageDescriptor,
 }
 
 /// A refusal.
-pub(crate) struct Refusal {
-    pub(crate) message: MessageDescriptor,
+pub struct Refusal {
+    pub message: MessageDescriptor,
     /// The number of a gRPC code.
-    pub(crate) code: i32,
+    pub code: i32,
     /// The message template, for example `only {free} left`.
-    pub(crate) template: String,
+    pub template: String,
     /// The parsed template.
-    pub(crate) pieces: Vec<Piece>,
+    pub pieces: Vec<Piece>,
 }
 
 /// A hook, at which scripts of tenants can decide.
-pub(crate) struct Hook {
-    pub(crate) name: String,
-    pub(crate) input: MessageDescriptor,
-    pub(crate) output: MessageDescriptor,
+pub struct Hook {
+    pub name: String,
+    pub input: MessageDescriptor,
+    pub output: MessageDescriptor,
 }
 
 /// A part of a refusal's message template: literal text or the name of a field.
-pub(crate) enum Piece {
+pub enum Piece {
     Text(String),
     Field(String),
 }
 
 /// A table.
-pub(crate) struct Table {
-    pub(crate) id: u32,
-    pub(crate) name: String,
-    pub(crate) public_name: String,
-    pub(crate) row: MessageDescriptor,
-    pub(crate) key: Vec<KeyField>,
-    pub(crate) indexes: Vec<Index>,
-    pub(crate) origin: Origin,
+pub struct Table {
+    pub id: u32,
+    pub name: String,
+    pub public_name: String,
+    pub row: MessageDescriptor,
+    pub key: Vec<KeyField>,
+    pub indexes: Vec<Index>,
+    pub origin: Origin,
     /// The first version of `apply` that does not use the table.
-    pub(crate) replaced_in: Option<u32>,
-    pub(crate) is_canvas: bool,
+    pub replaced_in: Option<u32>,
+    pub is_canvas: bool,
 }
 
 /// A secondary index. Stored keys contain the number of the index: its position in
 /// [`Table::indexes`] plus 1.
-pub(crate) struct Index {
-    pub(crate) name: String,
-    pub(crate) fields: Vec<KeyField>,
-    pub(crate) unique: bool,
+pub struct Index {
+    pub name: String,
+    pub fields: Vec<KeyField>,
+    pub unique: bool,
     /// The first version of `apply` that writes the index; at least 1.
-    pub(crate) since_version: u32,
+    pub since_version: u32,
 }
 
 /// A field of a key or an index.
 #[derive(Clone)]
-pub(crate) struct KeyField {
-    pub(crate) name: String,
-    pub(crate) kind: KeyKind,
+pub struct KeyField {
+    pub name: String,
+    pub kind: KeyKind,
 }
 
 /// The Rust type of a key field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyKind {
+pub enum KeyKind {
     U32,
     U64,
     I32,

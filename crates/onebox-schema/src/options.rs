@@ -120,36 +120,36 @@ pub(crate) struct IndexOptions {
 
 /// `(onebox.field)`.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct FieldOptions {
+pub struct FieldOptions {
     #[prost(bool, tag = "1")]
-    pub(crate) new_id: bool,
+    pub new_id: bool,
     #[prost(bool, tag = "2")]
-    pub(crate) secret: bool,
+    pub secret: bool,
     #[prost(bool, tag = "3")]
-    pub(crate) required: bool,
+    pub required: bool,
     #[prost(double, optional, tag = "4")]
-    pub(crate) min: Option<f64>,
+    pub min: Option<f64>,
     #[prost(double, optional, tag = "5")]
-    pub(crate) max: Option<f64>,
+    pub max: Option<f64>,
     #[prost(uint32, tag = "6")]
-    pub(crate) max_length: u32,
+    pub max_length: u32,
     #[prost(string, tag = "7")]
-    pub(crate) pattern: String,
+    pub pattern: String,
     #[prost(uint32, tag = "8")]
-    pub(crate) max_items: u32,
+    pub max_items: u32,
     #[prost(uint32, tag = "9")]
-    pub(crate) since_version: u32,
+    pub since_version: u32,
     #[prost(bool, tag = "10")]
-    pub(crate) prepared: bool,
+    pub prepared: bool,
     #[prost(string, tag = "11")]
-    pub(crate) public_name: String,
+    pub public_name: String,
     #[prost(string, repeated, tag = "12")]
-    pub(crate) key_of: Vec<String>,
+    pub key_of: Vec<String>,
 }
 
 impl FieldOptions {
     /// Returns true if the field has any rule.
-    pub(crate) fn has_rules(&self) -> bool {
+    pub fn has_rules(&self) -> bool {
         let rules = FieldOptions {
             new_id: false,
             secret: false,
@@ -245,47 +245,47 @@ pub(crate) struct WebhookOptions {
 
 /// `get` and `list` in `(onebox.method)`.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ReadOptions {
+pub struct ReadOptions {
     #[prost(string, tag = "1")]
-    pub(crate) table: String,
+    pub table: String,
     #[prost(string, tag = "2")]
-    pub(crate) index: String,
+    pub index: String,
     #[prost(string, tag = "3")]
-    pub(crate) owner: String,
+    pub owner: String,
     #[prost(bool, tag = "4")]
-    pub(crate) descending: bool,
+    pub descending: bool,
 }
 
 /// `function` in `(onebox.method)`.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct FunctionOptions {
+pub struct FunctionOptions {
     #[prost(bool, tag = "1")]
-    pub(crate) has_builtin: bool,
+    pub has_builtin: bool,
     #[prost(string, repeated, tag = "2")]
-    pub(crate) records: Vec<String>,
+    pub records: Vec<String>,
     #[prost(string, repeated, tag = "3")]
-    pub(crate) writes: Vec<String>,
+    pub writes: Vec<String>,
 }
 
 /// `limits` in `(onebox.method)`.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct LimitOptions {
+pub struct LimitOptions {
     #[prost(uint32, optional, tag = "1")]
-    pub(crate) rows_read: Option<u32>,
+    pub rows_read: Option<u32>,
     #[prost(uint32, optional, tag = "2")]
-    pub(crate) rows_scanned: Option<u32>,
+    pub rows_scanned: Option<u32>,
     #[prost(uint32, optional, tag = "3")]
-    pub(crate) rows_written: Option<u32>,
+    pub rows_written: Option<u32>,
     #[prost(uint32, optional, tag = "4")]
-    pub(crate) bytes: Option<u32>,
+    pub bytes: Option<u32>,
     #[prost(uint32, optional, tag = "5")]
-    pub(crate) events: Option<u32>,
+    pub events: Option<u32>,
     #[prost(uint32, optional, tag = "6")]
-    pub(crate) pages: Option<u32>,
+    pub pages: Option<u32>,
     #[prost(uint32, optional, tag = "7")]
-    pub(crate) fuel: Option<u32>,
+    pub fuel: Option<u32>,
     #[prost(uint32, optional, tag = "8")]
-    pub(crate) memory_bytes: Option<u32>,
+    pub memory_bytes: Option<u32>,
 }
 
 pub(crate) fn method(method: &MethodDescriptor) -> MethodOptions {
@@ -335,7 +335,7 @@ pub(crate) fn enum_value(value: &EnumValueDescriptor) -> NameOptions {
     option(&value.options(), "onebox.enum_value").unwrap_or_default()
 }
 
-pub(crate) fn field(field: &FieldDescriptor) -> FieldOptions {
+pub fn field(field: &FieldDescriptor) -> FieldOptions {
     option(&field.options(), "onebox.field").unwrap_or_default()
 }
 

@@ -22,7 +22,7 @@ mod validation;
 const JSON_NAME: i32 = 10;
 
 /// A declaration that can have a public name.
-pub(crate) trait PublicName {
+pub trait PublicName {
     /// Returns the public name, without the package and the enclosing declarations.
     fn public_name(&self) -> String;
 
@@ -62,12 +62,12 @@ pub(crate) fn or_name(option: String, name: &str) -> String {
 }
 
 /// Returns the name by which other services and operators address a service.
-pub(crate) fn short_name(service: &ServiceDescriptor) -> String {
+pub fn short_name(service: &ServiceDescriptor) -> String {
     service.public_name().to_ascii_lowercase()
 }
 
 /// Returns the name of a field in JSON: its `json_name`, or its public name in lowerCamelCase.
-pub(crate) fn json_name(field: &FieldDescriptor) -> String {
+pub fn json_name(field: &FieldDescriptor) -> String {
     let name = field.public_name();
     if name == field.name() || declares_json_name(field) {
         return field.json_name().to_owned();
@@ -76,7 +76,7 @@ pub(crate) fn json_name(field: &FieldDescriptor) -> String {
 }
 
 /// Each descriptor has a JSON name, so only the source shows whether the author has declared it.
-pub(crate) fn declares_json_name(field: &FieldDescriptor) -> bool {
+pub fn declares_json_name(field: &FieldDescriptor) -> bool {
     let (file, path) = field.location();
     let path = [path, &[JSON_NAME]].concat();
     let info = file.file_descriptor_proto().source_code_info.as_ref();

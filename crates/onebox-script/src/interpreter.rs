@@ -2,9 +2,10 @@
 
 use std::cell::RefCell;
 
-use onebox_service::script::Hook;
+use onebox_service::Tx;
+use onebox_service::script::{self, Hook};
 use prost::Message;
-use prost_reflect::{DescriptorPool, DynamicMessage};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 
 use crate::ScriptError;
 use crate::engine::{self, Engine};
@@ -18,11 +19,7 @@ thread_local! {
 /// # Errors
 /// The script refused the request or has failed.
 pub fn run<H: Hook>(source: &str, input: &H) -> Result<Option<H::Output>, ScriptError> {
-    ENGINE.with_borrow_mut(|engine| {
-        let engine = match engine {
-            Some(engine) => engine,
-            None => engine.insert(Engine::new()?),
-        };
+    with_engine(|engine| {
         let messages = engine.hook_types(H::INPUT, H::OUTPUT, || {
             DescriptorPool::decode(H::schema().descriptors)
                 .expect("the generated descriptors are valid")
@@ -32,6 +29,30 @@ pub fn run<H: Hook>(source: &str, input: &H) -> Result<Option<H::Output>, Script
         let Some(output) = engine.run(source, &input, &messages.1)? else { return Ok(None) };
         let output = H::Output::decode(&output.encode_to_vec()[..]);
         Ok(Some(output.expect("a message has the type of its descriptor")))
+    })
+}
+
+/// Runs the script of a request, for a schema that was loaded at run time.
+///
+/// # Errors
+/// The script refused the request or has failed.
+pub fn run_untyped(
+    tx: &mut Tx<'_>,
+    source: &str,
+    input: &DynamicMessage,
+    output: &MessageDescriptor,
+) -> Result<Option<DynamicMessage>, ScriptError> {
+    let output = with_engine(|engine| engine.run(source, input, output));
+    script::count_steps(tx, steps_taken());
+    output
+}
+
+fn with_engine<T>(
+    run: impl FnOnce(&mut Engine) -> Result<T, ScriptError>,
+) -> Result<T, ScriptError> {
+    ENGINE.with_borrow_mut(|engine| match engine {
+        Some(engine) => run(engine),
+        None => run(engine.insert(Engine::new()?)),
     })
 }
 

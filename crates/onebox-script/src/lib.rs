@@ -18,6 +18,8 @@ use onebox_service::script::{self, Hook, ScriptInstalled};
 use onebox_service::{Code, Refusal, Tx};
 
 pub use crate::interpreter::run;
+#[cfg(feature = "luau")]
+pub use crate::interpreter::run_untyped;
 
 /// The largest size of a script in bytes.
 pub const SCRIPT_BYTES_MAX: usize = 64 * 1024;

@@ -47,7 +47,7 @@ pub use author::service::{
 pub use author::spec::{EncodedEvent, Request, Spec, spec};
 pub use author::table::{Key, Page, PageTokens, Row, Scan, Table};
 pub use author::tx::{Read, Reader, Rows, Tx};
-pub use author::{added_index, compaction, feature, prepare, service, spec, table, tx};
+pub use author::{added_index, compaction, feature, prepare, pushed, service, spec, table, tx};
 pub use interfaces::{attempt, usage, webhook};
 pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
 pub use platform::message::{ReplyRequest, Sendable, To};

@@ -4,7 +4,8 @@
 //! reading, and `function` runs a pushed module instead of a feature. `execute` runs one request
 //! with these parts, and `prefetch` runs a request only to load its rows. `expected_keys`
 //! announces the rows that a request will use. `workflow` replays a function over its journal, in a
-//! `nested` transaction. `dialogue` adds calls and workflows to specs.
+//! `nested` transaction. `dialogue` adds calls and workflows to specs. `untyped` is the
+//! transaction for a schema that is loaded at run time.
 
 pub mod dialogue;
 pub mod execute;

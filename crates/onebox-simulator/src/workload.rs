@@ -171,6 +171,12 @@ pub trait Workload {
 pub struct SentMessage(pub(crate) AnyRequest);
 
 impl SentMessage {
+    /// Returns the request without its Rust type.
+    #[doc(hidden)]
+    pub fn encoded(&self) -> &AnyRequest {
+        &self.0
+    }
+
     /// Returns the request, if it has the type `R`.
     pub fn request<R: Sendable + Default>(&self) -> Option<R> {
         R::decode(&self.0.value[..]).ok().filter(|_| self.0.name() == R::FULL_NAME)

@@ -12,6 +12,8 @@ mod completions;
 mod context;
 mod data;
 mod develop;
+#[doc(hidden)]
+pub mod generic_server;
 mod legacy;
 mod operate;
 mod process;

@@ -10,6 +10,8 @@ pub use api::scenario::{Check, Scenario, ServiceClients};
 pub use api::testing::check_function;
 pub use api::testing::{check_specs, uncovered_by_specs};
 pub use cli::binary::{Binary, main};
+#[doc(hidden)]
+pub use cli::generic_server;
 pub use cli::services::Services;
 #[doc(hidden)]
 pub use cli::verbs::{GROUPS as VERB_GROUPS, command as command_line};

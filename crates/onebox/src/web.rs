@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_node::{EventFormat, Formats, MessageFormat, Page};
+use onebox_node::{EventFormat, Formats, MessageFormat, Page, PerSchema};
 use onebox_service::{Schema, Service};
 use onebox_spec::Catalogue;
 use onebox_sql::struct_numbers::{has_struct, restore_integers};
@@ -38,6 +38,24 @@ const DOCS_MODULES: &[WebFile] = &[
     WebFile { path: "/docs/elements.js", content: include_bytes!("web/docs/elements.js") },
     WebFile { path: "/docs/refusals.js", content: include_bytes!("web/docs/refusals.js") },
 ];
+
+/// Like [`formats`]. The conversions of a pushed service follow its pushes.
+pub(crate) fn formats_of(service: &Arc<dyn Service>) -> Formats {
+    if service.pushed().is_none() {
+        return formats(service.schema());
+    }
+    let (service, last) = (Arc::clone(service), Arc::new(PerSchema::default()));
+    let current =
+        move || last.get(service.pushed().expect("it is pushed").latest_schema(), formats);
+    let [event, message, body, key, run] = [(); 5].map(|()| current.clone());
+    Formats {
+        event: Arc::new(move |id, bytes| (event().event)(id, bytes)),
+        message: Arc::new(move |name, bytes| (message().message)(name, bytes)),
+        body: Arc::new(move |name, bytes| (body().body)(name, bytes)),
+        key: Arc::new(move |row, field, text| (key().key)(row, field, text)),
+        run: Arc::new(move |state, entries| (run().run)(state, entries)),
+    }
+}
 
 /// Returns the conversions of events, rows and requests to JSON.
 pub(crate) fn formats(schema: &'static Schema) -> Formats {
@@ -101,17 +119,21 @@ pub(crate) fn event_format(schema: &'static Schema) -> EventFormat {
 
 /// Returns the pages that a node serves.
 pub(crate) fn pages(service: &Arc<dyn Service>, files: &'static [WebFile]) -> Vec<Page> {
-    let schema = service.schema();
     let service = Arc::clone(service);
+    let published = move || match service.pushed() {
+        Some(pushed) => Arc::clone(&pushed.published().service),
+        None => Arc::clone(&service),
+    };
+    let of_client = published.clone();
     let openapi = move || {
-        serde_json::to_vec(&openapi::document(&*service))
+        serde_json::to_vec(&openapi::document(&*published()))
             .expect("strings and numbers are valid JSON")
     };
     let mut pages = vec![
         Page {
             path: "/web/client.mjs",
             media_type: media_type(".mjs"),
-            content: Arc::new(|| typescript::script(schema).into_bytes()),
+            content: Arc::new(move || typescript::script(of_client().schema()).into_bytes()),
         },
         Page { path: "/openapi.json", media_type: "application/json", content: Arc::new(openapi) },
     ];
@@ -137,7 +159,8 @@ pub(crate) fn pages(service: &Arc<dyn Service>, files: &'static [WebFile]) -> Ve
     pages
 }
 
-pub(crate) fn media_type(path: &str) -> &'static str {
+/// Returns the media type of a file.
+pub fn media_type(path: &str) -> &'static str {
     match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
         "html" => "text/html; charset=utf-8",
         "css" => "text/css; charset=utf-8",

@@ -18,7 +18,7 @@ pub(crate) async fn call(
     method: MethodId,
     started: Instant,
 ) -> Result<Reply, Box<Problem>> {
-    let info = gateway.schema.info(method);
+    let info = gateway.schema().info(method);
     let headers = gateway.admit_call(metadata, method)?;
     if !info.read_only {
         headers.reject_consistency(info.name)?;

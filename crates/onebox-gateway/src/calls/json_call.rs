@@ -24,7 +24,7 @@ pub(crate) async fn call(
     method: MethodId,
     has_body: bool,
 ) -> Result<Reply, Box<Problem>> {
-    let info = gateway.schema.info(method);
+    let info = gateway.schema().info(method);
     let headers = gateway.admit_call(&request.parts.headers, method)?;
     if !info.read_only {
         headers.reject_consistency(info.name)?;

@@ -53,7 +53,7 @@ pub(crate) async fn stream(
     head: Permit,
 ) -> Result<Response<Body>, Box<Problem>> {
     let headers = gateway.admit_call(&parts.headers, method)?;
-    let allowed = gateway.schema.info(method).check_caller(&headers.caller);
+    let allowed = gateway.schema().info(method).check_caller(&headers.caller);
     allowed.map_err(|refusal| Problem::from_refusal(refusal, None))?;
     let (mut messages, response) = Messages::open(gateway, parts)?;
     let body = request_without_body(gateway, parts, route, method)?;
@@ -117,7 +117,7 @@ async fn run_stream(
         if checked_at.elapsed() >= KEEP_ALIVE {
             checked_at = Instant::now();
             let headers = gateway.parse_call_headers(&parts.headers, method);
-            let info = gateway.schema.info(method);
+            let info = gateway.schema().info(method);
             let is_allowed =
                 headers.is_ok_and(|headers| info.check_caller(&headers.caller).is_ok());
             // A node without a leader has old data. The client connects to another one.

@@ -45,7 +45,7 @@ async fn receive(
     method: MethodId,
     webhook: WebhookInfo,
 ) -> Result<Reply, Box<Problem>> {
-    let (name, parts) = (gateway.schema.info(method).name, request.parts);
+    let (name, parts) = (gateway.schema().info(method).name, request.parts);
     let signed = Signed::parse(webhook.scheme, &parts.headers).map_err(unverified)?;
     let deadline = request.started + gateway.settings.timeout_default();
     let bytes_max = gateway.settings.body_bytes_max;

@@ -26,7 +26,7 @@ pub(crate) async fn handle(
     let Some(method) = method_of(gateway, parts.uri.path()) else {
         let message = format!(
             "this method does not exist; the node serves {}; gRPC reflection lists its methods",
-            gateway.schema.service
+            gateway.schema().service
         );
         let problem = Problem::new(Code::Unimplemented, message);
         return gateway.local_reply("unmatched", Err(problem));
@@ -34,14 +34,14 @@ pub(crate) async fn handle(
     let body = RequestBody::new(parts, body);
     let result = grpc_call::call(gateway, &parts.headers, body, method, started).await;
     result.unwrap_or_else(|problem| {
-        gateway.local_reply(gateway.schema.info(method).name, Err(problem))
+        gateway.local_reply(gateway.schema().info(method).name, Err(problem))
     })
 }
 
 pub(super) fn method_of(gateway: &Gateway, path: &str) -> Option<MethodId> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    if service != gateway.schema.service {
+    if service != gateway.schema().service {
         return None;
     }
-    gateway.schema.method(method)
+    gateway.schema().method(method)
 }

@@ -65,7 +65,7 @@ pub(crate) async fn handle(
         Target::Spec(method) => specs::handle_http(gateway, request, method).await,
     };
     let operation = match target {
-        Target::Method { id, .. } => gateway.schema.info(id).name,
+        Target::Method { id, .. } => gateway.schema().info(id).name,
         Target::Index
         | Target::Live
         | Target::Traces
@@ -98,7 +98,7 @@ fn route_problem(gateway: &Gateway, parts: &Parts, error: RouteError) -> Box<Pro
         RouteError::UnknownPath { closest } => {
             let is_grpc = path
                 .strip_prefix('/')
-                .and_then(|path| path.strip_prefix(gateway.schema.service))
+                .and_then(|path| path.strip_prefix(gateway.schema().service))
                 .is_some_and(|rest| rest.starts_with('/'));
             let hint = if is_grpc {
                 "this is a gRPC method: use HTTP/2 and content-type application/grpc".to_owned()

@@ -49,7 +49,8 @@ pub(crate) async fn handle(gateway: &Arc<Gateway>, request: Request<Body>) -> Re
         }
         (Ok(_head), Protocol::Grpc) => grpc_request::handle(gateway, &parts, body, started).await,
         (Ok(head), Protocol::Json) if let Some((route, query)) = stream_route(gateway, &parts) => {
-            let operation = query.map_or(route.template, |method| gateway.schema.info(method).name);
+            let operation =
+                query.map_or(route.template, |method| gateway.schema().info(method).name);
             let stream = match query {
                 Some(method) => Box::pin(live::stream(gateway, &parts, &route, method, head)).await,
                 None => Box::pin(events::stream(gateway, &parts, head)).await,
@@ -93,7 +94,7 @@ fn stream_route<'p>(
     match route.target {
         Target::Events => Some((route, None)),
         Target::Method { id, has_body } => {
-            (!has_body && gateway.schema.info(id).read_only).then_some((route, Some(id)))
+            (!has_body && gateway.schema().info(id).read_only).then_some((route, Some(id)))
         }
         Target::Index
         | Target::Live

@@ -7,8 +7,10 @@ use axum::middleware::{Next, from_fn};
 use http::Request;
 
 use crate::backend::Backend;
+use crate::backend::page::Page;
 use crate::bounds::limits::GatewaySettings;
 use crate::dispatch::cors::allow_origins;
+use crate::dispatch::pushed_routes;
 use crate::dispatch::shares::Shares;
 use crate::platform_routes::{health_and_reflection, metrics_page, pages};
 use crate::state::gateway::Gateway;
@@ -18,18 +20,26 @@ use crate::state::metrics::Metrics;
 /// routes and the pages of the backend.
 ///
 /// # Panics
-/// If `settings` do not pass [`GatewaySettings::check`] and [`load_webhooks`](crate::load_webhooks),
-/// or if the schema has malformed or conflicting routes. The build of a service rejects them.
+/// If `settings` do not pass [`GatewaySettings::check`], or if the schema has malformed or
+/// conflicting routes. The build of a service rejects them.
 pub fn router(
     backend: Arc<dyn Backend>,
     settings: GatewaySettings,
     metrics: &Metrics,
 ) -> axum::Router {
     settings.check().expect("the caller has checked the settings");
-    let gateway = Arc::new(Gateway::new(backend, settings, metrics.clone()));
+    let gateway = Gateway::new(backend, settings, metrics.clone());
+    match gateway.service.pushed() {
+        Some(_) => pushed_routes::follow(gateway, with_routes),
+        None => with_routes(gateway, Vec::new()),
+    }
+}
+
+fn with_routes(gateway: Gateway, files: Vec<Page>) -> axum::Router {
+    let gateway = Arc::new(gateway);
     let router = health_and_reflection::mount(axum::Router::new(), &gateway);
-    let router = pages::mount(router, gateway.backend.pages());
-    let router = metrics_page::mount(router, &gateway, metrics);
+    let router = pages::mount(router, [gateway.backend.pages(), files].concat());
+    let router = metrics_page::mount(router, &gateway, &gateway.metrics);
     let shares = Arc::new(Shares::new(Arc::clone(&gateway)));
     let guard = Arc::clone(&shares);
     let router = router.layer(from_fn(move |request: Request<Body>, next: Next| {

@@ -86,7 +86,7 @@ impl Shares {
             Ok(_) | Err(_) => grpc_request::method_of(gateway, path),
         };
         !request.headers().contains_key(AUTHORIZATION)
-            && method.is_some_and(|method| gateway.schema.info(method).is_public)
+            && method.is_some_and(|method| gateway.schema().info(method).is_public)
     }
 
     fn of_tenants(&self, mut tenants: Vec<String>) -> Arc<Gateway> {

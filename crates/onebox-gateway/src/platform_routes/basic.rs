@@ -101,7 +101,7 @@ fn outcome_json(
     bytes.extend_from_slice(format!(",\"outcome\":\"{name}\"").as_bytes());
     if let RequestOutcome::TookEffect { method: Some(method), response } = outcome {
         bytes.extend_from_slice(b",\"method\":");
-        bytes.extend_from_slice(&json_string(gateway.schema.info(*method).name));
+        bytes.extend_from_slice(&json_string(gateway.schema().info(*method).name));
         bytes.extend_from_slice(b",\"response\":");
         bytes.extend_from_slice(&json::response_json(gateway, *method, response)?.bytes);
     }

@@ -256,14 +256,14 @@ fn parse(gateway: &Gateway, parts: &Parts) -> Result<(RequestHeaders, EventsQuer
 
 /// Returns the full name of an event type. The package of the schema can be omitted.
 fn full_name(gateway: &Gateway, name: &str) -> Result<String, String> {
-    let package = gateway.schema.service.rsplit_once('.').map_or("", |(package, _)| package);
+    let package = gateway.schema().service.rsplit_once('.').map_or("", |(package, _)| package);
     let short = name.strip_prefix(package).and_then(|name| name.strip_prefix('.')).unwrap_or(name);
-    if gateway.schema.events.iter().any(|event| event.name == short) {
+    if gateway.schema().events.iter().any(|event| event.name == short) {
         return Ok(format!("{package}.{short}"));
     }
     if name.starts_with("onebox.") {
         return Ok(shown(name).to_owned());
     }
-    let names: Vec<&str> = gateway.schema.events.iter().map(|event| event.name).collect();
+    let names: Vec<&str> = gateway.schema().events.iter().map(|event| event.name).collect();
     Err(format!("there is no event {:?}; the events are {}", shown(name), names.join(", ")))
 }

@@ -33,12 +33,12 @@ pub(crate) fn mount(router: Router, gateway: &Arc<Gateway>) -> Router {
     let builder = |version: &str| {
         // The descriptors also declare imported services, which this gateway does not serve.
         let builder = Builder::configure()
-            .with_service_name(gateway.schema.service)
+            .with_service_name(gateway.schema().service)
             .with_service_name("onebox.v1.Calls")
             .with_service_name("onebox.v1.Events")
             .with_service_name("grpc.health.v1.Health")
             .with_service_name(format!("grpc.reflection.{version}.ServerReflection"))
-            .register_encoded_file_descriptor_set(gateway.schema.descriptors)
+            .register_encoded_file_descriptor_set(gateway.schema().descriptors)
             .register_encoded_file_descriptor_set(events::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
         match &gateway.specs {
@@ -96,7 +96,7 @@ struct NodeHealth {
 
 impl NodeHealth {
     fn has_service(&self, service: &str) -> bool {
-        service.is_empty() || service == self.gateway.schema.service
+        service.is_empty() || service == self.gateway.schema().service
     }
 }
 
@@ -110,7 +110,7 @@ impl HealthService for NodeHealth {
         if !self.has_service(service) {
             return Err(Status::not_found(format!(
                 "service {service} does not exist; this node serves {}",
-                self.gateway.schema.service
+                self.gateway.schema().service
             )));
         }
         Ok(tonic::Response::new(HealthCheckResponse { status: status(&self.gateway) as i32 }))

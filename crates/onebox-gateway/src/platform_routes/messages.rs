@@ -86,7 +86,7 @@ async fn receive(request: &TenantRequest<'_>) -> Result<DeliveryResponse, Box<Pr
         let message = format!("the token is not valid for the tenant {:?}", from.tenant);
         return Err(Problem::new(Code::PermissionDenied, message));
     }
-    let (service, tenant) = (request.gateway.schema.name, &request.headers.tenant);
+    let (service, tenant) = (request.gateway.schema().name, &request.headers.tenant);
     if to.service != service || !(to.tenant.is_empty() || to.tenant == *tenant) {
         return Err(Problem::invalid(format!(
             "the messages are for {}, but this is {service}/{tenant}; correct the sender's setting \

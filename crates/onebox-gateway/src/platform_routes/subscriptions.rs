@@ -108,7 +108,7 @@ pub(crate) async fn handle(
         SubscriptionRoute::List => {
             let all = request.execute(DeliveryCommand::new("", Operation::List(()))).await?;
             let all: Vec<Value> =
-                all.subscriptions.iter().map(|row| describe(gateway.schema, row)).collect();
+                all.subscriptions.iter().map(|row| describe(gateway.schema(), row)).collect();
             return Ok(request.reply(json!({ "subscriptions": all }).to_string()));
         }
         SubscriptionRoute::Pull => {
@@ -144,7 +144,7 @@ pub(crate) async fn handle(
                        parkAfterSeconds and pauseIfGone; update it after the upgrade";
         return Err(Problem::new(Code::FailedPrecondition, message));
     }
-    let mut described = describe(gateway.schema, &row);
+    let mut described = describe(gateway.schema(), &row);
     if route == SubscriptionRoute::Create && !row.secret.is_empty() {
         described["secret"] = json!(row.secret);
     }
@@ -230,7 +230,7 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
     check_parallel(parallel)?;
     let requests_max = if url.is_some() { parallel.unwrap_or(PARALLEL_REQUESTS) } else { 0 };
     let order_by = order_by
-        .map(|name| OrderingField::find(request.gateway.schema, &types, &name))
+        .map(|name| OrderingField::find(request.gateway.schema(), &types, &name))
         .transpose()
         .map_err(|problem| Problem::invalid(format!("field orderBy: {problem}")))?;
     if let Some(topic) = &topic {

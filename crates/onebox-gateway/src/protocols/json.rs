@@ -42,7 +42,7 @@ pub(crate) fn response_json(
     match gateway.service.response_to_json(method, response) {
         Ok(bytes) => Ok(Content { status: StatusCode::OK, bytes }),
         Err(error) => {
-            let name = gateway.schema.info(method).name;
+            let name = gateway.schema().info(method).name;
             Err(Problem::new(
                 Code::Internal,
                 format!("cannot convert the response of {name} to JSON: {error}"),

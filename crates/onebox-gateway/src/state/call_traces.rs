@@ -20,7 +20,7 @@ pub(crate) fn finish(
 ) -> Option<HeaderValue> {
     let (trace, method, request_id) =
         (TraceContext::of(headers), reply.operation, &reply.request_id);
-    let is_call = || gateway.schema.method(method).is_some();
+    let is_call = || gateway.schema().method(method).is_some();
     if let Err(problem) = &reply.outcome
         && request_id.starts_with(LOCAL_ID_PREFIX)
         && is_call()

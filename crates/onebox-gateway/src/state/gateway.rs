@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use http::header::HeaderMap;
 use http::{StatusCode, Uri};
+use onebox_service::pushed::published_schema;
 use onebox_service::{Caller, Code, MethodId, Refusal, Schema, Service};
 use tokio::time::Instant;
 
@@ -41,7 +42,6 @@ pub(crate) const LOCAL_ID_PREFIX: &str = "local-";
 pub(crate) struct Gateway {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) service: Arc<dyn Service>,
-    pub(crate) schema: &'static Schema,
     pub(crate) stream_window: Arc<Window>,
     /// The window of streamed reads. A client can make a read wait, so tenants do not share it.
     pub(crate) read_window: Arc<Window>,
@@ -108,10 +108,9 @@ impl Gateway {
         let service = backend.service().clone();
         let schema = service.schema();
         let specs = backend.specs();
-        let senders = WebhookSenders::new(&settings, &*service);
         Gateway {
             routes: Routes::new(schema, specs.is_some()).into(),
-            index: index(schema, specs.is_some(), &backend.pages()).into(),
+            index: index(published_schema(&*service), specs.is_some(), &backend.pages()).into(),
             specs,
             specs_running: Limiter::new(SPECS_RUNNING_MAX),
             request_bytes: Limiter::new(settings.bodies_in_flight_bytes_max),
@@ -121,16 +120,27 @@ impl Gateway {
             streams: Limiter::new(STREAMS_MAX),
             live_queries: Arc::default(),
             public_rate: Arc::default(),
-            webhook_senders: senders.expect("the caller has loaded the webhooks").into(),
+            webhook_senders: WebhookSenders::valid(&settings, &*service).into(),
             local_ids: AtomicU64::new(1).into(),
             backend,
             service,
-            schema,
             stream_window: Arc::default(),
             read_window: Arc::default(),
             settings,
             metrics,
         }
+    }
+
+    /// Returns a gateway with the current routes of a pushed service, and with the same limiters.
+    pub(crate) fn with_current_routes(&self) -> Gateway {
+        let Gateway { routes, index, webhook_senders, .. } =
+            Gateway::new(Arc::clone(&self.backend), self.settings.clone(), self.metrics.clone());
+        Gateway { routes, index, webhook_senders, ..self.clone() }
+    }
+
+    /// A push can add methods while a request or a stream is open.
+    pub(crate) fn schema(&self) -> &'static Schema {
+        self.service.schema()
     }
 
     /// Checks the origin of a request, and counts its head as in flight.
@@ -158,7 +168,7 @@ impl Gateway {
 
     /// Returns true if a call lacks the token that this node requires, and its method is public.
     fn is_public_call(&self, headers: &HeaderMap, method: MethodId) -> bool {
-        self.schema.info(method).is_public
+        self.schema().info(method).is_public
             && headers::bearer_token(headers).is_none()
             && self.authenticate(headers).is_err()
     }
@@ -194,7 +204,7 @@ impl Gateway {
         let message = format!(
             "calls of {} without a token exceed gateway.public_requests_per_second; the request had \
              no effect; retry later, or send a token",
-            self.schema.info(method).name
+            self.schema().info(method).name
         );
         let refusal = Refusal::platform(Code::ResourceExhausted, message);
         Err(Problem::from_refusal(refusal, Some(RETRY_AFTER)))
@@ -300,7 +310,7 @@ impl Gateway {
 
     /// Checks that a caller may call a method. No role replaces the signature of a webhook.
     pub(crate) fn authorize(&self, method: MethodId, caller: &Caller) -> Result<(), Box<Problem>> {
-        let info = self.schema.info(method);
+        let info = self.schema().info(method);
         if self.service.webhook(method).is_some() {
             let message = format!("{} is a webhook; post a signed request to its route", info.name);
             return Err(Problem::new(Code::PermissionDenied, message));
@@ -319,7 +329,7 @@ impl Gateway {
         self.authorize(method, &headers.caller)?;
         let deadline = time_until(deadline)?;
         // Repeating a read is harmless, so the node need not store its idempotency key.
-        let key = headers.key.filter(|_| !self.schema.info(method).read_only);
+        let key = headers.key.filter(|_| !self.schema().info(method).read_only);
         let consistency =
             headers.consistency.map_or(Consistency::Linearizable, |(consistency, _)| consistency);
         let RequestHeaders { tenant, caller, trace, .. } = headers;
@@ -327,7 +337,7 @@ impl Gateway {
         let call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
         let mut answer = self.backend.call(call).await;
         if let (Err(refusal), Some(request)) = (&mut answer.outcome, long_request) {
-            longest_text::add_field(refusal, self.schema, method, &request);
+            longest_text::add_field(refusal, self.schema(), method, &request);
         }
         Ok(answer)
     }

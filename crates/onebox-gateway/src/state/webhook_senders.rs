@@ -43,23 +43,35 @@ pub fn load_webhooks(settings: &mut GatewaySettings, service: &dyn Service) -> R
             }
         }
     }
-    WebhookSenders::new(settings, service).map(drop)
+    // A later push may add the method of an item.
+    let errors = WebhookSenders::new(settings, service).1;
+    errors.into_iter().next().filter(|_| service.pushed().is_none()).map_or(Ok(()), Err)
 }
 
 impl WebhookSenders {
-    /// Takes the secrets literally.
-    pub(crate) fn new(settings: &GatewaySettings, service: &dyn Service) -> Result<Self, String> {
+    /// Returns the senders whose items fit the service, and logs the others.
+    pub(crate) fn valid(settings: &GatewaySettings, service: &dyn Service) -> Self {
+        let (senders, errors) = WebhookSenders::new(settings, service);
+        errors.iter().for_each(|error| tracing::warn!("{error}"));
+        senders
+    }
+
+    /// Takes the secrets literally. Also returns the errors of the invalid items.
+    fn new(settings: &GatewaySettings, service: &dyn Service) -> (Self, Vec<String>) {
+        let mut errors = Vec::new();
         let (schema, mut senders) = (service.schema(), WebhookSenders::default());
         if settings.webhooks.is_empty() {
-            return Ok(senders);
+            return (senders, errors);
         }
         let pool = DescriptorPool::decode(schema.descriptors).expect("the build has encoded them");
         for sender in &settings.webhooks {
             if let Some(method) = sender.method_in(schema) {
-                senders.add((service, &pool), method, sender).map_err(|it| sender.error(&it))?;
+                errors.extend(
+                    senders.add((service, &pool), method, sender).err().map(|it| sender.error(&it)),
+                );
             }
         }
-        Ok(senders)
+        (senders, errors)
     }
 
     fn add(
@@ -79,7 +91,9 @@ impl WebhookSenders {
         let sender = Sender {
             keys: keys.collect::<Result<_, _>>()?,
             settings: WebhookSettings { secrets: Vec::new(), ..settings.clone() },
-            request: pool.get_message_by_name(info.request).expect("a schema has its requests"),
+            request: pool
+                .get_message_by_name(info.request)
+                .ok_or("a push has removed the method")?,
         };
         match self.0.insert((info.name, settings.tenant_in_url().to_owned()), sender) {
             Some(_) => Err("two items have this URL; list all secrets in one item".to_owned()),

@@ -6,18 +6,16 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_gateway::AdminRequest;
-use onebox_replica::PartitionCommand;
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
 use onebox_service::function::{self, ModuleId, Program};
 use onebox_service::{Code, Outcome, Refusal, Time, Timestamp};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::limits::{FUNCTION_COMMAND_TIME_MAX, MODULE_NAME_BYTES_MAX};
+use super::limits::MODULE_NAME_BYTES_MAX;
 use super::report::Cluster;
 use super::{AdminApi, internal, invalid, rejected};
-use crate::partition::handle::PartitionHandle;
-use crate::partitions::leader_commands::send;
+use crate::partitions::pushes::{FUNCTION_COMMAND_TIME_MAX, command, registries};
 use crate::tasks::compiler::COMPILING;
 
 impl AdminApi {
@@ -43,8 +41,7 @@ impl AdminApi {
         request: &AdminRequest,
     ) -> Outcome<(Vec<u8>, Arc<dyn Program>)> {
         let runtime = function::runtime(self.schema()).map_err(rejected)?;
-        let code = STANDARD.decode(request.get("code"));
-        let code = code.map_err(|_| invalid("field code: use the module in base64"))?;
+        let code = code_of(request)?;
         let permit = Arc::clone(&self.compilations).acquire_owned().await;
         let compiled = tokio::task::spawn_blocking(move || (runtime.compile(&code), code, permit));
         let (compiled, code, _) = compiled.await.map_err(internal)?;
@@ -52,12 +49,7 @@ impl AdminApi {
     }
 
     async fn store_module(&self, request: &AdminRequest) -> Outcome<ModuleId> {
-        let name = request.get("name");
-        if name.len() > MODULE_NAME_BYTES_MAX || name.contains(char::is_control) {
-            return Err(invalid(format!(
-                "field name: use up to {MODULE_NAME_BYTES_MAX} bytes of text"
-            )));
-        }
+        let name = name_of(request)?;
         let (schema, (code, program)) = (self.schema(), self.compile(request).await?);
         // A node of the previous release may be down now, or return with a downgrade.
         let format = self.partitions.all().map(|handle| handle.format()).max().unwrap_or_default();
@@ -74,7 +66,7 @@ impl AdminApi {
     }
 
     async fn change_module(&self, request: &AdminRequest, verb: Verb) -> Outcome<ModuleId> {
-        let (registries, wanted) = (self.registries().await?, request.get("module"));
+        let (registries, wanted) = (registries(&self.partitions).await?, request.get("module"));
         let mut ids = registries.iter().flat_map(|registry| &registry.modules).map(Module::id);
         let id = ids.find(|id| id.to_string() == wanted).ok_or_else(|| {
             let message = format!("there is no module {wanted:?}; see `function list`");
@@ -84,12 +76,7 @@ impl AdminApi {
         if verb == Verb::Activate && registries.iter().any(lacks_module) {
             return Err(rejected(format!("a partition lacks module {id}; push its file again")));
         }
-        // The caller sends the revisions, because this request may have waited for a long time.
-        let revisions = request.get("revisions").split(',').map(str::parse);
-        let revisions = revisions.collect::<Result<Vec<u64>, _>>().unwrap_or_default();
-        if revisions.len() != registries.len() {
-            return Err(invalid("field revisions: use the value from GET"));
-        }
+        let revisions = revisions_of(request, &registries)?;
         for (handle, revision) in self.partitions.all().zip(revisions) {
             let mut change = FunctionCommand::change(verb, id, revision);
             change.module.caller.clone_from(&request.caller);
@@ -99,17 +86,9 @@ impl AdminApi {
         self.partitions.confirm_count(registries.len() as u32, until).await.map(|()| id)
     }
 
-    async fn registries(&self) -> Outcome<Vec<Registry>> {
-        let mut registries = Vec::new();
-        for handle in self.partitions.all() {
-            registries.push(command(handle, FunctionCommand::default()).await?);
-        }
-        Ok(registries)
-    }
-
     /// Lists the inactive modules, and then the active ones in the order of their activation.
     async fn list_modules(&self) -> Outcome<Value> {
-        let registries = self.registries().await?;
+        let registries = registries(&self.partitions).await?;
         let cluster = Cluster::collect(&self.partitions, &self.peers).await;
         let mut modules: Vec<&Module> = Vec::new();
         for module in registries.iter().flat_map(|registry| &registry.modules) {
@@ -119,6 +98,7 @@ impl AdminApi {
                 None => modules.push(module),
             }
         }
+        modules.retain(|module| module.service.is_none());
         modules.sort_by_key(|module| module.activated_at);
         let describe = |module: &&Module| {
             let id = module.id();
@@ -152,9 +132,29 @@ impl AdminApi {
     }
 }
 
-async fn command(handle: &PartitionHandle, command: FunctionCommand) -> Outcome<Registry> {
-    let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
-    send(handle, PartitionCommand::Function(Box::new(command)), until).await
+pub(super) fn code_of(request: &AdminRequest) -> Outcome<Vec<u8>> {
+    let code = STANDARD.decode(request.get("code"));
+    code.map_err(|_| invalid("field code: use the module in base64"))
+}
+
+pub(super) fn name_of(request: &AdminRequest) -> Outcome<&str> {
+    let name = request.get("name");
+    if name.len() > MODULE_NAME_BYTES_MAX || name.contains(char::is_control) {
+        return Err(invalid(format!(
+            "field name: use up to {MODULE_NAME_BYTES_MAX} bytes of text"
+        )));
+    }
+    Ok(name)
+}
+
+/// The caller sends the revisions, because its request may have waited for a long time.
+pub(super) fn revisions_of(request: &AdminRequest, registries: &[Registry]) -> Outcome<Vec<u64>> {
+    let revisions = request.get("revisions").split(',').map(str::parse);
+    let revisions = revisions.collect::<Result<Vec<u64>, _>>().unwrap_or_default();
+    if revisions.len() != registries.len() {
+        return Err(invalid("field revisions: use the value from GET"));
+    }
+    Ok(revisions)
 }
 
 fn unfit(reason: String) -> Refusal {

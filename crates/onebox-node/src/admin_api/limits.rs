@@ -36,8 +36,6 @@ pub(super) const STEP_INTERVAL: Duration = Duration::from_millis(200);
 /// The work of all recorders in one step. Recorders skip the remaining requests.
 pub(super) const STEP_BYTES_MAX: usize = 1 << 20;
 
-/// The wait for the leader of one partition. The command line abandons an attempt after 5 s.
-pub(super) const FUNCTION_COMMAND_TIME_MAX: Duration = Duration::from_secs(3);
 pub(super) const MODULE_NAME_BYTES_MAX: usize = 100;
 /// The fuel of a batch function on a node. It limits the time for which the function holds a view.
 pub(super) const BATCH_FUEL_MAX: u64 = 20_000_000_000;

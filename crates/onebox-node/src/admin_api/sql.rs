@@ -28,6 +28,7 @@ use self::options::Options;
 use super::{AdminApi, unreadable};
 use crate::machine::memory_limit::memory_limit;
 use crate::machine::mutex::lock;
+use crate::machine::per_schema::PerSchema;
 use crate::partition::event_feed::stopping;
 use crate::partition::threads::lower_priority;
 
@@ -39,7 +40,7 @@ const MEMORY_PARTS: u64 = 8;
 const THREAD_STACK_BYTES: usize = 64 << 20;
 
 pub(super) struct SqlQueries {
-    engine: Engine,
+    engine: PerSchema<Arc<Engine>>,
     memory_bytes_max: usize,
     threads: Arc<Semaphore>,
     runs: Mutex<Vec<Weak<Run>>>,
@@ -61,10 +62,10 @@ impl Drop for CancelOnDrop {
 }
 
 impl SqlQueries {
-    pub(super) fn new(schema: &'static Schema) -> SqlQueries {
+    pub(super) fn new() -> SqlQueries {
         let share = memory_limit().unwrap_or(u64::MAX) / MEMORY_PARTS;
         SqlQueries {
-            engine: Engine::new(schema.tables, schema.descriptors),
+            engine: PerSchema::default(),
             memory_bytes_max: share.min(SQL_MEMORY_BYTES_MAX as u64) as usize,
             threads: Arc::new(Semaphore::new(SQL_QUERIES_MAX)),
             runs: Mutex::default(),
@@ -98,13 +99,18 @@ impl SqlQueries {
 }
 
 impl AdminApi {
+    fn sql_engine(&self) -> Arc<Engine> {
+        let new = |schema: &Schema| Arc::new(Engine::new(schema.tables, schema.descriptors));
+        self.sql.engine.get(self.schema(), new)
+    }
+
     pub(crate) fn register_sql_metrics(&self, registry: &mut Registry) {
         self.sql.metrics.register(registry);
     }
 
     pub(super) async fn sql(self: &Arc<Self>, request: &AdminRequest) -> Outcome<Vec<u8>> {
         if !request.is_command {
-            return Ok(self.sql.engine.describe()?.to_string().into_bytes());
+            return Ok(self.sql_engine().describe()?.to_string().into_bytes());
         }
         if !request.get("cancel").is_empty() {
             self.sql.cancel(request.get("cancel"));
@@ -158,7 +164,7 @@ impl AdminApi {
         let (service, tenant) = (&**self.partitions.service(), frozen.tenant()?);
         let events = &EventLog::new(self, frozen, tenant, runtime, check_interrupt);
         let result = migration::with_tables(service, &frozen.view, tenant, |rows, version| {
-            self.sql.engine.run(&Query {
+            self.sql_engine().run(&Query {
                 text: &run.options.query,
                 rows,
                 tenant,

@@ -2,7 +2,7 @@
 //!
 //! Invariant: one action at a time uses a client, and a client that has failed is closed.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use super::records::Decoder;
 use super::writer::Writer;
 use super::{Brokers, connection};
 use crate::machine::mutex::lock;
+use crate::machine::per_schema::PerSchema;
 use crate::settings::kafka::KafkaSettings;
 
 /// Kafka consumers, and also producers, that a node keeps connected between two batches.
@@ -26,7 +27,7 @@ const IDLE_TIME: Duration = Duration::from_secs(60);
 
 pub(super) struct Clients {
     config: ClientConfig,
-    descriptors: OnceLock<DescriptorPool>,
+    descriptors: PerSchema<DescriptorPool>,
     /// By topic.
     writers: Idle<Writer>,
     /// By consumer.
@@ -37,7 +38,7 @@ impl Clients {
     pub(super) fn start(settings: &KafkaSettings) -> Result<Arc<Clients>, String> {
         let clients = Arc::new(Clients {
             config: connection::config(settings)?,
-            descriptors: OnceLock::new(),
+            descriptors: PerSchema::default(),
             writers: Idle(Mutex::default()),
             readers: Idle(Mutex::default()),
         });
@@ -73,8 +74,8 @@ impl Brokers for Clients {
 
     fn fetch(&self, service: &dyn Service, fetch: &Fetch) -> Result<FetchedRecords, String> {
         let failed = |error: String| format!("cannot read {}: {error}", fetch.topic);
-        let descriptors = self.descriptors.get_or_init(|| {
-            DescriptorPool::decode(service.schema().descriptors).unwrap_or_default()
+        let descriptors = &self.descriptors.get(service.schema(), |schema| {
+            DescriptorPool::decode(schema.descriptors).unwrap_or_default()
         });
         let decoder = Decoder::new(service, descriptors, &fetch.methods)?;
         let mut reader = match self.readers.take(&fetch.consumer).filter(|it| it.can_serve(fetch)) {

@@ -112,7 +112,8 @@ pub(crate) struct AdminOperation {
 impl AdminOperation {
     /// The operations that nodes forward: those of the command line, and `traffic`. The others
     /// show or disturb the node that receives them.
-    pub(crate) const NAMES: [&str; 5] = ["move", "functions", "batch", "sql", "traffic"];
+    pub(crate) const NAMES: [&str; 6] =
+        ["move", "functions", "versions", "batch", "sql", "traffic"];
     /// The further operations that a data node forwards to the holders of other partitions.
     pub(crate) const FOR_HOLDERS: [&str; 9] = [
         "rows",

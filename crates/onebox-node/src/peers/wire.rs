@@ -18,7 +18,7 @@ use onebox_service::attempt::{
 use onebox_service::format::RELEASE;
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::usage::{QuotaChange, UsageQuery};
-use onebox_service::{Caller, Code, Format, Schema, Time};
+use onebox_service::{Caller, Code, Format, MethodId, Schema, Service, Time};
 use onebox_store::LogIndex;
 
 use crate::peers::gateway_wire::{AdminOperation, EventRequest, LeaderStatusRequest};
@@ -676,13 +676,13 @@ impl AttemptMessage {
     }
 
     /// Decodes the attempt. Returns the reply if this build does not support it.
-    pub(crate) fn attempt(self, schema: &Schema) -> Result<Attempt, Reply> {
+    pub(crate) fn attempt(self, service: &dyn Service) -> Result<Attempt, Reply> {
         let (Some(id), Some(command)) = (self.id, self.command) else { return Err(unsupported()) };
         let command = match command {
             CommandMessage::Call(call) => {
                 let CallMessage { tenant, method, body, key, caller, roles, has_all_roles } = call;
                 let method = method.strip_suffix(OF_IMPORT).unwrap_or(&method);
-                let method = schema.method(method).ok_or_else(|| unknown_method(method))?;
+                let method = find_method(service, method)?;
                 let caller = Caller { name: caller, roles, has_all_roles };
                 Command::Call { tenant, method, body: body.into(), key, caller }
             }
@@ -706,12 +706,15 @@ pub(crate) fn unsupported() -> Reply {
     Reply::Retry("the leader runs an older build, which does not support the request")
 }
 
-/// The reply to a call of a method that this build does not have.
-pub(crate) fn unknown_method(method: &str) -> Reply {
-    Reply::refused(
-        Code::Unimplemented,
-        format!("the leader runs a build without the method {method}"),
-    )
+/// Returns the id of a forwarded method, or the reply if this node does not have it.
+pub(crate) fn find_method(service: &dyn Service, name: &str) -> Result<MethodId, Reply> {
+    service.schema().method(name).ok_or_else(|| match service.pushed() {
+        Some(_) => Reply::Retry("the node has not loaded the pushed version yet"),
+        None => Reply::refused(
+            Code::Unimplemented,
+            format!("the leader runs a build without the method {name}"),
+        ),
+    })
 }
 
 impl PeerResponse {

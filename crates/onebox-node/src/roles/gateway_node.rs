@@ -92,6 +92,7 @@ async fn run(
         replicas: Replicas::Remote { admin: Relay::new(&partitions, &peers, settings) },
         authentication,
     });
+    runtime.spawn(crate::tasks::module_loader::run(Arc::clone(&partitions)));
     let (close, serving) = clients.serve_backend(backend, gateway, tls)?;
     drop(clients);
     let exit = tokio::select! {

@@ -115,6 +115,7 @@ pub fn follow(
         pages,
     );
     let leaders = Leaders::new(service.schema(), "second site", settings, timeline, primary)?;
+    runtime.spawn(backend.follow_pushes());
     let (ended, end) = oneshot::channel();
     let (own_service, own_settings) = (Arc::clone(service), settings.clone());
     // The thread ends with the process. Its entries are durable, so a stop does not wait for it.

@@ -121,6 +121,12 @@ impl Collector for NodeMetrics {
                 metric.encode_family(&label(handle))?.encode_gauge(&value(&lock(&handle.stuck)))?;
             }
         }
+        if let Some(version) = self.partitions.service().pushed().and_then(|it| it.published().id) {
+            let about = "1, with the version of the pushed service whose routes this node serves";
+            let mut metric =
+                encoder.encode_descriptor("pushed_version", about, None, MetricType::Gauge)?;
+            metric.encode_family(&[("version", version.to_string())])?.encode_gauge(&1_u64)?;
+        }
         let about = "1 if timers, messages and webhooks wait for `resume`, otherwise 0";
         let mut metric = encoder.encode_descriptor("paused", about, None, MetricType::Gauge)?;
         for handle in &handles {

@@ -9,7 +9,8 @@ use toml::{Table, Value};
 use crate::settings::{SETTINGS, Settings, SettingsError, spellings};
 
 /// The variables of command line options that are not settings.
-const OTHER_VARIABLES: [&str; 3] = ["ONEBOX_SETTINGS", "ONEBOX_TOKEN", "ONEBOX_URL"];
+const OTHER_VARIABLES: [&str; 4] =
+    ["ONEBOX_SERVICE", "ONEBOX_SETTINGS", "ONEBOX_TOKEN", "ONEBOX_URL"];
 
 impl Settings {
     pub(crate) fn read_file(path: &Path) -> Result<Table, SettingsError> {

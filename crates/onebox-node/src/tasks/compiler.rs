@@ -24,6 +24,9 @@ const POLL_INTERVAL_WITHOUT_FUNCTIONS: Duration = Duration::from_secs(5);
 
 /// Compiles modules until the node stops.
 pub(crate) async fn run(partitions: Arc<Partitions>) {
+    if partitions.service().pushed().is_some() {
+        return super::module_loader::run(partitions).await;
+    }
     let has_functions =
         partitions.service().schema().methods.iter().any(|it| it.function.is_some());
     let interval = if has_functions { POLL_INTERVAL } else { POLL_INTERVAL_WITHOUT_FUNCTIONS };
@@ -67,6 +70,9 @@ fn compile_next(partitions: &Partitions) -> bool {
 }
 
 fn state(schema: &Schema, module: &Module) -> Result<&'static str, String> {
+    if module.service.is_some() {
+        return Err(crate::partitions::pushes::RUST_BUILD.to_owned());
+    }
     let Some(compiled) = function::runtime(schema)?.find(module.id()) else { return Ok(COMPILING) };
     // A node with another build may have stored the module.
     function::methods_of(schema, &*compiled?).map(|_| "compiled")

@@ -102,6 +102,10 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
         }
         let Some(view) = handle.view_for_deliveries() else { continue };
         dispatcher.set_log_time(handle.log_time_estimate());
+        if let Err(fault) = dispatcher.follow_pushes(&**handle.service(), &view) {
+            handle.report_fault(fault);
+            continue;
+        }
         let polled = dispatcher.poll(handle.uptime(), &view, &mut |id, action| {
             let (destinations, sender) = (Arc::clone(destinations), sender.clone());
             // The receiver is gone once the node has stopped.

@@ -1,13 +1,15 @@
-//! Stores, activates and deactivates the modules of functions. `onebox-service` has their rows.
+//! Stores, activates and deactivates the modules of functions and of pushed services.
+//! `onebox-service` has their rows.
 
-use onebox_service::function::registry::{self, FunctionCommand, Registry};
-use onebox_service::{Fault, TenantId};
+use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
+use onebox_service::{Fault, TenantId, version};
 use prost::Message;
 
 use super::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
     Policy, Response, Room, RunsOn, decode_message,
 };
+use super::versions::Version;
 use crate::log::entry::RecordKind;
 
 impl Command for FunctionCommand {
@@ -23,13 +25,24 @@ impl Command for FunctionCommand {
     }
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
-        let registry = Registry::read(&leader.entry().writer.state)?;
+        let mut registry = Registry::read(&leader.entry().writer.state)?;
+        if self.verb() == Verb::Fetch {
+            registry.fetched =
+                registry::code(&leader.entry().writer.state, self.module.id())?.to_vec();
+        }
         // This call only checks the command, so it does not need the log time.
         if registry.after(&self, leader.clock().wall).map_err(CommandError::Refused)?.is_none() {
             return Ok(Response::done(&registry));
         }
+        let writer = leader.entry().writer;
+        registry.admit(&self, &*writer.service, &writer.state)?.map_err(CommandError::Refused)?;
         let mut entry = leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &self)?;
+        if let (Verb::Activate, Some(change)) = (self.verb(), &self.module.service)
+            && change.version > version::active(&entry.writer.state)?
+        {
+            entry.log(TenantId::PLATFORM, &Version(change.version))?;
+        }
         Ok(Response::done(&Registry::read(&entry.writer.state)?))
     }
 }
@@ -49,6 +62,7 @@ impl PlatformRecord for FunctionCommand {
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         registry::apply(&mut entry.writer.state, self, place.time)?;
-        Ok(())
+        // The next record may need the methods of an activated service.
+        entry.writer.active_schema().map(drop)
     }
 }

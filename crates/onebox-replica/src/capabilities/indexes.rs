@@ -23,7 +23,7 @@ pub(super) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
         return Ok(());
     }
     let EntryContext { writer, memory } = leader.entry();
-    let Some((index, tenant)) = added_index::next_fill(writer.service.schema(), &writer.state)?
+    let Some((index, tenant)) = added_index::next_fill(writer.active_schema()?, &writer.state)?
     else {
         memory.index_fill.pause(ticks);
         return Ok(());
@@ -55,7 +55,7 @@ impl PlatformRecord for Fill {
 
     fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
         let step = decode_message(request, "a step of an index fill")?;
-        let index = added_index::find(build.service.schema(), step);
+        let index = added_index::find(build.schema, step);
         Ok(Fill { index: index.ok_or("it fills an index that this build lacks")?, step })
     }
 

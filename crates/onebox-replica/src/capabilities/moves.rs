@@ -23,6 +23,7 @@ pub(crate) mod source;
 
 use std::ops::ControlFlow;
 
+use onebox_service::function::ModuleId;
 use onebox_service::migration::Migration;
 use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, TenantId, Time, keyspace, row_numbers};
 use onebox_store::LogIndex;
@@ -130,6 +131,9 @@ pub struct Move {
     /// The reason why the move was cancelled.
     #[prost(string, tag = "12")]
     pub error: String,
+    /// The hash of the serving module, if the service is pushed.
+    #[prost(bytes = "vec", tag = "13")]
+    pub module: Vec<u8>,
 }
 
 /// A tenant in a partition.
@@ -186,11 +190,19 @@ pub(crate) struct Context {
     /// The active version of `apply`. `None` during the fill of an index, and during a migration
     /// before format 4.
     pub(crate) version: Option<u32>,
+    pub(crate) module: Option<ModuleId>,
     /// The migration whose version is not active yet, if it is in progress.
     pub(crate) migration: Option<Migration>,
     pub(crate) is_disk_low: bool,
     /// The size at which a batch ends.
     pub(crate) batch_bytes: usize,
+}
+
+impl Context {
+    /// Returns the value for [`Move::module`].
+    fn module_hash(&self) -> Vec<u8> {
+        self.module.map_or_else(Vec::new, |id| id.0.to_vec())
+    }
 }
 
 impl MoveCommand {

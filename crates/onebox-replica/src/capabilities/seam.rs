@@ -9,7 +9,8 @@
 
 use onebox_service::attempt::{Attempt, Reply};
 use onebox_service::execute::{Failure, RecordedEvents};
-use onebox_service::{Code, Fault, Format, Refusal, Service, TenantId, Time};
+use onebox_service::function::services::first_uses;
+use onebox_service::{Code, Fault, Format, Refusal, Schema, Service, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;
@@ -147,6 +148,8 @@ pub(crate) trait PlatformRecord: Sized {
 #[derive(Clone, Copy)]
 pub(crate) struct Build<'b> {
     pub(crate) service: &'b dyn Service,
+    /// The schema whose tables the state has.
+    pub(crate) schema: &'static Schema,
     /// The format of the record's entry.
     pub(crate) format: Format,
 }
@@ -186,7 +189,8 @@ impl Logged<'_> {
     ) -> Result<(), StopReason> {
         let Logged { index, header, record, request } = self;
         assert_eq!(R::KIND, record.kind, "the list of records names the wrong type");
-        let build = Build { service: &*entry.writer.service, format: header.format };
+        let schema = entry.writer.active_schema()?;
+        let build = Build { service: &*entry.writer.service, schema, format: header.format };
         let decoded = R::from_request(request, build).map_err(|what| cannot_apply(index, &what))?;
         let place = Place {
             tenant: record.tenant,
@@ -241,6 +245,11 @@ impl EntryContext<'_> {
     ) -> Result<(), Fault> {
         let tenant = record.tenant;
         let first_event = self.writer.add_record(record, recorded)?;
+        if recorded.rows().is_some() {
+            for mark in first_uses(&*self.writer.service, &self.writer.state, recorded)? {
+                self.log(TenantId::PLATFORM, &mark)?;
+            }
+        }
         self.memory.migrations.keep_events(self.writer, (tenant, first_event), recorded)
     }
 

@@ -3,9 +3,14 @@
 //! Invariant: an activation needs the support of all members, and is final. A build that lacks the
 //! active version or format can no longer open the state.
 
+use std::ops::RangeInclusive;
+
 use onebox_service::attempt::Reply;
+use onebox_service::function::registry::Registry;
 use onebox_service::migration::Migration;
-use onebox_service::{Code, Fault, Format, Service, TenantId, added_index, format, version};
+use onebox_service::{
+    Code, Fault, FaultKind, Format, Keyspace, Service, TenantId, added_index, format, version,
+};
 
 use super::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
@@ -37,7 +42,8 @@ impl Command for ActivateVersion {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let writer = leader.entry().writer;
         let (newest, active) = (*writer.service.versions().end(), version::active(&writer.state)?);
-        if active >= newest {
+        // A push activates its own version.
+        if active >= newest || writer.service.pushed().is_some() {
             let message = format!(
                 "apply version {active} {ALREADY_ACTIVE}, and this build supports no newer one"
             );
@@ -76,16 +82,40 @@ impl PlatformRecord for Version {
     fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
         let version =
             u32::from_be_bytes(request.try_into().map_err(|_| "a version is not 4 bytes")?);
-        check_is_supported(build.service, version).map(|()| Version(version))
+        check_unless_pushed(build.service, version).map(|()| Version(version))
     }
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
+        let service = &*entry.writer.service;
+        if service.logs_rows() && self.0 > *supported(service, &entry.writer.state)?.end() {
+            let detail = "no push has this version; start the node with the Rust build";
+            return Err(Fault::new(
+                FaultKind::Version,
+                "activate",
+                format!("version {} of apply", self.0),
+                detail,
+            ));
+        }
         added_index::activate_version(
-            entry.writer.service.schema(),
+            entry.writer.active_schema()?,
             &mut entry.writer.state,
             self.0,
         )
     }
+}
+
+/// Returns the versions of `apply` with which this build can continue a state.
+pub(crate) fn supported(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+) -> Result<RangeInclusive<u32>, Fault> {
+    let pushed = if service.logs_rows() { Registry::read(space)?.pushed_version() } else { None };
+    Ok(pushed.map_or_else(|| service.versions(), |newest| version::FIRST_VERSION..=newest))
+}
+
+/// The versions of a pushed service depend on its state, so their activation checks them.
+pub(crate) fn check_unless_pushed(service: &dyn Service, version: u32) -> Result<(), String> {
+    if service.logs_rows() { Ok(()) } else { check_is_supported(service, version) }
 }
 
 /// Checks that this build can apply the events of a version.

@@ -188,7 +188,8 @@ impl Compaction<'_> {
             let batch = |it: RecordEvents| StreamBatch::new(it.tenant, it.events);
             Ok(records.map(|records| records.into_iter().map(batch).collect()))
         };
-        self.replay(stream, *self.service.versions().start(), &mut next).map(drop)
+        let service = self.service;
+        self.replay(&**service, stream, *service.versions().start(), &mut next).map(drop)
     }
 
     fn select_checkpoint(&self, until: Moment) -> Result<CheckpointName, Fault> {
@@ -302,7 +303,8 @@ impl Compaction<'_> {
         stream: &CompactedStream,
         checkpoint: &Checkpoint,
     ) -> Result<TableDigest, CompactionError> {
-        let supported = self.service.versions();
+        let supported =
+            crate::capabilities::versions::supported(&**self.service, checkpoint.rows())?;
         // The first request of a partition activates its first version.
         let is_new = checkpoint.0.executor.writer.state.chain() == Chain::default();
         let active = if is_new { *supported.start() } else { version::active(checkpoint.rows())? };
@@ -329,8 +331,12 @@ impl Compaction<'_> {
     ) -> Result<TableDigest, CompactionError> {
         let mut reader = stream.clone();
         let mut next = || Ok(reader.next_batch()?.map(|batch| vec![batch]));
-        let (replayed, mut digest) = (self.replay(stream, version, &mut next)?, Default::default());
-        let (schema, states) = (self.service.schema(), [checkpoint.rows(), &replayed.state]);
+        // The replayed rows have no modules, so the checkpoint selects the code of a pushed service.
+        let pushed = self.service.pushed().map(|it| it.active(checkpoint.rows())).transpose()?;
+        let service = &**pushed.as_ref().unwrap_or(self.service);
+        let (replayed, mut digest) =
+            (self.replay(service, stream, version, &mut next)?, Default::default());
+        let (schema, states) = (service.schema(), [checkpoint.rows(), &replayed.state]);
         for (id, tenant) in stream.tenants().iter().filter(|(_, tenant)| !tenant.has_moved) {
             if let Some(row) = compare_tables(schema, *id, states, &mut digest)? {
                 return Err(CompactionError::Refused(name_of(tenant), WrongRule::Row(row)));
@@ -343,12 +349,13 @@ impl Compaction<'_> {
     /// Applies the events of those tenants of a stream that have not moved.
     fn replay(
         &mut self,
+        service: &dyn Service,
         stream: &CompactedStream,
         version: u32,
         next: &mut dyn FnMut() -> Result<Option<Vec<StreamBatch>>, Fault>,
     ) -> Result<Scratch, CompactionError> {
         let (mut rows, mut count) = (Scratch::create(self.scratch, "replay.", &self.states)?, 0);
-        let mut replay = EventReplay::begin(&**self.service, &mut rows.state, version)?;
+        let mut replay = EventReplay::begin(service, &mut rows.state, version)?;
         (self.progress)(CompactionProgress::Replayed(0));
         while let Some(batches) = next()? {
             for batch in batches {

@@ -135,7 +135,8 @@ impl Replay<'_> {
                 .map(drop);
         }
         self.report.events += u64::from(record.event_count);
-        if let Some(what) = executor.apply_one(self.index, header, record, private)?
+        if let Some(what) =
+            executor.apply_one(self.index, header, record, &private.without_rows())?
             && self.diverged.insert(tenant)
             && self.includes(tenant, origin, 0..0)
         {

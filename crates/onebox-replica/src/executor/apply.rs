@@ -133,7 +133,7 @@ impl Executor {
         if header.chain_before != 0
             || !entry.records().next().is_some_and(|it| it.is_ok_and(activates))
         {
-            versions::check_is_supported(&*self.writer.service, header.service_version)
+            versions::check_unless_pushed(&*self.writer.service, header.service_version)
                 .map_err(|what| cannot_apply(index, &what))?;
         }
         let active = version::active(&self.writer.state).map_err(StopReason::Fault)?;
@@ -240,8 +240,12 @@ impl Executor {
             .map_err(StopReason::Fault)?;
         let tenant = record.tenant;
         let events = private.events().map(|LoggedEvent { id, data, .. }| (id, data));
-        execute::apply(&*self.writer.service, events, &mut self.writer.state, tenant, times.0)
-            .map_err(|failure| stop_reason(index, failure))?;
+        let (service, state) = (&*self.writer.service, &mut self.writer.state);
+        match private.rows {
+            Some(rows) => execute::copy_rows(service, events.map(|(id, _)| id), rows, state),
+            None => execute::apply(service, events, state, tenant, times.0),
+        }
+        .map_err(|failure| stop_reason(index, failure))?;
         if let Some(key) = private.hash_key {
             self.writer.requests.tenants.create(tenant, key);
         }

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
+use onebox_service::pushed::with_active;
 use onebox_service::{Caller, Code, Fault, Format, MethodId, Refusal, TenantId, function, webhook};
 use onebox_store::state::Savepoint;
 use prost::Message;
@@ -42,7 +43,10 @@ impl Executor {
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(redirect)));
         }
         let method_name = self.writer.service.schema().info(method).name;
-        let logged_request = self.writer.service.redact_request(method, body);
+        let logged_request =
+            with_active(&*self.writer.service, &self.writer.state, method, |service, method| {
+                service.redact_request(method, body)
+            })?;
         let is_webhook = key.is_some_and(webhook::is_key);
         // The id alone identifies a webhook, because a redelivery can have another body.
         let fingerprint = key.filter(|_| !is_webhook).map_or(0, |_| {
@@ -126,7 +130,12 @@ impl Executor {
             Ok(mut response) => {
                 // A service copies a message only to remove its secret fields.
                 let has_secrets = matches!(logged_request, Cow::Owned(_));
-                let mut logged_response = self.writer.service.redact_response(method, &response);
+                let mut logged_response = with_active(
+                    &*self.writer.service,
+                    &self.writer.state,
+                    method,
+                    |service, method| service.redact_response(method, &response),
+                )?;
                 let mut inputs = Vec::new();
                 if !has_secrets && matches!(logged_response, Cow::Borrowed(_)) {
                     inputs = self.writer.reexecution.inputs(tenant_name, &context, &recorded);

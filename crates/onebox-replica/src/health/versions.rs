@@ -116,7 +116,8 @@ impl PeerVersions {
 
 /// Checks that this build supports the active version of a state, and that of its migration.
 pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), Fault> {
-    let (supported, active) = (service.versions(), version::active(state)?);
+    let (supported, active) =
+        (crate::capabilities::versions::supported(service, state)?, version::active(state)?);
     let migration = PartitionProgress::read(state)?;
     check_same_migration(service, &migration)?;
     let migrating = migration.version;

@@ -91,6 +91,8 @@ pub struct Private<'e> {
     pub hash_key: Option<HashKey>,
     /// The encoded inputs for a re-execution; empty if followers only apply the record.
     pub inputs: &'e [u8],
+    /// The encoded writes of the events, if the service logs them.
+    pub rows: Option<&'e [u8]>,
     /// The encoded roles. `None` for a caller that has all roles and lists none.
     roles: Option<&'e [u8]>,
     first_event: u64,
@@ -134,6 +136,7 @@ impl<'e> Record<'e> {
             fingerprint: 0,
             hash_key: None,
             inputs: &[],
+            rows: None,
             roles: None,
             first_event: self.first_event,
             events: &[],
@@ -164,6 +167,7 @@ impl<'e> Record<'e> {
                     decode_roles(bytes, |_| {})?;
                     private.roles = Some(bytes);
                 }
+                (9, Value::Bytes(bytes)) => private.rows = Some(bytes),
                 (field, _) => {
                     return Err(format!("unknown field {field} in the private part of a record"));
                 }
@@ -198,7 +202,12 @@ impl<'e> Private<'e> {
 
     /// Returns a copy without the events.
     pub(crate) fn without_events(&self) -> Private<'e> {
-        Private { events: &[], ..*self }
+        Private { events: &[], rows: None, ..*self }
+    }
+
+    /// Returns a copy whose events must be applied.
+    pub(crate) fn without_rows(&self) -> Private<'e> {
+        Private { rows: None, ..*self }
     }
 
     /// Returns the events, in order.
@@ -339,6 +348,10 @@ impl EntryWriter {
         }
         put_bytes(out, 7, new.inputs);
         put_roles(out, new.roles);
+        if let Some(rows) = events.rows() {
+            put_length(out, 9, rows.len());
+            out.extend_from_slice(rows);
+        }
     }
 
     /// Returns the encoded entry and the hash chain after it. Removes all records.

@@ -124,6 +124,10 @@ impl Replica {
     /// Activates the version with which an empty state begins: the newest one if all members
     /// support it, otherwise the oldest one of this build. An added partition inherits its version.
     pub(super) fn activate_first_version(&mut self) -> Result<(), Fault> {
+        if self.executor.writer.service.pushed().is_some() {
+            // The activation of the first module activates its version.
+            return Ok(());
+        }
         let (newest, growth) = (self.newest_version(), self.executor.memory.growth);
         let first = if !growth.is_added && self.check_version_support(newest).is_ok() {
             newest

@@ -71,14 +71,19 @@ pub struct SampleBuffer {
     waiting: Mutex<(Vec<Sample>, usize)>,
 }
 
+/// The counts for the methods of later pushes. Further methods share their quota with others.
+const SPARE_COUNTS: usize = 4_096;
+
 /// Returns the number of kinds of results: a response, each code, and each declared refusal.
 fn kinds(schema: &Schema) -> usize {
     1 + Code::Unauthenticated as usize + schema.refusals.len()
 }
 
 impl SampleBuffer {
-    pub(crate) fn new(schema: &Schema, quota: u32) -> SampleBuffer {
-        let counts = (0..schema.methods.len() * kinds(schema)).map(|_| AtomicU32::new(0)).collect();
+    pub(crate) fn new(service: &dyn Service, quota: u32) -> SampleBuffer {
+        let (schema, spare) = (service.schema(), service.pushed().map_or(0, |_| SPARE_COUNTS));
+        let counts =
+            (0..schema.methods.len() * kinds(schema) + spare).map(|_| AtomicU32::new(0)).collect();
         SampleBuffer { quota, counts, waiting: Mutex::default() }
     }
 
@@ -107,7 +112,8 @@ impl SampleBuffer {
             let declared = schema.refusals.iter().position(|info| info.name == refusal.kind);
             declared.map_or(refusal.code as usize, |position| kinds(schema) - 1 - position)
         });
-        let count = &self.counts[usize::from(method.0) * kinds(schema) + kind];
+        let count =
+            &self.counts[(usize::from(method.0) * kinds(schema) + kind) % self.counts.len()];
         let refusal_bytes =
             refusal.map_or(0, |refusal| refusal.message.len() + refusal.detail.len());
         if count.load(Ordering::Relaxed) >= self.quota

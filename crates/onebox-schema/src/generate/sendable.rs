@@ -36,7 +36,7 @@ pub(crate) fn replies_text(model: &Model) -> String {
 }
 
 /// The log stores a message unchanged, so a request with secret fields cannot be a message.
-fn sendable_methods(model: &Model) -> impl Iterator<Item = &Method> {
+pub fn sendable_methods(model: &Model) -> impl Iterator<Item = &Method> {
     model.methods.iter().filter(|method| {
         !method.read_only
             && method.follows.is_none()

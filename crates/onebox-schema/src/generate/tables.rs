@@ -123,16 +123,17 @@ fn added_indexes(table: &Table) -> impl Iterator<Item = (u32, &Index)> {
 }
 
 /// A generated method that finds rows by field values.
-struct Lookup<'m> {
-    name: String,
-    index: usize,
-    fields: &'m [KeyField],
-    unique: bool,
+#[doc(hidden)]
+pub struct Lookup<'m> {
+    pub name: String,
+    pub index: usize,
+    pub fields: &'m [KeyField],
+    pub unique: bool,
 }
 
 /// Returns the lookups of a table: one for each index, and one for each proper prefix of the
 /// primary key's and the indexes' fields. Skips a prefix if its name is taken.
-fn lookups<'m>(table: &'m Table) -> Vec<Lookup<'m>> {
+pub fn lookups<'m>(table: &'m Table) -> Vec<Lookup<'m>> {
     let declared = |(position, index): (usize, &'m Index)| Lookup {
         name: index.name.clone(),
         index: position + 1,

@@ -12,15 +12,15 @@ const DEADLINE_SECONDS_MAX: u32 = 30 * 86_400;
 const REFUSAL_DEFAULT: u32 = 402;
 
 /// An outside call, with the defaults of its options.
-pub(crate) struct OutsideCall {
-    pub(crate) request: MessageDescriptor,
-    pub(crate) response: MessageDescriptor,
-    pub(crate) endpoint: String,
-    pub(crate) verb: &'static str,
-    pub(crate) path: String,
-    pub(crate) is_form: bool,
-    pub(crate) refusals: Vec<u32>,
-    pub(crate) deadline_seconds: u32,
+pub struct OutsideCall {
+    pub request: MessageDescriptor,
+    pub response: MessageDescriptor,
+    pub endpoint: String,
+    pub verb: &'static str,
+    pub path: String,
+    pub is_form: bool,
+    pub refusals: Vec<u32>,
+    pub deadline_seconds: u32,
 }
 
 /// Returns all calls, in declaration order.
@@ -38,7 +38,7 @@ pub(crate) fn read(
 }
 
 /// Returns the fields of a message at any depth, without those of protobuf's own types.
-pub(crate) fn nested_fields(message: &MessageDescriptor) -> Vec<FieldDescriptor> {
+pub fn nested_fields(message: &MessageDescriptor) -> Vec<FieldDescriptor> {
     let (mut found, mut pending) = (Vec::new(), Vec::from_iter(message.fields()));
     while let Some(field) = pending.pop() {
         if !found.contains(&field) && field.parent_message().package_name() != "google.protobuf" {

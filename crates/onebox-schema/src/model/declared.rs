@@ -11,18 +11,18 @@ use crate::declaration::Declaration;
 use crate::options::{self, MethodOptions, ReadOptions};
 
 /// A method that onebox implements.
-pub(crate) struct Declared<'m> {
-    pub(crate) is_list: bool,
-    pub(crate) options: ReadOptions,
-    pub(crate) table: &'m Table,
+pub struct Declared<'m> {
+    pub is_list: bool,
+    pub options: ReadOptions,
+    pub table: &'m Table,
     /// 0 for the primary key.
-    pub(crate) index: usize,
+    pub index: usize,
     /// The first fields of the index, whose values the request and the caller provide.
-    pub(crate) selected: &'m [KeyField],
+    pub selected: &'m [KeyField],
     /// The row, or a message with some of its fields.
-    pub(crate) item: MessageDescriptor,
+    pub item: MessageDescriptor,
     /// The field of the response with the items. `None` if the response is the item.
-    pub(crate) item_field: Option<FieldDescriptor>,
+    pub item_field: Option<FieldDescriptor>,
 }
 
 pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
@@ -35,7 +35,7 @@ pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
 }
 
 /// Returns `None` for a method without the options.
-pub(crate) fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>>, String> {
+pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>>, String> {
     let MethodOptions { get, list, function, .. } = options::method(&method.descriptor);
     let (options, is_list) = match (get, list, function) {
         (None, None, _) => return Ok(None),

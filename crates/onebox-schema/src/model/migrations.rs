@@ -6,7 +6,7 @@ use crate::{SchemaError, options};
 
 /// The source of the first rows of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub enum Origin {
     Empty,
     /// The events, in the migration to this version.
     Rebuilt(u32),

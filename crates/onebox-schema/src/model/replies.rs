@@ -6,16 +6,16 @@ use super::{WELL_KNOWN, is_singular};
 use crate::public_names::PublicName;
 
 /// The fields of a request that receive the result of a message.
-pub(crate) struct ReplyFields {
+pub struct ReplyFields {
     /// The type of the field `response`.
-    pub(crate) received: MessageDescriptor,
+    pub received: MessageDescriptor,
     /// The numbers of `response`, `refusal` and `reason`. The last is 0 without such a field.
-    pub(crate) numbers: (u32, u32, u32),
+    pub numbers: (u32, u32, u32),
 }
 
 impl ReplyFields {
     /// Returns `None` unless the request has a message field `response` and a string `refusal`.
-    pub(crate) fn of(request: &MessageDescriptor) -> Option<ReplyFields> {
+    pub fn of(request: &MessageDescriptor) -> Option<ReplyFields> {
         let field =
             |name: &str| request.fields().find(|it| it.public_name() == name).filter(is_singular);
         let string =

@@ -53,7 +53,7 @@ fn check_stored(whole: &MessageDescriptor, what: &str) -> Result<(), SchemaError
 }
 
 /// Returns true if a message has a secret field, at any depth.
-pub(crate) fn contains_secret(message: &MessageDescriptor) -> bool {
+pub fn contains_secret(message: &MessageDescriptor) -> bool {
     first_field(message, |options| options.secret, &mut BTreeSet::new()).is_some()
 }
 

@@ -11,15 +11,15 @@ use crate::options::{self, WebhookOptions};
 use crate::public_names::PublicName;
 
 /// The option `webhook` of a method.
-pub(crate) struct Webhook {
+pub struct Webhook {
     /// The name of the variant in Rust.
-    pub(crate) scheme: &'static str,
+    pub scheme: &'static str,
     /// The public name of the field, or empty.
-    pub(crate) event_field: String,
+    pub event_field: String,
 }
 
 impl Method {
-    pub(crate) fn webhook(&self) -> Option<Webhook> {
+    pub fn webhook(&self) -> Option<Webhook> {
         read(self, &options::method(&self.descriptor).webhook?).ok()
     }
 }

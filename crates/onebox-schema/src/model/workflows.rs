@@ -11,15 +11,15 @@ use crate::options;
 use crate::public_names::{PublicName, declares_json_name};
 
 /// The fields of a workflow's response.
-pub(crate) struct RunFields {
+pub struct RunFields {
     /// The type of the field `response`.
-    pub(crate) output: MessageDescriptor,
+    pub output: MessageDescriptor,
     /// The numbers of `run`, `done`, `response`, `refusal` and `reason`.
-    pub(crate) numbers: [u32; 5],
+    pub numbers: [u32; 5],
 }
 
 impl RunFields {
-    pub(crate) fn of(response: &MessageDescriptor) -> Option<RunFields> {
+    pub fn of(response: &MessageDescriptor) -> Option<RunFields> {
         let ReplyFields { received, numbers: (result, refusal, reason) } =
             ReplyFields::of(response)?;
         let run = number_of(response, "run", &Kind::Uint64)?;
@@ -30,7 +30,12 @@ impl RunFields {
 }
 
 impl Method {
-    pub(crate) fn is_workflow(&self) -> bool {
+    /// Returns the option `get_run`.
+    pub fn workflow_of_runs(&self) -> String {
+        options::method(&self.descriptor).get_run
+    }
+
+    pub fn is_workflow(&self) -> bool {
         options::method(&self.descriptor).workflow
     }
 }

@@ -50,6 +50,7 @@ pub struct RecordedEvents {
     pub(crate) has_run_script: bool,
     /// An `apply` of a pushed service has read the active version.
     pub(crate) has_read_version: bool,
+    pub(crate) rows: Option<Vec<u8>>,
 }
 
 impl RecordedEvents {
@@ -64,6 +65,12 @@ impl RecordedEvents {
         self.dry_run_cost = 0;
         self.has_run_script = false;
         self.has_read_version = false;
+        self.rows = None;
+    }
+
+    /// Returns the encoded writes of the request, if the service [logs them](crate::Service::logs_rows).
+    pub fn rows(&self) -> Option<&[u8]> {
+        self.rows.as_deref()
     }
 
     /// Returns true if the request ran a script of its tenant. Such a script can give another

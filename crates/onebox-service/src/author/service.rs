@@ -13,6 +13,7 @@ use crate::author::added_index::AddedIndex;
 use crate::author::compaction::CompactionRule;
 use crate::author::lifetime::Lifetime;
 use crate::author::prepare::Preparation;
+use crate::author::pushed::Pushed;
 use crate::interfaces::function_runtime::Runtime;
 use crate::interfaces::webhook::WebhookInfo;
 use crate::storage::version::FIRST_VERSION;
@@ -56,6 +57,18 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns the compaction rule of an event, if it has one.
     fn compaction_rule(&self, _event: EventId) -> Option<CompactionRule> {
+        None
+    }
+
+    /// Returns true if the log also stores the rows of each request, and followers run no `apply`.
+    #[doc(hidden)]
+    fn logs_rows(&self) -> bool {
+        false
+    }
+
+    /// Returns the loader of modules, if the schema and the code of this service are pushed.
+    #[doc(hidden)]
+    fn pushed(&self) -> Option<&dyn Pushed> {
         None
     }
 
@@ -141,6 +154,9 @@ macro_rules! forward_to_service {
         }
         fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
             self.service.followed_events()
+        }
+        fn logs_rows(&self) -> bool {
+            self.service.logs_rows()
         }
         fn query_of_runs(&self, method: $crate::MethodId) -> Option<$crate::MethodId> {
             self.service.query_of_runs(method)
@@ -283,7 +299,7 @@ impl Schema {
 }
 
 /// A method of the schema.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct MethodInfo {
     /// The name, for example `UpdateStock`.
     pub name: &'static str,
@@ -356,7 +372,7 @@ pub struct EventInfo {
 }
 
 /// A refusal of the schema.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct RefusalInfo {
     /// The full name of the message.
     pub name: &'static str,

@@ -354,7 +354,8 @@ impl SpecGiven {
 }
 
 /// Without a list of roles, [`Spec::caller`] would take the name for a role.
-pub(crate) fn with_roles(user: &str) -> String {
+#[doc(hidden)]
+pub fn with_roles(user: &str) -> String {
     if user.is_empty() {
         return Spec::NO_TOKEN.to_owned();
     }

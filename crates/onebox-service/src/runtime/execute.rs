@@ -6,6 +6,8 @@
 
 use crate::author::context::unlimited;
 pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
+use crate::author::logged_rows::{self, Logging};
+use crate::author::pushed::with_active;
 use crate::author::service::with_event_name;
 use crate::author::tx::{Access, Ids};
 use crate::platform::events;
@@ -13,11 +15,13 @@ use crate::platform::timer::Timer;
 use crate::runtime::function;
 use crate::runtime::migration::shape::Shape;
 pub use crate::runtime::read_access::with_reader;
+use crate::storage::keyspace::{PLATFORM_TABLE, split};
 use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
 use crate::values::failure::guarded;
 use crate::{
-    EventId, Keyspace, KeyspaceMut, MethodId, Reader, RowCounts, Rows, Service, TenantId, Time, Tx,
+    Code, EventId, Format, Keyspace, KeyspaceMut, MethodId, Reader, Refusal, RowCounts, Rows,
+    Service, TenantId, Time, Tx, format,
 };
 
 /// Runs the feature of a method and returns the encoded response. Replaces the contents of
@@ -83,6 +87,11 @@ fn run(
     before: impl FnOnce(&mut Tx<'_>),
 ) -> Result<Vec<u8>, Failure> {
     let call = (method, request, before);
+    if service.logs_rows() && format::active(keyspace)? >= Format::V4 {
+        let mut logging = Logging { below: keyspace, rows: Vec::with_capacity(256) };
+        let response = run_feature(service, call, &mut logging, (context, None), recorded).0?;
+        return keep_rows(logging.rows, context, recorded).map(|()| response);
+    }
     let Some(shape) = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)? else {
         return run_feature(service, call, keyspace, (context, None), recorded).0;
     };
@@ -95,6 +104,24 @@ fn run(
     Ok(response)
 }
 
+/// The size of a log entry has a bound, and the budget does not count keys.
+fn keep_rows(
+    rows: Vec<u8>,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+) -> Result<(), Failure> {
+    let bytes = rows.len() + recorded.iter().map(|(_, event)| event.len()).sum::<usize>();
+    let max = context.budget.bytes_max;
+    if bytes > max as usize {
+        let message = format!(
+            "the events and rows have {bytes} bytes, and the limit is {max}; write less at once"
+        );
+        return Err(Failure::Refused(Refusal::platform(Code::ResourceExhausted, message)));
+    }
+    recorded.rows = Some(rows);
+    Ok(())
+}
+
 /// Also returns [`Access::newest_event`].
 fn run_feature(
     service: &dyn Service,
@@ -104,10 +131,12 @@ fn run_feature(
     recorded: &mut RecordedEvents,
 ) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
     recorded.clear();
+    let info =
+        with_active(service, keyspace, method, |service, method| service.schema().info(method));
     let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
     let result = guarded(|| {
         before(&mut tx);
-        tx.access().restrict(service.schema().info(method).limits);
+        tx.access().restrict(info.map_err(Failure::Fault)?.limits);
         let outcome = function::execute(service, method, &mut tx, request);
         let response = tx.access().charge_outcome(outcome)?;
         match tx.finish() {
@@ -202,6 +231,43 @@ pub fn apply<'e>(
     })?;
     let events = events.into_iter().map(|(id, bytes)| (now, id, bytes));
     shape.finish(service, keyspace, events, access.newest_event())
+}
+
+/// Writes the [logged rows](RecordedEvents::rows) of one request, instead of [`apply`].
+///
+/// # Errors
+/// As for [`apply`]. A build without one of the events or tables must stop, too.
+pub fn copy_rows(
+    service: &dyn Service,
+    mut events: impl Iterator<Item = EventId>,
+    rows: &[u8],
+    space: &mut dyn KeyspaceMut,
+) -> Result<(), Failure> {
+    let writes = logged_rows::decode(rows)
+        .ok_or_else(|| Failure::Bug("the logged rows are invalid".to_owned()))?;
+    if service.pushed().is_none() {
+        let schema = service.schema();
+        let lacks = |kind, id| {
+            Err(Failure::Bug(format!("this build lacks {kind} {id}; use the pushed schema")))
+        };
+        let has_event = |id: &EventId| {
+            id.0 >= events::PLATFORM_EVENT_ID_MIN || schema.events.iter().any(|it| it.id == *id)
+        };
+        let has_table =
+            |id: u32| id == PLATFORM_TABLE || schema.tables.iter().any(|it| it.id == id);
+        if let Some(event) = events.find(|id| !has_event(id)) {
+            return lacks("event", event.0);
+        }
+        if let Some(key) =
+            writes.iter().filter_map(|it| split(it.0)).find(|it| !has_table(it.table))
+        {
+            return lacks("table", key.table);
+        }
+    }
+    Ok(writes.into_iter().try_for_each(|(key, value)| match value {
+        Some(value) => space.put(key, value),
+        None => space.delete(key),
+    })?)
 }
 
 fn apply_all<'e>(

@@ -9,6 +9,7 @@
 
 mod host;
 pub mod registry;
+pub mod services;
 mod trace;
 
 use std::panic::resume_unwind;

@@ -157,4 +157,8 @@ row_numbers! {
     ACTIVE_FORMAT = 56;
     /// The added partitions, or the defaults that an added partition has inherited.
     GROWTH = 73;
+    /// The module of a pushed service that serves requests.
+    SERVING_MODULE = 74;
+    /// The kinds of data whose first use ends the rollback of such a module.
+    UNSTORED_DATA = 75;
 }

@@ -5,6 +5,7 @@
 
 mod capabilities_accept_rows;
 mod index_entries_have_rows;
+mod pushed_code_has_stored_tables;
 mod workload_accepts_rows;
 
 use onebox_service::{Budget, Schema, TenantId};
@@ -22,6 +23,7 @@ const INVARIANTS: &[Invariant] = &[
     capabilities_accept_rows::check,
     index_entries_have_rows::check,
     workload_accepts_rows::check,
+    pushed_code_has_stored_tables::check,
 ];
 
 /// The rows of one tenant in a published state, and the conditions of the run at that moment.
@@ -32,6 +34,7 @@ pub(crate) struct TenantRows<'r> {
     /// The model of the tenant.
     pub(crate) tenant: &'r Tenant,
     pub(crate) schema: &'r Schema,
+    pub(crate) is_pushed: bool,
     pub(crate) query_budget: Budget,
     /// This is the last state of a cluster that has finished its work.
     pub(crate) is_final: bool,

@@ -10,15 +10,17 @@ use crate::workload::Call;
 /// An outside call that the provider executes, for [`Workload::provide`](super::Workload::provide).
 #[derive(Debug, Clone)]
 pub struct ProviderCall {
-    pub(crate) request: AnyRequest,
+    #[doc(hidden)]
+    pub request: AnyRequest,
     /// The statuses that the schema declares as refusals.
     pub(crate) refusals: Vec<u32>,
-    pub(crate) webhooks: Vec<Call>,
+    #[doc(hidden)]
+    pub webhooks: Vec<Call>,
 }
 
 /// The result of [`ProviderCall::response`] or [`ProviderCall::refusal`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProviderResponse(pub(crate) Result<Vec<u8>, (u16, String)>);
+pub struct ProviderResponse(#[doc(hidden)] pub Result<Vec<u8>, (u16, String)>);
 
 impl ProviderCall {
     pub(crate) fn of(call: &EndpointCalled) -> ProviderCall {
@@ -54,7 +56,8 @@ impl ProviderCall {
         self.webhooks.push(Call::maybe_write::<M>(request));
     }
 
-    pub(crate) fn unprovided(&self) -> ProviderResponse {
+    #[doc(hidden)]
+    pub fn unprovided(&self) -> ProviderResponse {
         let status = self.refusals.first().map_or(402, |status| *status as u16);
         ProviderResponse(Err((status, "the workload does not provide this call".to_owned())))
     }

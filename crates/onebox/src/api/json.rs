@@ -4,10 +4,12 @@
 //! Unknown fields, trailing text and deep nesting are errors. The variables of the path and the
 //! query string are set after the body and must not contradict it.
 
+use std::marker::PhantomData;
+
 use onebox_service::{BadRequest, Duration, Method, RefusalMessage, Timestamp};
 use prost::Message;
 use serde::de::value::StrDeserializer;
-use serde::de::{Deserialize, DeserializeOwned};
+use serde::de::{Deserialize, DeserializeOwned, DeserializeSeed};
 use serde::ser::Serialize;
 use serde_json::error::Category;
 
@@ -92,12 +94,22 @@ pub fn refusal_to_json<R: RefusalMessage + Serialize>(detail: &[u8]) -> Option<V
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
+    parse_with(PhantomData, body)
+}
+
+/// Parses the JSON of a request.
+///
+/// # Errors
+/// Returns the reason and the position if the JSON is invalid.
+pub fn parse_with<'b, S: DeserializeSeed<'b>>(
+    seed: S,
+    body: &'b [u8],
+) -> Result<S::Value, BadRequest> {
     check_nesting(body)?;
+    let mut track = serde_path_to_error::Track::new();
     let mut json = serde_json::Deserializer::from_slice(body);
-    let value = serde_path_to_error::deserialize(&mut json).map_err(|error| {
-        let path = error.path().to_string();
-        bad_json(error.inner(), path)
-    })?;
+    let value = seed.deserialize(serde_path_to_error::Deserializer::new(&mut json, &mut track));
+    let value = value.map_err(|error| bad_json(&error, track.path().to_string()))?;
     json.end().map_err(|error| bad_json(&error, String::new()))?;
     Ok(value)
 }
@@ -157,7 +169,8 @@ fn plain_message(words: &str) -> String {
     }
 }
 
-fn bad_variable(name: &str, text: &str, error: &VariableError) -> BadRequest {
+/// Describes a variable of the URL that cannot be set.
+pub fn bad_variable(name: &str, text: &str, error: &VariableError) -> BadRequest {
     let problem = match error {
         VariableError::Unknown => "the request has no such field".to_owned(),
         VariableError::NotScalar => {

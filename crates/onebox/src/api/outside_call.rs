@@ -53,7 +53,11 @@ impl CallDeclaration {
         self.http_call(&request.map_err(|error| error.to_string())?)
     }
 
-    fn http_call(&self, request: &DynamicMessage) -> Result<HttpCall, String> {
+    /// Like [`CallDeclaration::encode`], for a request without a Rust type.
+    ///
+    /// # Errors
+    /// A path or a body cannot have the value of a field.
+    pub fn http_call(&self, request: &DynamicMessage) -> Result<HttpCall, String> {
         let mut path = self.filled_path(request)?;
         let fields = self.object(request, &|name| self.path.contains(&format!("{{{name}}}")))?;
         let (content_type, body) = match self.verb {

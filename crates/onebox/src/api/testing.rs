@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs, io};
 
@@ -31,7 +31,12 @@ const APPLY_LOCK_HEAD: &str = "# What `apply` writes for the events in the specs
 pub fn check_specs(service: impl Service) {
     let service: Arc<dyn Service> = Arc::new(service);
     let (catalogue, mut specs) = (Catalogue::new(service.schema()), service.specs());
-    specs.extend(spec_files(&catalogue).unwrap_or_else(|why| panic!("{why}")));
+    // Cargo sets the variable for tests.
+    let folder = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
+    specs.extend(
+        spec_files(&catalogue, &folder.clone().unwrap_or_default())
+            .unwrap_or_else(|why| panic!("{why}")),
+    );
     require_passed(&service, &catalogue, &specs);
     let failures = failures_with_older_versions(&service, &specs);
     let failures = failures.unwrap_or_else(|fault| panic!("{fault}"));
@@ -40,7 +45,20 @@ pub fn check_specs(service: impl Service) {
         "\nduring an upgrade, when the older version of apply is still active, these specs fail:\n{}",
         failures.join("\n")
     );
-    check_apply(&service).unwrap_or_else(|why| panic!("\n{why}"));
+    let checked = folder.map_or(Ok(()), |folder| check_apply(&service, &folder));
+    checked.unwrap_or_else(|why| panic!("\n{why}"));
+}
+
+/// Like [`check_specs`], for a service whose older versions of `apply` never run its features.
+/// `folder` has the files of its project. Returns the number of specs.
+///
+/// # Errors
+/// The report of the failures.
+pub fn check_project(service: &Arc<dyn Service>, folder: Option<&Path>) -> Result<usize, String> {
+    let (catalogue, mut specs) = (Catalogue::new(service.schema()), service.specs());
+    specs.extend(folder.map_or(Ok(Vec::new()), |folder| spec_files(&catalogue, folder))?);
+    check_passed(service, &catalogue, &specs)?;
+    folder.map_or(Ok(()), |folder| check_apply(service, folder)).map(|()| specs.len())
 }
 
 /// Runs specs with a WebAssembly module, like `spec --function`. `specs` is the text of a file of
@@ -63,11 +81,19 @@ pub fn check_function(service: impl Service, module: &[u8], specs: &str) {
 }
 
 fn require_passed(service: &Arc<dyn Service>, catalogue: &Catalogue, specs: &[Spec]) {
-    require_distinct(specs).unwrap_or_else(|why| panic!("{why}"));
+    check_passed(service, catalogue, specs).unwrap_or_else(|why| panic!("{why}"));
+}
+
+fn check_passed(
+    service: &Arc<dyn Service>,
+    catalogue: &Catalogue,
+    specs: &[Spec],
+) -> Result<(), String> {
+    require_distinct(specs)?;
     let verdicts =
-        run_specs(service, specs, Modes::All, cores()).unwrap_or_else(|fault| panic!("{fault}"));
+        run_specs(service, specs, Modes::All, cores()).map_err(|fault| fault.to_string())?;
     let report = spec_report::to_text(catalogue, specs, &verdicts, Colours::none());
-    assert!(verdicts.iter().all(Result::is_ok), "\n{report}");
+    if verdicts.iter().all(Result::is_ok) { Ok(()) } else { Err(format!("\n{report}")) }
 }
 
 /// Returns the methods, events and refusals of the schema that no spec covers. A test can require
@@ -77,8 +103,8 @@ pub fn uncovered_by_specs(service: impl Service) -> Vec<String> {
 }
 
 /// Parses the files `specs/*.spec` of the crate under test.
-fn spec_files(catalogue: &Catalogue) -> Result<Vec<Spec>, String> {
-    let folder = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default()).join("specs");
+fn spec_files(catalogue: &Catalogue, folder: &Path) -> Result<Vec<Spec>, String> {
+    let folder = folder.join("specs");
     let files = fs::read_dir(&folder).and_then(|all| all.map(|file| Ok(file?.path())).collect());
     let mut files: Vec<PathBuf> = match files {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -98,9 +124,7 @@ fn spec_files(catalogue: &Catalogue) -> Result<Vec<Spec>, String> {
 }
 
 /// Compares `apply` with apply.lock, and updates the file.
-fn check_apply(service: &Arc<dyn Service>) -> Result<(), String> {
-    // Cargo sets the variable for tests.
-    let Some(folder) = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from) else { return Ok(()) };
+fn check_apply(service: &Arc<dyn Service>, folder: &Path) -> Result<(), String> {
     let schema = onebox_input::text::read(folder.join("schema.lock")).unwrap_or_default();
     let number = |key| schema.lines().find_map(|line| line.strip_prefix(key)?.parse::<u32>().ok());
     let Some(released) = number("released ") else { return Ok(()) };

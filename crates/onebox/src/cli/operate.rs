@@ -13,7 +13,7 @@ mod subscription;
 mod tenant;
 mod timers;
 mod trace;
-mod workflows;
+pub(super) mod workflows;
 
 use std::process::ExitCode;
 

@@ -103,7 +103,7 @@ impl Batch {
         let mut slots = bytes.div_ceil(SLOT_BYTES) as u32;
         match call {
             Ok(call) => {
-                let read_only = gateway.schema.info(call.method).read_only;
+                let read_only = gateway.schema().info(call.method).read_only;
                 let kind = match gateway.service.preparation(call.method) {
                     Some(_) => Kind::Prepared,
                     None if read_only => Kind::Reads,
@@ -177,7 +177,7 @@ impl Batch {
         self.finish_import_rows(gateway, &mut answers);
         for (position, method, request) in self.long_requests {
             if let Err(refusal) = &mut answers[position].outcome {
-                longest_text::add_field(refusal, gateway.schema, method, &request);
+                longest_text::add_field(refusal, gateway.schema(), method, &request);
             }
         }
         let (mut answers, mut encoder) = (answers.into_iter(), Encoder::new(gateway, protocol));
@@ -188,7 +188,7 @@ impl Batch {
             }
             Ok(method) => {
                 let answer = answers.next().expect("the node answers every call");
-                (gateway.schema.info(method).name, encoder.answer(method, answer))
+                (gateway.schema().info(method).name, encoder.answer(method, answer))
             }
             Err(problem) => ("(rejected)", encoder.error(&problem, "", "")),
         };
@@ -209,11 +209,11 @@ fn call_of(
     Envelope { method, request, key, tenant, import, row }: Envelope<'_>,
     protocol: Protocol,
 ) -> Result<Call, Box<Problem>> {
-    let method = gateway.schema.method(&method).ok_or_else(|| {
+    let method = gateway.schema().method(&method).ok_or_else(|| {
         let message = format!("there is no method {:?}; GET / lists all methods", shown(&method));
         Problem::new(Code::Unimplemented, message)
     })?;
-    let info = gateway.schema.info(method);
+    let info = gateway.schema().info(method);
     gateway.authorize(method, &headers.caller)?;
     let tenant = if tenant.is_empty() { headers.tenant.clone() } else { tenant.into_owned() };
     check_tenant_name(&tenant).map_err(Problem::invalid)?;

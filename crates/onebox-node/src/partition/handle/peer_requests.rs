@@ -35,7 +35,7 @@ impl PartitionHandle {
     pub(crate) fn handle_request(&self, responder: Responder, request: PeerRequest) {
         match request.body {
             Some(RequestBody::Attempt(attempt)) => self.submit_for_peer(responder, |token| {
-                Ok(Input::Attempt(token, attempt.attempt(self.schema())?))
+                Ok(Input::Attempt(token, attempt.attempt(&**self.service())?))
             }),
             Some(RequestBody::Read(read)) => {
                 self.submit_for_peer(responder, |token| self.read_input(token, read))
@@ -148,7 +148,7 @@ impl PartitionHandle {
         let ReadMessage { tenant, method, body, at_least, timeout, any_replica, rerun, caller } =
             read;
         let caller = caller.map_or_else(onebox_service::Caller::withheld, Into::into);
-        let method = self.schema().method(&method).ok_or_else(|| wire::unknown_method(&method))?;
+        let method = wire::find_method(&**self.service(), &method)?;
         let deadline = self.uptime().saturating_add(timeout);
         let consistency = if rerun {
             Consistency::Rerun

@@ -13,6 +13,9 @@ use onebox_replica::capabilities::timelines;
 use onebox_replica::copies::second_site::{Follower, Lag};
 use onebox_replica::{EndedTimelines, Query, TimelineId, Token, absent_tenant};
 use onebox_service::delivery::EventsPage;
+use onebox_service::function::registry;
+use onebox_service::function::services::Serving;
+use onebox_service::pushed::Pushed;
 use onebox_service::{Budget, Caller, Code, Fault, Refusal, Service};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
@@ -135,6 +138,32 @@ impl SiteBackend {
         };
         SiteBackend { reads, authentication, pages }
     }
+
+    /// Returns a task that publishes each module of a pushed service that partition 0 activates.
+    pub(super) fn follow_pushes(&self) -> impl Future<Output = ()> + use<> {
+        let service = Arc::clone(&self.reads.service);
+        let mut first = self.reads.partitions.borrow()[0].clone();
+        async move {
+            while let Some(pushed) = service.pushed() {
+                let view = first.borrow_and_update().view.clone();
+                if let Err(detail) = publish_active(pushed, &view) {
+                    return tracing::error!(detail, "cannot load the pushed service");
+                }
+                drop(view);
+                if first.changed().await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn publish_active(pushed: &dyn Pushed, view: &View) -> Result<(), String> {
+    let active = Serving::read(view).map_err(|fault| fault.to_string())?.map(|it| it.module());
+    let Some((id, at)) = active.filter(|it| pushed.published().id != Some(it.0)) else {
+        return Ok(());
+    };
+    pushed.publish(&registry::code(view, id).map_err(|fault| fault.to_string())?, at)
 }
 
 impl Reads {

@@ -192,6 +192,8 @@ pub struct Dispatcher {
     followed: &'static [(&'static str, &'static str)],
     /// The newest tenant that follows the other services.
     last_tenant: TenantId,
+    /// The tenant before the first one of this partition.
+    no_tenant: TenantId,
     seen: SeenWrites,
     /// The key at which the search for active rows continues. `None` for the first key.
     search_from: Option<Vec<u8>>,
@@ -251,6 +253,7 @@ struct TaskContext<'c> {
     own: Address,
     config: DispatcherConfig,
     wait_ms: u32,
+    followed: &'static [(&'static str, &'static str)],
 }
 
 impl TaskContext<'_> {
@@ -296,11 +299,13 @@ impl Dispatcher {
         config: DispatcherConfig,
         has_default_tenant: bool,
     ) -> Dispatcher {
+        let no_tenant = if has_default_tenant { TenantId::PLATFORM } else { TenantId::DEFAULT };
         Dispatcher {
             config,
+            no_tenant,
             service: service.schema().name,
             followed: service.followed_events(),
-            last_tenant: if has_default_tenant { TenantId::PLATFORM } else { TenantId::DEFAULT },
+            last_tenant: no_tenant,
             seen: SeenWrites::default(),
             search_from: None,
             queues: BTreeMap::new(),
@@ -317,6 +322,19 @@ impl Dispatcher {
     /// it, because the time of the state stands still without new entries.
     pub fn set_log_time(&mut self, time: Time) {
         self.calls.set_log_time(time.0);
+    }
+
+    /// Takes the followed events of a pushed service from the state of the next poll.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn follow_pushes(&mut self, service: &dyn Service, state: &View) -> Result<(), Fault> {
+        let Some(pushed) = service.pushed() else { return Ok(()) };
+        let followed = pushed.active(state)?.followed_events();
+        if std::mem::replace(&mut self.followed, followed) != followed {
+            self.last_tenant = self.no_tenant;
+        }
+        Ok(())
     }
 
     /// Passes the actions that are due to `perform`. `now` is the uptime in microseconds. `state`
@@ -353,6 +371,7 @@ impl Dispatcher {
                         name: &id.name,
                         own: Address::new(self.service, tenant),
                         config: self.config,
+                        followed: self.followed,
                         wait_ms: if is_crowded { 0 } else { WAIT_MS },
                     };
                     match crate::is_removed(state, id.tenant)? {
@@ -484,11 +503,7 @@ impl Dispatcher {
             TaskKind::ParallelWebhook => {
                 Box::new(parallel_webhook::ParallelWebhookTask::new(self.config))
             }
-            TaskKind::Follow => {
-                let events = self.followed.iter().filter(|(source, _)| *source == id.name);
-                let types = events.map(|(_, event)| (*event).to_owned()).collect();
-                Box::new(follow::FollowTask::new(now, types))
-            }
+            TaskKind::Follow => Box::new(follow::FollowTask::new(now)),
         };
         queue.tasks.insert(id.clone(), task);
         queue.slots.sleep_until(now, id);

@@ -15,6 +15,7 @@ use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::kafka::{ConsumerAction, ConsumerCommand};
 use onebox_service::message::{DeliveryRefused, MESSAGE_BYTES_MAX, OUTBOXES_MAX, Outbox, Receipt};
 use onebox_service::mutant::mutant;
+use onebox_service::pushed::with_active;
 use onebox_service::timer::TimerId;
 use onebox_service::workflow::Wake;
 use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
@@ -308,7 +309,13 @@ pub(super) fn execute_incoming(
             receipt
         }
     };
-    let request = method.map(|method| entry.writer.service.redact_request(method, incoming.body));
+    let request = method
+        .map(|method| {
+            with_active(&*entry.writer.service, &entry.writer.state, method, |service, method| {
+                service.redact_request(method, incoming.body)
+            })
+        })
+        .transpose()?;
     let record = NewRecord {
         tenant,
         sequence: number,
@@ -335,7 +342,10 @@ fn method_of(
         let message = format!("this build of {} has no feature for {name}", schema.name);
         return refuse(Code::Unimplemented, message);
     };
-    let info = schema.info(method);
+    let info =
+        with_active(&*entry.writer.service, &entry.writer.state, method, |service, method| {
+            service.schema().info(method)
+        })?;
     if !incoming.is_wake(schema.name) {
         info.check_caller(caller).map_err(CommandError::Refused)?;
     }
@@ -373,7 +383,11 @@ fn run_incoming(
     // No gateway has checked the rules of the fields.
     let body = match incoming.is_wake(entry.writer.service.schema().name) {
         true => Ok(incoming.body.to_vec()),
-        false => entry.writer.service.request_from_binary(method, incoming.body),
+        false => {
+            with_active(&*entry.writer.service, &entry.writer.state, method, |service, method| {
+                service.request_from_binary(method, incoming.body)
+            })?
+        }
     };
     let body = body.map_err(|bad| refused(Code::InvalidArgument, bad.to_string()))?;
     let now = entry.writer.open.time;
@@ -403,7 +417,12 @@ fn run_incoming(
             let message = format!("the response exceeds {MESSAGE_BYTES_MAX} bytes");
             Err(refused(Code::ResourceExhausted, message))
         }
-        response => Ok(entry.writer.service.redact_response(method, &response).into_owned()),
+        response => Ok(with_active(
+            &*entry.writer.service,
+            &entry.writer.state,
+            method,
+            |service, method| service.redact_response(method, &response).into_owned(),
+        )?),
     }
 }
 

@@ -96,7 +96,7 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let EntryContext { writer, memory } = leader.entry();
     match tenant_removal::next_tenant(&writer.state)? {
         Some(tenant)
-            if added_index::next_fill(writer.service.schema(), &writer.state)?.is_none() =>
+            if added_index::next_fill(writer.active_schema()?, &writer.state)?.is_none() =>
         {
             continue_removal(&mut leader.begin_entry()?, tenant)?;
         }
@@ -154,7 +154,7 @@ fn continue_removal(entry: &mut EntryContext<'_>, tenant: TenantId) -> Result<()
 /// Moves the fills of indexes past a tenant without rows. A partial state has this position only
 /// if it began with a checkpoint from that part of the fill.
 fn skip_in_fills(entry: &mut EntryContext<'_>, tenant: TenantId) -> Result<(), Fault> {
-    for index in entry.writer.service.schema().tables.iter().flat_map(|table| table.added_indexes) {
+    for index in entry.writer.active_schema()?.tables.iter().flat_map(|table| table.added_indexes) {
         if index.next_tenant(&entry.writer.state)? == Some(tenant) {
             index.fill(&mut entry.writer.state, tenant, index.step(1, 1))?;
         }

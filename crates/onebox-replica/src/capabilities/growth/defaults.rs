@@ -61,6 +61,11 @@ impl Defaults {
         if entry.writer.active_format()? < Format(self.format) {
             entry.log(PLATFORM, &ActivateFormat(Format(self.format)))?;
         }
+        // The version of a pushed service needs the schema of its module.
+        if entry.writer.service.pushed().is_some() { Ok(()) } else { self.activate_version(entry) }
+    }
+
+    fn activate_version(&self, entry: &mut EntryContext<'_>) -> Result<(), Fault> {
         let state = &entry.writer.state;
         if version::active(state)? < self.version
             && PartitionProgress::read(state)?.stage() == Stage::Idle
@@ -84,7 +89,7 @@ impl Defaults {
             let mut active = modules.iter().filter(|it| it.activated_at.is_some());
             active.try_for_each(|module| change_module(entry, verb, module, Vec::new()))?;
         }
-        Ok(())
+        self.activate_version(entry)
     }
 }
 
@@ -101,7 +106,7 @@ impl Inheritance {
         {
             return Ok(());
         }
-        if versions::check_is_supported(&*writer.service, defaults.version).is_err()
+        if versions::check_unless_pushed(&*writer.service, defaults.version).is_err()
             || !(Format::V4..=Format::NEWEST).contains(&Format(defaults.format))
         {
             let message = "the leader's build cannot read partition 0; upgrade that node";

@@ -5,6 +5,7 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::execute::RecordedEvents;
+use onebox_service::function::services::Serving;
 use onebox_service::migration::Migration;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Fault, Format, Keyspace, Refusal, TenantId, Time, added_index, version};
@@ -162,7 +163,7 @@ fn move_context(
     uptime: u64,
     is_disk_low: bool,
 ) -> Result<Context, Fault> {
-    let fill = added_index::next_fill(entry.writer.service.schema(), &entry.writer.state)?;
+    let fill = added_index::next_fill(entry.writer.active_schema()?, &entry.writer.state)?;
     let stage = PartitionProgress::read(&entry.writer.state)?.stage();
     // A leader of the previous release would migrate a tenant while it arrives.
     let is_stable = fill.is_none()
@@ -176,6 +177,7 @@ fn move_context(
         uptime,
         committed: entry.writer.state.applied().index,
         version: is_stable.then_some(version::active(&entry.writer.state)?),
+        module: Serving::read(&entry.writer.state)?.map(|serving| serving.module().0),
         migration: pending.filter(|_| is_running),
         is_disk_low,
         batch_bytes: entry

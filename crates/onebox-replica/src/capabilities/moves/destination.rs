@@ -40,6 +40,8 @@ pub(crate) fn admit_batch(
         Some(
             "the destination has another version of apply, fills an index, or migrates in format 3",
         )
+    } else if context.module_hash() != sent.module {
+        Some("the destination has another version of the service; repeat the push, and retry")
     } else if has_newer_format {
         Some("the destination has an older format; run `cluster format activate` again")
     } else if context.is_disk_low {

@@ -71,7 +71,8 @@ impl Source<'_> {
             return rejected(Code::FailedPrecondition, SWITCHED);
         }
         new.origin = Residence::of(self.space, new.source.id())?.origin.unwrap_or(new.source);
-        Ok(self.begin_copy(Move { version, epoch: last.epoch, ..new })?.state)
+        let module = self.context.module_hash();
+        Ok(self.begin_copy(Move { version, module, epoch: last.epoch, ..new })?.state)
     }
 
     /// Executes `Resume`, `Export`, `Abort` or `Finish`. Returns the next command.
@@ -140,6 +141,9 @@ impl Source<'_> {
             let error = "the tenant changes too many rows during the copy; lower its rate with \
                          `tenant quota`, and retry";
             return self.cancel(row, error);
+        }
+        if self.context.module_hash() != row.module {
+            return self.cancel(row, "another version of the service was pushed; retry");
         }
         if self.context.version != Some(row.version) {
             return self.cancel(row, "a new version of apply was activated; retry");

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 use super::ModuleId;
+use crate::author::pushed::ServiceChange;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{METHOD_MODULE, MODULE_CODE, MODULE_REGISTRY};
@@ -29,6 +30,9 @@ pub struct Registry {
     /// In the order in which they were last stored or activated.
     #[prost(message, repeated, tag = "2")]
     pub modules: Vec<Module>,
+    /// The binary encoding of a module. Only the response to [`Verb::Fetch`] has it.
+    #[prost(bytes = "vec", tag = "3")]
+    pub fetched: Vec<u8>,
 }
 
 /// The description of a stored module.
@@ -49,6 +53,9 @@ pub struct Module {
     /// The log time of the activation. `None` if the module is not active.
     #[prost(uint64, optional, tag = "5")]
     pub activated_at: Option<u64>,
+    /// Present if the module is [a whole service](super::services). An activation replaces it.
+    #[prost(message, optional, tag = "6")]
+    pub service: Option<ServiceChange>,
 }
 
 /// A command of an operator. The response is the [`Registry`] after the command.
@@ -81,6 +88,10 @@ pub enum Verb {
     Activate = 2,
     /// Returns the methods of a module to earlier modules, or to their code in Rust.
     Deactivate = 3,
+    /// Changes nothing, and returns the code of a module.
+    Fetch = 4,
+    /// Notes that stored data depends on the module of a service.
+    MarkUsed = 5,
 }
 
 impl Module {
@@ -138,8 +149,20 @@ impl Registry {
         let position = self.modules.iter().position(|module| module.id() == id);
         let is_active = position.is_some_and(|at| self.modules[at].activated_at.is_some());
         let mut next = Registry { revision: self.revision + 1, ..self.clone() };
+        let is_same =
+            |it: &Module| it.id() == id && it.trial_tenants() == command.module.trial_tenants();
         match (command.verb(), position) {
-            (Verb::List, _) | (Verb::Store, Some(_)) | (Verb::Deactivate, None) => return Ok(None),
+            (Verb::List | Verb::Fetch, _)
+            | (Verb::Store, Some(_))
+            | (Verb::Deactivate | Verb::MarkUsed, None) => return Ok(None),
+            (Verb::MarkUsed, Some(position)) => {
+                if let (Some(own), Some(mark)) =
+                    (&mut next.modules[position].service, &command.module.service)
+                {
+                    own.dependent_data.clone_from(&mark.dependent_data);
+                }
+                return Ok(Some(Registry { revision: self.revision, ..next }));
+            }
             // The first attempt raises the revision even for an inactive module, because an
             // activation may still be on its way.
             (Verb::Deactivate, Some(_)) if !is_active && command.revision != self.revision => {
@@ -150,13 +173,25 @@ impl Registry {
                 let message = format!("module {id} is not stored; push it again");
                 return Err(Refusal::platform(Code::NotFound, message));
             }
-            (Verb::Activate, Some(_)) if self.active().last().is_some_and(|it| it.id() == id) => {
+            (Verb::Activate, Some(_)) if self.active().last().is_some_and(is_same) => {
                 return Ok(None);
+            }
+            (Verb::Activate, Some(_)) if self.serving_module().is_some_and(is_same) => {
+                next.end_trial()
             }
             (Verb::Activate, Some(position)) => {
                 let (module, caller) =
                     (next.modules.remove(position), command.module.caller.clone());
-                next.modules.push(Module { activated_at: Some(now.0), caller, ..module });
+                next.end_trial();
+                let service = command.module.service.clone();
+                // An added partition copies the times, because they order the versions of a service.
+                let copied = command.module.activated_at.filter(|_| service.is_some());
+                next.modules.push(Module {
+                    activated_at: copied.or(Some(now.0)),
+                    caller,
+                    service,
+                    ..module
+                });
             }
             (Verb::Deactivate, Some(position)) => next.modules[position].activated_at = None,
         }
@@ -164,6 +199,7 @@ impl Registry {
             let message = "another command has changed the functions; check `function list`";
             return Err(Refusal::platform(Code::Aborted, message));
         }
+        next.keep_version(self);
         Ok(Some(next))
     }
 
@@ -174,7 +210,10 @@ impl Registry {
         }
         let (mut next, serving) = (self.clone(), self.serving());
         if self.modules.len() >= MODULES_MAX {
-            let is_unused = |module: &Module| serving.values().all(|id| *id != module.id());
+            let is_unused = |module: &Module| {
+                serving.values().all(|id| *id != module.id())
+                    && self.serving_module() != Some(module)
+            };
             let inactive = self.modules.iter().position(|module| module.activated_at.is_none());
             let Some(oldest) = inactive.or_else(|| self.modules.iter().position(is_unused)) else {
                 let message = format!(
@@ -228,6 +267,7 @@ pub fn apply(
     for (method, id) in new.serving() {
         space.put(&key(METHOD_MODULE, &method), &id.0)?;
     }
+    new.write_summaries(space)?;
     space.put(&key(MODULE_REGISTRY, &()), &new.encode_to_vec())
 }
 
@@ -244,6 +284,6 @@ pub(super) fn active_module(space: &dyn Keyspace, method: &str) -> Result<Option
     Ok(row.map(|row| ModuleId(row[..].try_into().expect("the hash of a module has 32 bytes"))))
 }
 
-fn key(index: u32, fields: &impl Key) -> Vec<u8> {
+pub(super) fn key(index: u32, fields: &impl Key) -> Vec<u8> {
     keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, index, fields)
 }

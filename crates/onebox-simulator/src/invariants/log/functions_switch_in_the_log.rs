@@ -28,7 +28,7 @@ impl ActiveModules {
     /// Adds a committed command.
     pub(crate) fn add(&mut self, command: &[u8], workload: &dyn Workload) -> Result<(), Violation> {
         let command = FunctionCommand::decode(command).expect("the operator has encoded it");
-        if command.verb() == Verb::Store {
+        if matches!(command.verb(), Verb::Store | Verb::MarkUsed) {
             return Ok(());
         }
         if command.revision != self.revision {
@@ -36,6 +36,9 @@ impl ActiveModules {
             return Err((NAME, format!("a command of revision {sent} took effect at {current}")));
         }
         self.revision += 1;
+        if command.module.service.is_some() {
+            return Ok(());
+        }
         let (schema, modules) = (workload.service().schema(), workload.modules());
         let changed = modules.iter().position(|code| ModuleId::of(code) == command.module.id());
         let changed = changed.expect("the operator pushes only the modules of the workload");

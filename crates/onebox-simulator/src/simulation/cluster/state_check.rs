@@ -1,6 +1,7 @@
 //! Selects the tenants of a published state whose rows are checked.
 
 use onebox_service::migration::progress::{PartitionProgress, Stage};
+use onebox_service::pushed::active_schema;
 use onebox_store::state::View;
 
 use crate::invariants::rows::{self, TenantRows};
@@ -19,6 +20,8 @@ impl Simulation {
         is_complete: bool,
     ) -> Result<(), Violation> {
         let checker = &self.partitions[partition].checker;
+        // An injected fault of the disk can prevent the read.
+        let Ok(schema) = active_schema(&*self.service, view) else { return Ok(()) };
         let one_in = if is_complete { 1 } else { 1 + checker.ids.len() as u64 / SAMPLED_TENANTS };
         let is_late = !is_complete && checker.is_after_leap(view.position().time);
         let is_final = is_complete && self.unfinished.is_none();
@@ -39,7 +42,8 @@ impl Simulation {
                 view,
                 id,
                 tenant,
-                schema: self.service.schema(),
+                schema,
+                is_pushed: self.service.pushed().is_some(),
                 query_budget: self.plan.limits.query_budget,
                 is_final,
                 is_migrating,

@@ -212,9 +212,16 @@ impl Simulation {
                 format!("machine {machine} replies to {token:?}, which is not pending"),
             );
         };
-        let incarnation = self.machines[machine].incarnation;
+        let may_lack_dispute = || {
+            let lived_here = |tenant: &usize| {
+                self.partitions[partition].checker.ids.values().any(|it| it == tenant)
+            };
+            let mut others = self.partitions.iter().filter(|it| it.checker.partition != partition);
+            let has_moved_tenant = others.any(|it| it.checker.ids.values().any(lived_here));
+            self.machines[machine].incarnation > 1 || has_moved_tenant
+        };
         if let Err((invariant, message)) =
-            wrong_results_fail::check(&self.plan, (incarnation, is_growing), &reply)
+            wrong_results_fail::check(&self.plan, (may_lack_dispute, is_growing), &reply)
         {
             return self.violated(invariant, message);
         }

@@ -52,7 +52,10 @@ impl Simulation {
         let mut actions = Vec::new();
         let mut collect = |task, action| actions.push((task, action));
         running.dispatcher.set_log_time(running.replica.log_time(clock));
-        let polled = running.dispatcher.poll(self.now, running.replica.view(), &mut collect);
+        let (dispatcher, view) = (&mut running.dispatcher, running.replica.view());
+        let polled = dispatcher
+            .follow_pushes(&*self.service, view)
+            .and_then(|()| dispatcher.poll(self.now, view, &mut collect));
         if machine.has_lost_power() {
             return self.power_loss(replica.machine);
         }

@@ -4,7 +4,8 @@
 use onebox_replica::{Input, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::function::ModuleId;
-use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
+use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
+use onebox_service::pushed::{Pushed, ServiceChange};
 use prost::Message;
 
 use crate::plan::capabilities::Capability;
@@ -66,6 +67,10 @@ impl Simulation {
 
     fn next_function_commands(&mut self, registry: &Registry) -> Vec<FunctionCommand> {
         let (schema, modules) = (self.service.schema(), self.tenants.all[0].workload.modules());
+        if let Some(loader) = self.service.pushed() {
+            let code = (!self.random.one_in(3)).then(|| self.random.choose(&modules));
+            return push_commands(loader, registry, &modules, code);
+        }
         let is_stored = |id| registry.modules.iter().any(|module| module.id() == id);
         let store = |code: &&[u8]| {
             let methods = methods_of(schema, code).into_iter();
@@ -91,4 +96,27 @@ impl Simulation {
         }
         self.command_functions(to, command);
     }
+}
+
+/// Returns the commands of a push, or of a rollback if there is no `code`.
+fn push_commands(
+    loader: &dyn Pushed,
+    registry: &Registry,
+    modules: &[&[u8]],
+    code: Option<&[u8]>,
+) -> Vec<FunctionCommand> {
+    let with = |mut command: FunctionCommand, change| {
+        command.module.service = Some(change);
+        command
+    };
+    let switch =
+        |verb, id, change| with(FunctionCommand::change(verb, id, registry.revision), change);
+    let (old, code) = match (registry.serving_module().map(Module::id), code) {
+        (None, _) => (None, loader.first_module()),
+        (Some(id), None) => return vec![switch(Verb::Deactivate, id, ServiceChange::default())],
+        (Some(id), Some(code)) => (modules.iter().copied().find(|it| ModuleId::of(it) == id), code),
+    };
+    let Ok(change) = loader.change(old.unwrap_or_default(), code) else { return Vec::new() };
+    let store = FunctionCommand::store("simulated", Vec::new(), code.to_vec());
+    vec![with(store, ServiceChange::default()), switch(Verb::Activate, ModuleId::of(code), change)]
 }

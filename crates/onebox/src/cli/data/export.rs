@@ -85,6 +85,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         })
     };
     let written = copied.and_then(|ends| {
+        let service = &active_code(service, settings, data)?;
         #[cfg(feature = "parquet")]
         if is_parquet {
             let tenant = (!arguments.all_tenants).then_some(&tenant[..]);
@@ -96,6 +97,19 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     print(&format!("wrote {}: {}\n", out.display(), written?))?;
     removed.map_err(|error| format!("cannot remove {}: {error}", data.display()))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the version of a pushed service that has the tables of the copy.
+fn active_code(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    data: &Path,
+) -> Result<Arc<dyn Service>, String> {
+    let Some(pushed) = service.pushed() else { return Ok(Arc::clone(service)) };
+    let read = onebox_node::read_offline(service, data, settings, "default", |view, _| {
+        pushed.active(view)
+    });
+    read.map(|(_, active)| active).map_err(|error| error.to_string())
 }
 
 /// Writes the rows of the tenant to the database. Returns a summary. `ends` has the last entry of

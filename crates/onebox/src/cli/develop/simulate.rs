@@ -171,7 +171,7 @@ impl Job {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, workload) = (&context.service, context.workload);
-    let name = service.schema().name;
+    let name = if service.logs_rows() { "onebox" } else { service.schema().name };
     let mut job = parse(arguments)?;
     let source = job.source;
     let registers = |options: &Options| -> Box<dyn Workload> {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use onebox_node::archive::TimelineId;
 use onebox_node::second_site::{self, Source};
 use onebox_node::{SETTINGS, Settings, SpecRunner};
+use onebox_service::Service;
 
 use super::ending::{end, failed};
 use super::spec_service::SpecService;
@@ -105,11 +106,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let Args { node, follow, primary, timeline } = arguments;
     let (service, settings) = (&context.service, &context.own_settings(node.settings()?)?);
     logging::start(settings)?;
-    let specs = match node.specs.then(|| SpecService::new(service)).transpose() {
+    let specs = match node.specs.then(|| SpecService::new(&own_code(service))).transpose() {
         Ok(specs) => specs.map(|service| Arc::new(service) as Arc<dyn SpecRunner>),
         Err(fault) => return Ok(failed(fault.to_string())),
     };
-    let (pages, formats) = (web::pages(service, context.web), web::formats(service.schema()));
+    let (pages, formats) = (web::pages(service, context.web), web::formats_of(service));
     let stop = Box::pin(stop_requested(node.stop_at_end_of_input));
     if let Some(archive) = follow.clone() {
         let access = url_access(context, std::env::var("ONEBOX_TOKEN").ok().as_deref())?;
@@ -122,6 +123,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     functions::configure(settings, Compilation::Background);
     Ok(end(onebox_node::serve(Arc::clone(service), settings, specs, pages, formats, None, stop)))
+}
+
+/// Returns the service with which the process has started.
+fn own_code(service: &Arc<dyn Service>) -> Arc<dyn Service> {
+    service.pushed().map_or_else(|| Arc::clone(service), |it| Arc::clone(&it.published().service))
 }
 
 /// Lists every setting with its default and its purpose.

@@ -25,9 +25,9 @@ pub(super) struct FollowTask {
 }
 
 impl FollowTask {
-    pub(super) fn new(now: u64, types: Vec<String>) -> FollowTask {
+    pub(super) fn new(now: u64) -> FollowTask {
         FollowTask {
-            types,
+            types: Vec::new(),
             row: Source::default(),
             searched: String::new(),
             command: None,
@@ -46,6 +46,17 @@ impl FollowTask {
 impl Task for FollowTask {
     fn step(&mut self, context: &TaskContext<'_>) -> Result<Step, Fault> {
         let TaskContext { now, state, tenant, name, config, .. } = *context;
+        let types = || context.followed.iter().filter(|it| it.0 == name).map(|it| it.1);
+        // After a push, a page for the earlier types would skip events.
+        if !types().eq(&self.types) {
+            *self = FollowTask {
+                types: types().map(str::to_owned).collect(),
+                ..FollowTask::new(self.stored_at)
+            };
+        }
+        if self.types.is_empty() {
+            return Ok(Step::End);
+        }
         if let Some(until) = self.backoff.waits_until(now, config.service_retry_max) {
             return Ok(Step::SleepUntil(until));
         }

@@ -18,7 +18,7 @@ use crate::cli::values;
 pub(super) struct Check {
     /// Reads a file of `workflows save` instead of a cluster
     #[arg(long, value_name = "FILE", value_parser = values::path())]
-    from: Option<PathBuf>,
+    pub(super) from: Option<PathBuf>,
 }
 
 /// Writes the journals of the unfinished runs to a file, for a test of later builds

@@ -1,0 +1,153 @@
+//! Stores, activates and rolls back the module of a pushed service in all partitions.
+//!
+//! Invariant: partition 0 changes last, because the nodes take their routes from it. Each function
+//! can be repeated after it has reached only some partitions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use onebox_replica::PartitionCommand;
+use onebox_service::function::ModuleId;
+use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
+use onebox_service::pushed::{Pushed, ServiceChange};
+use onebox_service::{Code, Outcome, Refusal};
+use tokio::time::Instant;
+
+use super::Partitions;
+use super::leader_commands::send;
+use crate::partition::handle::PartitionHandle;
+
+/// The wait for the leader of one partition. The command line abandons an attempt after 5 s.
+pub(crate) const FUNCTION_COMMAND_TIME_MAX: Duration = Duration::from_secs(3);
+/// The state of a service's module on a node that cannot load one.
+pub(crate) const RUST_BUILD: &str = "this node runs a Rust build, which takes no pushes";
+
+pub(crate) struct Activation<'a> {
+    pub(crate) module: ModuleId,
+    pub(crate) caller: &'a str,
+    /// Empty for all tenants.
+    pub(crate) tenants: &'a [String],
+}
+
+pub(crate) async fn command(
+    handle: &PartitionHandle,
+    command: FunctionCommand,
+) -> Outcome<Registry> {
+    let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
+    send(handle, PartitionCommand::Function(Box::new(command)), until).await
+}
+
+pub(crate) async fn registries(partitions: &Partitions) -> Outcome<Vec<Registry>> {
+    let mut registries = Vec::new();
+    for handle in partitions.all() {
+        registries.push(command(handle, FunctionCommand::default()).await?);
+    }
+    Ok(registries)
+}
+
+pub(crate) async fn fetch(handle: &PartitionHandle, id: ModuleId) -> Outcome<Vec<u8>> {
+    let code = command(handle, FunctionCommand::change(Verb::Fetch, id, 0)).await?.fetched;
+    let message = format!("partition {} lacks version {id}; push it again", handle.partition);
+    if code.is_empty() { Err(Refusal::platform(Code::NotFound, message)) } else { Ok(code) }
+}
+
+/// Runs slow work of the loader outside of the network threads.
+pub(crate) async fn with_loader<T: Send + 'static>(
+    partitions: &Partitions,
+    work: impl FnOnce(&dyn Pushed) -> Result<T, String> + Send + 'static,
+) -> Outcome<T> {
+    let service = Arc::clone(partitions.service());
+    let done = tokio::task::spawn_blocking(move || work(service.pushed().ok_or(RUST_BUILD)?)).await;
+    let done = done.map_err(|error| Refusal::platform(Code::Internal, error.to_string()))?;
+    done.map_err(|problem| Refusal::platform(Code::FailedPrecondition, problem))
+}
+
+/// Stores a module that can replace the one of partition 0.
+pub(crate) async fn store(
+    partitions: &Partitions,
+    code: Vec<u8>,
+    (name, caller): (&str, &str),
+) -> Outcome<ModuleId> {
+    let registry = command(partitions.first(), FunctionCommand::default()).await?;
+    change(partitions, (partitions.first(), &registry), code.clone()).await?;
+    let code = with_loader(partitions, |loader| loader.prepare(&code).map(|()| code)).await?;
+    let mut store = FunctionCommand::store(name, Vec::new(), code);
+    (store.module.caller, store.module.service) =
+        (caller.to_owned(), Some(ServiceChange::default()));
+    for handle in partitions.all() {
+        command(handle, store.clone()).await?;
+    }
+    Ok(store.module.id())
+}
+
+/// Activates a stored module, unless a partition has another revision than in `registries`.
+pub(crate) async fn activate(
+    partitions: &Partitions,
+    registries: &[Registry],
+    Activation { module, caller, tenants }: Activation<'_>,
+) -> Outcome<()> {
+    let mut commands = Vec::new();
+    for (handle, registry) in partitions.all().zip(registries) {
+        let change = change(partitions, (handle, registry), fetch(handle, module).await?).await?;
+        let change = ServiceChange { tenants: tenants.to_vec(), ..change };
+        commands.push((handle, of_service(Verb::Activate, (module, caller), registry, change)));
+    }
+    for (handle, activation) in commands.into_iter().rev() {
+        command(handle, activation).await?;
+    }
+    partitions
+        .confirm_count(registries.len() as u32, Instant::now() + FUNCTION_COMMAND_TIME_MAX)
+        .await
+}
+
+/// Deactivates a module. If data begins to depend on it meanwhile, all partitions keep it.
+pub(crate) async fn roll_back(
+    partitions: &Partitions,
+    registries: &[Registry],
+    (module, caller): (ModuleId, &str),
+) -> Outcome<()> {
+    registries.iter().try_for_each(|registry| registry.check_rollback(module))?;
+    let mut undo = Vec::new();
+    for (handle, registry) in Vec::from_iter(partitions.all().zip(registries)).into_iter().rev() {
+        let new = |verb, registry: &_, change| of_service(verb, (module, caller), registry, change);
+        match command(handle, new(Verb::Deactivate, registry, ServiceChange::default())).await {
+            Ok(after) => {
+                let was = registry.stack().find(|(active, _)| active.id() == module);
+                undo.extend(was.map(|it| (handle, new(Verb::Activate, &after, it.1.clone()))));
+            }
+            Err(refusal) if refusal.code == Code::FailedPrecondition => {
+                for (handle, activation) in undo {
+                    command(handle, activation).await?;
+                }
+                return Err(refusal);
+            }
+            Err(refusal) => return Err(refusal),
+        }
+    }
+    partitions
+        .confirm_count(registries.len() as u32, Instant::now() + FUNCTION_COMMAND_TIME_MAX)
+        .await
+}
+
+async fn change(
+    partitions: &Partitions,
+    (handle, registry): (&PartitionHandle, &Registry),
+    new: Vec<u8>,
+) -> Outcome<ServiceChange> {
+    let old = match registry.serving_module() {
+        Some(module) => fetch(handle, module.id()).await?,
+        None => Vec::new(),
+    };
+    with_loader(partitions, move |loader| loader.change(&old, &new)).await
+}
+
+fn of_service(
+    verb: Verb,
+    (module, caller): (ModuleId, &str),
+    registry: &Registry,
+    change: ServiceChange,
+) -> FunctionCommand {
+    let mut command = FunctionCommand::change(verb, module, registry.revision);
+    (command.module.caller, command.module.service) = (caller.to_owned(), Some(change));
+    command
+}

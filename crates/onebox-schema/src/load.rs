@@ -1,0 +1,79 @@
+//! Checks a schema without generating code. A build and the generic server both begin here. Not a
+//! public API.
+
+use std::collections::BTreeMap;
+
+use protox::file::{File, FileResolver};
+
+pub use crate::generate::sendable::sendable_methods;
+pub use crate::generate::tables::{Lookup, lookups};
+use crate::lock::{Lock, LockFile};
+use crate::model::{self, Model};
+use crate::source::{self, Sources};
+use crate::{SchemaErrors, compatibility, next_lock, public_names};
+
+/// A valid schema.
+pub struct Checked {
+    pub(crate) sources: Sources,
+    pub model: Model,
+    /// `model` with the public names.
+    pub public: Model,
+    /// The encoded descriptors of `public`.
+    pub descriptors: Vec<u8>,
+    pub(crate) locked: LockFile,
+    /// The contents of `schema.lock` for this schema.
+    pub lock: String,
+}
+
+impl Checked {
+    pub(crate) fn new(
+        resolver: impl FileResolver + 'static,
+        name: &str,
+        lock: Option<&str>,
+    ) -> Result<Checked, SchemaErrors> {
+        let sources = source::read(resolver, name)?;
+        let model = model::read(&sources).map_err(SchemaErrors::new)?;
+        model::workflows::check(&model).map_err(SchemaErrors::new)?;
+        model::webhooks::check(&model).map_err(SchemaErrors::new)?;
+        model::declared::check(&model).map_err(SchemaErrors::new)?;
+        let (public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
+        let (locked, lock) = next_lock(&public, lock)?;
+        Ok(Checked { sources, model, public, descriptors, locked, lock })
+    }
+
+    /// Checks the file `name` among these texts, which are its imports by name.
+    pub fn of_texts(
+        texts: BTreeMap<String, String>,
+        name: &str,
+        lock: Option<&str>,
+    ) -> Result<Checked, SchemaErrors> {
+        Checked::new(Texts(texts), name, lock)
+    }
+
+    pub fn draft(&self) -> u32 {
+        self.locked.built.draft
+    }
+
+    /// Checks that this schema can replace one that has stored data, whether or not it was released.
+    pub fn check_replaces(&self, running: &Checked) -> Result<(), SchemaErrors> {
+        let stored = Lock { released: None, ..running.locked.built.clone() };
+        for old in running.locked.release.iter().chain([&stored]) {
+            let errors = compatibility::check(old, &self.locked.built, &self.public);
+            if !errors.is_empty() {
+                return Err(SchemaErrors::new(errors));
+            }
+        }
+        Ok(())
+    }
+}
+
+struct Texts(BTreeMap<String, String>);
+
+impl FileResolver for Texts {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        File::from_source(
+            name,
+            self.0.get(name).ok_or_else(|| protox::Error::file_not_found(name))?,
+        )
+    }
+}

@@ -1,0 +1,80 @@
+//! The writes of a request, for a service whose followers copy rows and run no `apply`.
+//!
+//! Invariant: the list has every write in its order, so a copy gives the leader's hash of the rows.
+
+use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
+
+use crate::storage::keyspace::EachRow;
+use crate::{Bytes, Fault, Keyspace, KeyspaceMut};
+
+/// The numbers of the fields. A value follows its key.
+const KEY: u32 = 1;
+const VALUE: u32 = 2;
+const DELETED_KEY: u32 = 3;
+
+/// A key, and its value unless the row is deleted.
+pub(crate) type Write<'r> = (&'r [u8], Option<&'r [u8]>);
+
+/// Passes all writes on, and lists them.
+pub(crate) struct Logging<'k> {
+    pub(crate) below: &'k mut dyn KeyspaceMut,
+    pub(crate) rows: Vec<u8>,
+}
+
+/// Decodes a list. Returns `None` if it is invalid.
+pub(crate) fn decode(mut rows: &[u8]) -> Option<Vec<Write<'_>>> {
+    let mut writes = Vec::new();
+    while !rows.is_empty() {
+        writes.push(match next_field(&mut rows)? {
+            (KEY, key) => (key, Some(next_field(&mut rows).filter(|it| it.0 == VALUE)?.1)),
+            (DELETED_KEY, key) => (key, None),
+            _ => return None,
+        });
+    }
+    Some(writes)
+}
+
+fn next_field<'r>(rows: &mut &'r [u8]) -> Option<(u32, &'r [u8])> {
+    let (number, WireType::LengthDelimited) = decode_key(rows).ok()? else { return None };
+    let length = usize::try_from(decode_varint(rows).ok()?).ok()?;
+    Some((number, rows.split_off(..length)?))
+}
+
+impl Logging<'_> {
+    fn add(&mut self, field: u32, bytes: &[u8]) {
+        encode_key(field, WireType::LengthDelimited, &mut self.rows);
+        encode_varint(bytes.len() as u64, &mut self.rows);
+        self.rows.extend_from_slice(bytes);
+    }
+}
+
+impl Keyspace for Logging<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.below.get(key)
+    }
+
+    fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
+        self.below.copy_value(key, out)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.below.scan(from, to, each)
+    }
+
+    fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.below.scan_backward(from, to, each)
+    }
+}
+
+impl KeyspaceMut for Logging<'_> {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+        self.add(KEY, key);
+        self.add(VALUE, value);
+        self.below.put(key, value)
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
+        self.add(DELETED_KEY, key);
+        self.below.delete(key)
+    }
+}

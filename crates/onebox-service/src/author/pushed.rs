@@ -1,0 +1,130 @@
+//! The interface of a service whose schema and code are modules in its own log.
+//!
+//! Each partition executes requests with its *active* module. A node takes its routes and pages from
+//! the *published* module, which is the committed one of partition 0.
+//!
+//! Invariant: [`Service::schema`] of such a service has the methods and refusals of all modules that
+//! the process has loaded, and the id of a method never changes. Code that writes rows must use
+//! [`active_schema`] instead, because the loaded modules differ between nodes.
+
+use std::sync::Arc;
+
+use prost::Message;
+
+use crate::interfaces::function_runtime::ModuleId;
+use crate::{Fault, Keyspace, MethodId, Schema, Service, Time};
+
+/// Loads the modules of a pushed service. The errors of its methods describe an unusable module.
+#[expect(clippy::missing_errors_doc, reason = "the trait describes the errors")]
+pub trait Pushed: Send + Sync {
+    /// Returns the module with which the process has started. It serves until one is active.
+    fn first_module(&self) -> &[u8];
+
+    /// Loads a module, and runs the top level of its code.
+    fn prepare(&self, code: &[u8]) -> Result<(), String>;
+
+    /// Checks that a module can replace another one. `old` is empty for the first module.
+    fn change(&self, old: &[u8], new: &[u8]) -> Result<ServiceChange, String>;
+
+    /// Returns the active module of a state.
+    fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault>;
+
+    /// Replaces the published module by one that was activated at this time.
+    fn publish(&self, code: &[u8], activated_at: Time) -> Result<(), String>;
+
+    /// Returns the published module.
+    fn published(&self) -> Arc<Published>;
+
+    /// Returns the schema of the latest activation in any partition. It describes all stored data.
+    fn latest_schema(&self) -> &'static Schema;
+}
+
+/// The module whose routes and pages a node serves.
+pub struct Published {
+    /// `None` until the node has read the active module from the log.
+    pub id: Option<ModuleId>,
+    /// The module alone, with its own ids of methods.
+    pub service: Arc<dyn Service>,
+    /// The path, the media type and the content of each file below `/web/`.
+    pub files: Vec<(&'static str, &'static str, Vec<u8>)>,
+}
+
+/// The difference between a module of a service and the module that it replaces.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ServiceChange {
+    /// The hash of the replaced module. Empty for the first one.
+    #[prost(bytes = "vec", tag = "1")]
+    pub base: Vec<u8>,
+    /// The newest version of `apply`, which the activation also activates. The top module has the
+    /// highest version of all pushes, including the undone ones.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    /// The lowest `since_version` of the added indexes.
+    #[prost(uint32, optional, tag = "3")]
+    pub index_version: Option<u32>,
+    /// The data that the replaced module would not understand.
+    #[prost(message, required, tag = "4")]
+    pub new_data: NewData,
+    /// True if the two schemas differ.
+    #[prost(bool, tag = "5")]
+    pub changes_schema: bool,
+    /// The names of the tenants that the module serves. Empty for all.
+    #[prost(string, repeated, tag = "6")]
+    pub tenants: Vec<String>,
+    /// Describes the first stored data that depends on the module.
+    #[prost(string, tag = "7")]
+    pub dependent_data: String,
+}
+
+/// Kinds of stored data that a module has added or changed.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NewData {
+    /// The ids of events.
+    #[prost(uint32, repeated, tag = "1")]
+    pub events: Vec<u32>,
+    /// The ids of tables.
+    #[prost(uint32, repeated, tag = "2")]
+    pub tables: Vec<u32>,
+    /// The full names of requests. Timers, messages and runs of workflows store requests.
+    #[prost(string, repeated, tag = "3")]
+    pub requests: Vec<String>,
+    /// The rows of an `apply` that reads the active version.
+    #[prost(bool, tag = "4")]
+    pub version: bool,
+}
+
+/// Returns the schema whose tables and indexes a state has.
+///
+/// # Errors
+/// A row cannot be read, or the active module cannot be loaded.
+pub fn active_schema(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+) -> Result<&'static Schema, Fault> {
+    service.pushed().map_or(Ok(service.schema()), |pushed| Ok(pushed.active(space)?.schema()))
+}
+
+/// Passes a method to `run` as the active module of a state declares it. The published module may
+/// have other fields, secrets, roles and limits.
+///
+/// # Errors
+/// As [`active_schema`].
+#[inline]
+pub fn with_active<T>(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+    method: MethodId,
+    run: impl FnOnce(&dyn Service, MethodId) -> T,
+) -> Result<T, Fault> {
+    let Some(pushed) = service.pushed() else { return Ok(run(service, method)) };
+    let active = pushed.active(space)?;
+    Ok(match active.schema().method(service.schema().info(method).name) {
+        Some(own) => run(&*active, own),
+        None => run(service, method),
+    })
+}
+
+/// Returns the schema that a node presents to its users.
+pub fn published_schema(service: &dyn Service) -> &'static Schema {
+    service.pushed().map_or(service.schema(), |pushed| pushed.published().service.schema())
+}

@@ -1,0 +1,28 @@
+//! The active module of a pushed service has each table and index that has rows. No rollback
+//! leaves data behind.
+
+use std::ops::ControlFlow;
+
+use onebox_service::Keyspace;
+use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
+
+use super::TenantRows;
+use crate::report::verdict::Violation;
+
+/// Checks the rows of a tenant, unless an injected fault of the disk prevents it.
+pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
+    let TenantRows { view, id, schema, is_pushed: true, .. } = *checked else { return Ok(()) };
+    let [from, to] = [0, u32::MAX].map(|table| keyspace::key(id, table, 0, &()));
+    let mut result = Ok(());
+    let _ = view.scan(&from, &to, &mut |key, _| {
+        let KeyParts { table, index, .. } = keyspace::split(key).expect("the key has a table");
+        let known = schema.tables.iter().find(|it| it.id == table);
+        if table == PLATFORM_TABLE || known.is_some_and(|it| index as usize <= it.indexes.len()) {
+            return ControlFlow::Continue(());
+        }
+        let message = format!("{id} has rows in index {index} of table {table}");
+        result = Err(("pushed code has the stored tables", message));
+        ControlFlow::Break(())
+    });
+    result
+}

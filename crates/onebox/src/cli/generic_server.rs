@@ -1,0 +1,76 @@
+//! The parts of the command line and of the API that the generic server shares with the binary of a
+//! Rust service. Not a public API.
+
+use std::cell::{Cell, OnceCell};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::ArgMatches;
+pub use onebox_harness::this_program::restore_name;
+use onebox_service::Service;
+use serde_json::Value;
+
+use super::admin_api::AdminApi;
+use super::context::{Context, NewWorkload, read_settings};
+use super::target::{Target, client_at, for_clients};
+use super::{process, terminal, verbs};
+pub use crate::api::json::{Scalar, bad_variable, parse_with};
+pub use crate::api::testing::check_project;
+pub use crate::web::media_type;
+
+/// The flags that select a running cluster.
+#[derive(clap::Args)]
+#[command(about = None, long_about = None, mut_arg("at", for_clients))]
+pub struct Cluster {
+    #[command(flatten)]
+    node: Target,
+}
+
+/// A client of the admin API.
+pub struct Admin(AdminApi);
+
+impl Cluster {
+    pub fn connect(&self) -> Result<Admin, String> {
+        let settings = read_settings(None)?;
+        let client = client_at(&settings, &self.node.client_addresses(&settings)[0])?;
+        AdminApi::with_client(client, self.node.token()?).map(Admin)
+    }
+
+    pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
+        super::operate::workflows::check(&context(service, None), &self.node)
+    }
+}
+
+impl Admin {
+    pub fn get(&self, path: &str) -> Result<Value, String> {
+        self.0.get(path)
+    }
+
+    pub fn post(&self, path: &str, body: Value) -> Result<Value, String> {
+        self.0.post(path, body)
+    }
+}
+
+/// Runs a verb of [`command_line`](crate::command_line).
+pub fn run_verb(
+    service: Arc<dyn Service>,
+    workload: Option<&NewWorkload<'_>>,
+    matches: &ArgMatches,
+) -> Result<ExitCode, String> {
+    verbs::run(&context(service, workload), matches)
+}
+
+fn context<'c>(service: Arc<dyn Service>, workload: Option<&'c NewWorkload<'c>>) -> Context<'c> {
+    let (load, settings) = (Cell::new(None), OnceCell::new());
+    Context { service, workload, load, web: &[], position: None, settings }
+}
+
+/// Prints the error of a verb.
+pub fn exit_code(result: Result<ExitCode, String>) -> ExitCode {
+    process::exit_code("onebox", result)
+}
+
+/// Prints a line to standard output.
+pub fn print_line(line: &str) -> Result<(), String> {
+    terminal::print(&format!("{line}\n"))
+}
