@@ -1,0 +1,186 @@
+//! The command line of the generic server: the verbs of a Rust service, and those for its versions.
+
+mod versions;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
+use onebox::Workload;
+use onebox::generic_server::{self, Cluster, check_project, print_line};
+use onebox_service::Service;
+use onebox_service::older_build::OlderBuild;
+
+use crate::project::{Project, check_types};
+use crate::pushed::PushedService;
+use crate::schema::method::Body;
+use crate::workload::ScriptWorkload;
+
+/// The verbs that run the code in their data. All others run the code of the project.
+const VERBS_OF_STORED_CODE: [&str; 8] =
+    ["archive", "backup", "cluster", "export", "gateway", "promote", "restore", "serve"];
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Writes the generated types, and bundles the project
+    Build {
+        /// Writes the bundle to this file, which ONEBOX_SERVICE can name
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// Checks the schema and the types, and runs the specs
+    Check,
+    /// Checks the project, and makes it the active version of a running cluster
+    Push {
+        /// Tries the code on these tenants only, separated by commas
+        #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tenant_name)]
+        tenants: Vec<String>,
+        /// A label for `versions`, for example a commit
+        #[arg(long, default_value = "", hide_default_value = true)]
+        name: String,
+        /// Skips the types, the specs and the runs of workflows; the cluster still checks the schema
+        #[arg(long)]
+        unchecked: bool,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+    /// Undoes the last push, unless stored data depends on it
+    Rollback {
+        /// Undoes only this version, so that the command can be repeated
+        #[arg(value_name = "VERSION")]
+        id: Option<String>,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+    /// Lists the pushed versions
+    Versions {
+        /// Prints JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+    /// Writes the bundle of the active version to a file
+    Pull {
+        /// The file, which ONEBOX_SERVICE can name
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+}
+
+/// Runs the generic server.
+pub fn main() -> ExitCode {
+    generic_server::restore_name();
+    let own = Verb::augment_subcommands(Command::new("onebox"));
+    let lines = own
+        .get_subcommands()
+        .map(|it| format!("  {:14}{}\n", it.get_name(), it.get_about().unwrap_or_default()));
+    let about = format!(
+        "Runs, tests and operates the TypeScript service in this folder, or in the folder or bundle \
+         that ONEBOX_SERVICE names\n\nChange a service:\n{}",
+        String::from_iter(lines).trim_end()
+    );
+    let matches = Verb::augment_subcommands(onebox::command_line("onebox"))
+        .bin_name("onebox")
+        .about(about)
+        .get_matches();
+    generic_server::exit_code(match matches.subcommand_name().unwrap_or_default() {
+        name if Verb::has_subcommand(name) => {
+            run(Verb::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
+                .map(|()| ExitCode::SUCCESS)
+        }
+        name => run_shared(name, &matches),
+    })
+}
+
+fn run(verb: Verb) -> Result<(), String> {
+    match verb {
+        Verb::Build { out } => {
+            let version = open()?.version;
+            let heap = version.program.new_engine()?.image_bytes() >> 10;
+            out.map_or(Ok(()), |file| write(&file, &version.code))?;
+            print_line(&format!(
+                "version {}: {} bytes, {heap} KiB of heap",
+                version.id,
+                version.code.len()
+            ))
+        }
+        Verb::Check => check(&open()?),
+        Verb::Push { tenants, name, unchecked, cluster } => {
+            let project = open()?;
+            if !unchecked {
+                check(&project)?;
+                if project
+                    .version
+                    .loaded
+                    .methods
+                    .iter()
+                    .any(|it| matches!(it.body, Body::Workflow { .. }))
+                {
+                    cluster.check_runs(Arc::clone(&project.version) as _)?;
+                }
+            }
+            versions::push(&cluster.connect()?, &project.version.code, &name, &tenants)
+        }
+        Verb::Rollback { id, cluster } => versions::roll_back(&cluster.connect()?, id.as_deref()),
+        Verb::Versions { json: true, cluster } => {
+            print_line(&cluster.connect()?.get(versions::PATH)?.to_string())
+        }
+        Verb::Versions { json: false, cluster } => versions::list(&cluster.connect()?),
+        Verb::Pull { out, cluster } => write(&out, &versions::pull(&cluster.connect()?)?),
+    }
+}
+
+fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
+    let version = Project::open()?.version;
+    version.checked_specs()?;
+    if VERBS_OF_STORED_CODE.contains(&name) {
+        return generic_server::run_verb(Arc::new(PushedService::new(version)), None, matches);
+    }
+    if !["simulate", "stress"].contains(&name) {
+        return generic_server::run_verb(version, None, matches);
+    }
+    // A push activates its version of `apply`, so features never run with an older one.
+    let service: Arc<dyn Service> = Arc::new(OlderBuild {
+        service: Arc::clone(&version) as _,
+        version: *version.versions().end(),
+    });
+    let new = || -> Box<dyn Workload> {
+        Box::new(
+            ScriptWorkload::new(&version, &service)
+                .ok()
+                .flatten()
+                .expect("the script is deterministic"),
+        )
+    };
+    let has_workload = ScriptWorkload::new(&version, &service)?.is_some();
+    generic_server::run_verb(Arc::clone(&service), has_workload.then_some(&new), matches)
+}
+
+/// Builds the project, and warns of missing code.
+fn open() -> Result<Project, String> {
+    let project = Project::open()?;
+    let (_, missing) = project.version.program.test_session()?;
+    if !missing.is_empty() {
+        eprintln!("warning: the code lacks {}", missing.join(", "));
+    }
+    project.version.checked_specs().map(|_| project)
+}
+
+fn check(Project { folder, version }: &Project) -> Result<(), String> {
+    folder.as_deref().map_or(Ok(()), check_types)?;
+    let count = check_project(&(Arc::clone(version) as _), folder.as_deref())?;
+    print_line(&format!("{count} specs passed"))
+}
+
+/// An empty list must not turn a trial into a push to all tenants.
+fn tenant_name(text: &str) -> Result<String, String> {
+    onebox_service::identifiers::check_tenant_name(text.trim()).map(|()| text.trim().to_owned())
+}
+
+fn write(file: &Path, code: &[u8]) -> Result<(), String> {
+    std::fs::write(file, code).map_err(|error| format!("cannot write {}: {error}", file.display()))
+}

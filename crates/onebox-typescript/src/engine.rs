@@ -1,0 +1,18 @@
+//! Runs the script of a service.
+//!
+//! The folder `runtime` has the JavaScript that precedes each script, and implements its API with
+//! the `operation`s of the host. A `program` keeps idle engines, and a `session` is one use of an
+//! engine. `values` converts messages. `host` passes each operation to `tables`, `effects` or
+//! `flow`. `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
+
+mod effects;
+mod flow;
+mod hooks;
+pub(crate) mod host;
+pub(crate) mod operation;
+pub(crate) mod program;
+pub(crate) mod session;
+mod specs;
+mod stack;
+mod tables;
+mod values;

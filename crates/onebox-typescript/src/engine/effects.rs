@@ -1,0 +1,152 @@
+//! The operations of a feature that record events: its own, and those of timers, messages and calls.
+//!
+//! The checks here replace the bounds that the traits of these requests have in Rust.
+
+use std::rc::Rc;
+
+use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use onebox_service::message::{MessageSent, ReplyTemplate};
+use onebox_service::timer::{AnyRequest, TimerSet};
+use onebox_service::workflow::untyped::signal;
+use onebox_service::{Address, EventInfo, To, Tx, untyped};
+
+use super::host::Arguments;
+use super::operation::Operation;
+use super::session::Session;
+use crate::schema::target::Target;
+
+impl Session {
+    pub(super) fn cause_effect<'m>(
+        self: &'m Rc<Self>,
+        tx: &mut Tx<'_>,
+        operation: Operation,
+        arguments: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let machine = self.machine();
+        match operation {
+            Operation::Record => drop(self.record(tx, arguments)?),
+            Operation::Schedule => tx.record(self.timer(arguments)?),
+            Operation::Cancel => untyped::cancel(tx, self.request(arguments)?.1),
+            Operation::Send => {
+                let (tenant, message) = self.sent_message(arguments)?;
+                untyped::send(tx, tenant.as_deref().map_or(To::SameTenant, To::Tenant), message);
+            }
+            Operation::CallEndpoint => {
+                let (target, request) = self.request(arguments)?;
+                let Some(endpoint) = &target.endpoint else {
+                    return self.fail(format!("{} lacks the option (onebox.call)", request.name()));
+                };
+                untyped::call_endpoint(
+                    tx,
+                    endpoint.call(&self.schema.info, request, self.reply(target, &arguments[2..])?),
+                );
+            }
+            Operation::SignalWorkflow => {
+                let (run, (event, bytes)) =
+                    (self.unsigned(&arguments[0])?, self.record(tx, &arguments[1..])?);
+                return Ok(machine.boolean(signal(tx, run, event, bytes)));
+            }
+            Operation::CancelWorkflow => {
+                return Ok(machine.boolean(tx.cancel_workflow(self.unsigned(&arguments[0])?)));
+            }
+            other => unreachable!("{other:?} has no effect"),
+        }
+        Ok(machine.undefined())
+    }
+
+    /// Takes a type and an event. Returns the encoded event.
+    fn record<'m>(
+        self: &'m Rc<Self>,
+        tx: &mut Tx<'_>,
+        arguments: &[Js<'m>],
+    ) -> Result<(&'static EventInfo, Vec<u8>), Stopped> {
+        let position = self.event_position(&arguments[0])?;
+        let (event, info) = (&self.schema.events[position], &self.schema.info.events[position]);
+        let message = self.message(&event.shape, &arguments[1])?;
+        let (bytes, needed) = (event.shape.encode(&message), event.shape.needed_version(&message));
+        self.apply(
+            position,
+            &message,
+            &mut untyped::record(tx, info, needed.max(event.since_version), &bytes),
+        )?;
+        Ok((info, bytes))
+    }
+
+    pub(super) fn event_position<'m>(&'m self, name: &Js<'m>) -> Result<usize, Stopped> {
+        let name = self.text(name)?;
+        let position = self.schema.events.iter().position(|event| event.name == name);
+        position.map_or_else(|| self.fail(format!("{name} is no event of this service")), Ok)
+    }
+
+    pub(super) fn target<'m>(&'m self, name: &Js<'m>) -> Result<&'static Target, Stopped> {
+        let name = self.text(name)?;
+        self.schema.targets.get(&name).map_or_else(|| self.fail(format!("{name} is no method")), Ok)
+    }
+
+    /// Takes a method and a request.
+    pub(crate) fn request<'m>(
+        &'m self,
+        arguments: &[Js<'m>],
+    ) -> Result<(&'static Target, AnyRequest), Stopped> {
+        let target = self.target(&arguments[0])?;
+        let bytes = self.encode(&target.request, &arguments[1])?;
+        Ok((target, AnyRequest::new(&target.request.public_full_name, bytes)))
+    }
+
+    /// Takes a time, a method, a request, an interval, and whether the timer catches up.
+    pub(super) fn timer<'m>(&'m self, arguments: &[Js<'m>]) -> Result<TimerSet, Stopped> {
+        let (target, request) = self.request(&arguments[1..])?;
+        if target.method.is_none_or(|id| self.schema.info.info(id).read_only)
+            || target.request.has_secrets
+        {
+            return self.fail(format!(
+                "cannot schedule {}: use a feature of this service without secret fields",
+                request.name()
+            ));
+        }
+        let every = self.optional(&arguments[3], Self::duration)?.map(onebox::Duration::to_micros);
+        if every.is_some_and(|micros| micros < 1_000_000) {
+            return self.fail("the interval of a timer must be at least a second");
+        }
+        Ok(TimerSet {
+            at: Some(self.time(&arguments[0])?),
+            request: Some(request),
+            every_micros: every.unwrap_or(0),
+            catches_up: arguments[4].kind() == JsKind::Boolean(true),
+        })
+    }
+
+    /// Takes a method, a request, a tenant, and the method and the request of a reply.
+    pub(super) fn sent_message<'m>(
+        &'m self,
+        arguments: &[Js<'m>],
+    ) -> Result<(Option<String>, MessageSent), Stopped> {
+        let (target, request) = self.request(arguments)?;
+        let Some(service) = &target.service else {
+            return self.fail(format!(
+                "cannot send {}: use a feature that is no webhook, and has no secret fields",
+                request.name()
+            ));
+        };
+        let tenant = self.optional(&arguments[2], Self::text)?;
+        let reply = self.optional(&arguments[3], |_, _| self.reply(target, &arguments[3..]))?;
+        let to = Address::new(service, tenant.as_deref().unwrap_or_default());
+        Ok((tenant, MessageSent { to, request, reply, sent_at: 0 }))
+    }
+
+    fn reply<'m>(
+        &'m self,
+        called: &Target,
+        arguments: &[Js<'m>],
+    ) -> Result<ReplyTemplate, Stopped> {
+        let ((target, request), response) =
+            (self.request(arguments)?, &called.response.public_full_name);
+        match target.reply.filter(|(received, _)| received.public_full_name == *response) {
+            Some((_, fields)) => Ok(ReplyTemplate::new(request, fields)),
+            None => self.fail(format!(
+                "the reply {} needs the fields `{response} response` and `string refusal`",
+                request.name()
+            )),
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Executes the operations of a script.
+//!
+//! Invariant: the scope alone decides what a script can do. A script that keeps a transaction, and
+//! uses it in `apply` or in a workflow, gains nothing.
+
+use std::rc::Rc;
+
+use onebox::Random;
+use onebox::workflow::Flow;
+use onebox_quickjs::{Stopped, Value as Js};
+use onebox_service::{Caller, Code, Read, Reader, Refusal, Rows, Time, Tx};
+
+use super::operation::Operation;
+use super::session::Session;
+use crate::message::shape::ShapeRef;
+
+/// The characters of one `console.log`.
+const LOG_CHARACTERS_MAX: usize = 2_000;
+
+/// The part of onebox that the running code may use.
+pub(crate) enum Scope<'s, 't> {
+    TopLevel,
+    Feature(&'s mut Tx<'t>),
+    Query(&'s Reader<'t>),
+    Apply(&'s mut Rows<'t>),
+    Workflow(&'s Flow<'t>),
+    Workload(&'s mut Random),
+}
+
+pub(super) type Arguments<'m> = [Js<'m>; 8];
+
+impl Scope<'_, '_> {
+    fn read(&self) -> Option<&dyn Read> {
+        match self {
+            Scope::Feature(tx) => Some(*tx),
+            Scope::Query(reader) => Some(*reader),
+            Scope::Apply(rows) => Some(*rows),
+            Scope::TopLevel | Scope::Workflow(_) | Scope::Workload(_) => None,
+        }
+    }
+
+    fn name(&self) -> &'static str {
+        match self {
+            Scope::TopLevel => "code outside of a request",
+            Scope::Feature(_) => "a feature",
+            Scope::Query(_) => "a query",
+            Scope::Apply(_) => "apply",
+            Scope::Workflow(_) => "a workflow outside of flow.transact",
+            Scope::Workload(_) => "a workload",
+        }
+    }
+}
+
+impl Session {
+    pub(super) fn operate<'m>(
+        self: &'m Rc<Self>,
+        scope: &mut Scope<'_, '_>,
+        number: u8,
+        arguments: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        use Operation::*;
+        let (machine, operation, place) =
+            (self.machine(), Operation::ALL[usize::from(number)], scope.name());
+        let cannot = |action: &str| self.fail(format!("{place} cannot {action}"));
+        let time = |Time(micros)| machine.bigint(i128::from(micros) * 1_000);
+        match (operation, scope) {
+            (Get | Scan | Next | Page | IsComplete, scope) => scope.read().map_or_else(
+                || cannot("read rows"),
+                |read| self.read_table(read, operation, arguments),
+            ),
+            (Put | Delete, Scope::Apply(rows)) => self.write_table(rows, operation, arguments),
+            (Put | Delete, _) => cannot("write rows; write them in the apply of an event"),
+            (EncodeToken, _) => self.encode_token(arguments),
+            (DecodeToken, _) => self.decode_token(arguments),
+            (DryRun, Scope::Feature(tx)) => self.dry_run(tx, &arguments[0]),
+            (DryRun, _) => cannot("start a dry run"),
+            (FindScript | RunScript | InstallScript, Scope::Feature(tx)) => {
+                self.use_hook(tx, operation, arguments)
+            }
+            (FindScript | RunScript | InstallScript, _) => cannot("use a hook"),
+            (Now, Scope::Workflow(flow)) => time(flow.now()),
+            // Libraries read the clock and draw a number when they load.
+            (Now, scope) => time(scope.read().map_or(Time(0), Read::now)),
+            (Random, Scope::TopLevel) => machine.bigint(0),
+            (Random, Scope::Feature(tx)) => machine.bigint(tx.random().into()),
+            (Random, Scope::Workflow(flow)) => machine.bigint(flow.random().into()),
+            (Random, Scope::Workload(random)) => machine.bigint(random.next_u64().into()),
+            (Random, _) => cannot("draw random numbers"),
+            (Version, scope) => {
+                self.has_read_version.update(|earlier| earlier || matches!(scope, Scope::Apply(_)));
+                // A rollback does not lower the active version.
+                let version =
+                    scope.read().map(|read| read.version().min(*self.schema.versions.end()));
+                version
+                    .map_or_else(|| cannot("read the version"), |it| Ok(machine.number(it.into())))
+            }
+            (Caller, Scope::Feature(tx)) => self.caller(tx.caller()),
+            (Caller, Scope::Query(reader)) => self.caller(reader.caller()),
+            (Caller, Scope::Workflow(flow)) => self.caller(flow.caller()),
+            (Caller, _) => cannot("read the caller"),
+            (NewId, Scope::Feature(tx)) => machine.bigint(tx.new_id().into()),
+            (NewId, Scope::Workflow(flow)) => machine.bigint(flow.new_id().into()),
+            (NewId, _) => cannot("create ids"),
+            (Refuse, _) => {
+                self.refusal.set(Some(self.refusal_of(&arguments[0], &arguments[1])?));
+                Ok(machine.undefined())
+            }
+            (Reason, _) => machine.string(&self.refusal_of(&arguments[0], &arguments[1])?.message),
+            (PublicName, _) => machine.string(&self.public_name(&arguments[0])?),
+            (Log, _) => {
+                let line =
+                    String::from_iter(self.text(&arguments[0])?.chars().take(LOG_CHARACTERS_MAX));
+                tracing::debug!(target: "onebox::typescript", trace_of = "function", "{line}");
+                Ok(machine.undefined())
+            }
+            (
+                Record | Schedule | Cancel | Send | CallEndpoint | SignalWorkflow | CancelWorkflow,
+                scope,
+            ) => match scope {
+                Scope::Feature(tx) => self.cause_effect(tx, operation, arguments),
+                _ => cannot("record events, timers, messages or calls"),
+            },
+            (
+                RunId | Call | Sleep | Result | Transact | ExpectSignal | TakeSignal | Compensate
+                | Failure | HasChange | ContinueAs | Complete | Fail,
+                scope,
+            ) => match scope {
+                Scope::Workflow(flow) => self.take_step(flow, operation, arguments),
+                _ => cannot("use a flow; inside of flow.transact, use its tx"),
+            },
+        }
+    }
+
+    /// Reads the arguments of `refuse`: a refusal with its fields, or a code with a text.
+    pub(super) fn refusal_of<'m>(
+        &'m self,
+        name: &Js<'m>,
+        detail: &Js<'m>,
+    ) -> Result<Refusal, Stopped> {
+        let name = self.text(name)?;
+        if let Some(refusal) = self.schema.refusals.iter().find(|refusal| refusal.name == name) {
+            return Ok(refusal.with(&self.message(&refusal.shape, detail)?));
+        }
+        if let Some(refusal) = self
+            .schema
+            .imported_refusals
+            .iter()
+            .find(|it| it.name == name)
+            .filter(|_| self.plays_others.get())
+        {
+            return Ok(refusal.with(&self.message(&refusal.shape, detail)?));
+        }
+        match Code::ALL.into_iter().find(|code| code.name() == name) {
+            Some(code) => {
+                Ok(Refusal::platform(code, self.optional(detail, Self::text)?.unwrap_or_default()))
+            }
+            None => self.fail(format!("{name} is neither a refusal of the schema nor a code")),
+        }
+    }
+
+    pub(super) fn shape<'m>(&'m self, name: &Js<'m>) -> Result<ShapeRef, Stopped> {
+        let name = self.text(name)?;
+        self.schema
+            .shapes
+            .by_name
+            .get(&name)
+            .map_or_else(|| self.fail(format!("{name} is no message")), |shape| Ok(*shape))
+    }
+
+    /// Returns the public name of a message. The name of a code stays as it is.
+    pub(super) fn public_name<'m>(&'m self, name: &Js<'m>) -> Result<String, Stopped> {
+        let name = self.text(name)?;
+        Ok(self.schema.shapes.by_name.get(&name).map_or(name, |it| it.public_full_name.clone()))
+    }
+
+    pub(crate) fn optional<'m, T>(
+        &'m self,
+        value: &Js<'m>,
+        read: impl FnOnce(&'m Self, &Js<'m>) -> Result<T, Stopped>,
+    ) -> Result<Option<T>, Stopped> {
+        (value.kind() != onebox_quickjs::Kind::Absent).then(|| read(self, value)).transpose()
+    }
+
+    pub(crate) fn caller(
+        &self,
+        caller @ Caller { name, roles, has_all_roles }: &Caller,
+    ) -> Result<Js<'_>, Stopped> {
+        let machine = self.machine();
+        let roles = machine.array(roles.iter().map(|role| machine.string(role)));
+        let address = caller.service().into_iter().flat_map(|it| [it.service, it.tenant]);
+        let address = machine.array(address.map(|part| machine.string(&part)));
+        machine.array([machine.string(name), roles, Ok(machine.boolean(*has_all_roles)), address])
+    }
+}

@@ -1,0 +1,57 @@
+//! The functions between the runtime in JavaScript and its host. Bundles use only the documented
+//! API, so these lists can change in any release.
+
+use onebox_quickjs::Name;
+
+macro_rules! functions {
+    ($(#[$about:meta])* $list:ident: $($name:ident)*) => {
+        $(#[$about])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(crate) enum $list { $($name),* }
+
+        impl $list {
+            pub(super) const ALL: &[$list] = &[$($list::$name),*];
+            const NAMES: &[&str] = &[$(stringify!($name)),*];
+        }
+    };
+}
+
+functions! {
+    /// A function of the host.
+    Operation:
+    Get Scan Next Page IsComplete Put Delete EncodeToken DecodeToken
+    DryRun FindScript RunScript InstallScript
+    Now Version Caller NewId Random Refuse Reason PublicName Log
+    Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow
+    RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
+    HasChange ContinueAs Complete Fail
+}
+
+functions! {
+    /// A function of the runtime.
+    Entry:
+    Start Finish Run Apply ToMap FromMap ToJson FromJson
+    Retention Begin Advance Work Undo
+    Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
+}
+
+/// Returns the names of an engine, in the order that the functions below assume.
+pub(super) fn names(properties: &[String]) -> impl Iterator<Item = &str> {
+    Operation::NAMES
+        .iter()
+        .chain(Entry::NAMES)
+        .copied()
+        .chain(properties.iter().map(String::as_str))
+}
+
+pub(super) fn of_operation(operation: Operation) -> Name {
+    Name(operation as usize)
+}
+
+pub(super) fn of_entry(entry: Entry) -> Name {
+    Name(Operation::ALL.len() + entry as usize)
+}
+
+pub(super) fn of_property(position: usize) -> Name {
+    Name(Operation::ALL.len() + Entry::ALL.len() + position)
+}

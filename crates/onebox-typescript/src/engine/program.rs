@@ -1,0 +1,148 @@
+//! The compiled script of a bundle, and its idle engines.
+//!
+//! Invariant: an idle engine is in the state after the top level of the script. There are at most as
+//! many engines as threads that have run requests at the same time.
+
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use onebox_quickjs::{Bytecode, Idle, Limits, Machine, Stopped};
+use serde_json::json;
+
+use super::host::Scope;
+use super::operation::{self, Entry, Operation};
+use super::session::Session;
+use super::stack::{self, SCRIPT_FILE};
+use crate::limits::{IMAGE_BYTES_MAX, KEPT_HEAP_BYTES_MAX, START};
+use crate::schema::LoadedSchema;
+use crate::schema::table::{Accessor, Table};
+
+pub(crate) struct Program {
+    pub(crate) schema: &'static LoadedSchema,
+    script: String,
+    pub(super) source_map: String,
+    bytecode: OnceLock<Result<Bytecode, String>>,
+    idle: Mutex<Vec<Idle>>,
+}
+
+/// The parts of the runtime. Each request copies the heap, so an engine has only the first parts.
+const RUNTIME: [&str; 5] = [
+    include_str!("runtime/service.js"),
+    include_str!("runtime/tables.js"),
+    include_str!("runtime/environment.js"),
+    include_str!("runtime/flow.js"),
+    include_str!("runtime/testing.js"),
+];
+
+impl Program {
+    pub(crate) fn new(
+        schema: &'static LoadedSchema,
+        script: String,
+        source_map: String,
+    ) -> Arc<Program> {
+        Arc::new(Program {
+            schema,
+            script,
+            source_map,
+            bytecode: OnceLock::new(),
+            idle: Mutex::default(),
+        })
+    }
+
+    /// Begins a request.
+    pub(crate) fn session(self: &Arc<Self>, limits: Limits) -> Result<Rc<Session>, String> {
+        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let idle = idle.map_or_else(|| self.new_engine(), Ok)?;
+        Ok(Session::new(self, idle.wake(limits), true))
+    }
+
+    /// Starts an engine that also has the specs and the workload. Also returns the missing code.
+    pub(crate) fn test_session(self: &Arc<Self>) -> Result<(Rc<Session>, Vec<String>), String> {
+        self.start(RUNTIME.len())
+    }
+
+    pub(super) fn take_back(&self, machine: Machine) {
+        if machine.grown_bytes() <= KEPT_HEAP_BYTES_MAX {
+            let idle = machine.reset();
+            self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(idle);
+        }
+    }
+
+    pub(crate) fn new_engine(self: &Arc<Self>) -> Result<Idle, String> {
+        let has_workflows = self.schema.methods.iter().any(|method| method.role() == "workflow");
+        let idle = self.start(3 + usize::from(has_workflows))?.0.into_machine().reset();
+        match idle.image_bytes() {
+            ..=IMAGE_BYTES_MAX => Ok(idle),
+            bytes => Err(format!(
+                "the top level of the script keeps {bytes} bytes, and the limit is {IMAGE_BYTES_MAX}; store large data in a table"
+            )),
+        }
+    }
+
+    fn start(self: &Arc<Self>, parts: usize) -> Result<(Rc<Session>, Vec<String>), String> {
+        let script = self.bytecode.get_or_init(|| {
+            let compiler = Machine::new([].into_iter(), START);
+            compiler.compile(SCRIPT_FILE, &self.script).map_err(|it| {
+                stack::describe(&compiler.take_stop(it), compiler.limits(), &self.source_map)
+            })
+        });
+        let machine = Machine::new(operation::names(&self.schema.shapes.properties), START);
+        let session = Session::new(self, machine, false);
+        let missing = self.run_top_level(&session, [runtime(parts), script.as_ref()?]);
+        let missing = missing.map_err(|stopped| session.describe(stopped))?;
+        Ok((session, missing))
+    }
+
+    fn run_top_level(
+        &self,
+        session: &Rc<Session>,
+        [runtime, script]: [&Bytecode; 2],
+    ) -> Result<Vec<String>, Stopped> {
+        let machine = session.machine();
+        let run = |code| {
+            machine.run(code, &mut |number, arguments| {
+                session.operate(&mut Scope::TopLevel, number, arguments)
+            })
+        };
+        machine.set_root(run(runtime)?);
+        let host = machine.object()?;
+        for operation in Operation::ALL {
+            host.set(
+                operation::of_operation(*operation),
+                machine.host_function(*operation as u8)?,
+            )?;
+        }
+        machine.set_root(
+            session.helper(Entry::Start, [&host, &machine.string(&description(self.schema))?])?,
+        );
+        run(script)?;
+        session.run_jobs(&mut Scope::TopLevel)?;
+        session.helper(Entry::Finish, [])?.items()?.map(|item| session.text(&item?)).collect()
+    }
+}
+
+fn runtime(parts: usize) -> &'static Bytecode {
+    static COMPILED: [OnceLock<Bytecode>; RUNTIME.len()] = [const { OnceLock::new() }; _];
+    COMPILED[parts - 1].get_or_init(|| {
+        let source = format!(
+            "({{ Start(host, description) {{ {} return root; }} }})",
+            RUNTIME[..parts].concat()
+        );
+        Machine::new([].into_iter(), START)
+            .compile(c"onebox", &source)
+            .expect("the runtime is valid")
+    })
+}
+
+/// Returns the JSON of the type `Description` in `runtime/host.d.ts`.
+fn description(schema: &LoadedSchema) -> String {
+    let accessor =
+        |it: &Accessor| json!([it.name, format!("{:?}", it.kind), it.index, it.arguments]);
+    let table = |it: &Table| json!([it.name, Vec::from_iter(it.accessors.iter().map(accessor))]);
+    json!({
+        "methods": Vec::from_iter(schema.methods.iter().map(|it| json!([it.request_name, it.name, it.role()]))),
+        "events": Vec::from_iter(schema.events.iter().map(|it| json!([it.name, it.shape.name, "apply"]))),
+        "tables": Vec::from_iter(schema.tables.iter().map(table)),
+    })
+    .to_string()
+}

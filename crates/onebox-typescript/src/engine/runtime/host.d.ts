@@ -1,0 +1,18 @@
+// The types between the runtime and its host. The files of this folder are joined into the body of
+// one function, whose parameters are `host` and `description`. `operation.rs` lists the functions.
+
+/** A value of the service's own code. The host checks it against the schema. */
+type Foreign = any;
+type Code = (...values: Foreign[]) => Foreign;
+
+/** The name of the request or event, the name for errors, and the function that registers code. */
+type Slot = [type: string, name: string, role: string];
+type Accessor = [name: string, kind: string, index: number, count: number];
+type Description = { methods: Slot[]; events: Slot[]; tables: [string, Accessor[]][] };
+
+type Failed = [refusal: string, reason: string, isOutcomeUnknown: boolean, number: number];
+type Settled = [value: Foreign] | Failed;
+type Wait = { poll: () => Settled | undefined; settle: (result: Settled) => void };
+
+declare const host: Record<string, Code>;
+declare const description: string;

@@ -1,0 +1,172 @@
+// @ts-check
+// Registers the code of a service, and gives it the transaction. `globalThis.onebox` is the
+// interface of stored bundles, so it can only grow.
+
+/** @type {Description | undefined} Present during the top level of the script. */
+let schema = JSON.parse(description);
+/** @type {Code[]} */
+const methods = [];
+/** @type {Code[]} */
+const appliers = [];
+
+/** Not an `Error`, because a stack trace would take longer than the rest of a request. */
+class Refusal {
+  /** @param {string} type @param {Foreign} detail */
+  constructor(type, detail) {
+    this.type = type;
+    this.detail = detail;
+  }
+
+  toString() {
+    return `only a feature, a query or a workflow can refuse with ${this.type}`;
+  }
+}
+
+/** @param {string} role @param {string} type @param {Code} code @returns {number} */
+function register(role, type, code) {
+  if (!schema) throw new Error(`call ${role}() at the top level of a file`);
+  const [slots, codes] = role === "apply" ? [schema.events, appliers] : [schema.methods, methods];
+  const position = slots.findIndex((slot) => slot[0] === type);
+  if (position < 0) throw new Error(`${role}() cannot implement ${type}`);
+  const [, name, wanted] = slots[position];
+  if (wanted === "declared") throw new Error(`the schema implements ${name}; remove its code`);
+  if (wanted !== role) {
+    throw new Error(`${name} needs ${wanted}(), or other options read_only and workflow`);
+  }
+  if (codes[position]) throw new Error(`${role}(${name}) occurs twice`);
+  codes[position] = code;
+  return position;
+}
+
+/** Passes a refusal to the host. @param {Code} code @param {Foreign} first @param {Foreign} [second] */
+function refusing(code, first, second) {
+  try {
+    return code(first, second);
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    host.Refuse(error.type, error.detail);
+  }
+}
+
+function unimplemented() {
+  throw new Refusal("UNIMPLEMENTED", "the pushed code does not implement this method");
+}
+
+/** @param {[string, string[], boolean, string[]]} parts */
+function callerOf([name, roles, hasAllRoles, [service, tenant]]) {
+  const hasRole = (/** @type {string} */ it) => hasAllRoles || roles.includes(it);
+  return { name, roles, hasRole, service: () => service && { service, tenant } };
+}
+
+/** @param {Foreign[]} result @param {Code} [refuse] @returns {Foreign} */
+function ofScript(result, refuse) {
+  if (result.length === 1) return result[0];
+  const [isRefusal, reason] = result;
+  refuse?.({ isRefusal, reason });
+  throw new Refusal("FAILED_PRECONDITION", reason);
+}
+
+/** @param {Code} work @returns {{ value?: Foreign, refusal?: Refusal } | undefined} */
+function dryRun(work) {
+  let result;
+  const fits = host.DryRun(() => {
+    try {
+      result = { value: work(tx) };
+    } catch (refusal) {
+      if (!(refusal instanceof Refusal)) throw refusal;
+      result = { refusal };
+    }
+  });
+  return fits ? result : undefined;
+}
+
+/** @param {number} millis @returns {(count: number | bigint) => bigint} */
+function unit(millis) {
+  return (count) => BigInt(Math.round(Number(count) * millis)) * 1_000_000n;
+}
+
+/** @type {Record<string, Code>} Also the `reader` of a query, and the `rows` of an `apply`. */
+const tx = {
+  now: host.Now,
+  version: host.Version,
+  caller: () => callerOf(host.Caller()),
+  newId: host.NewId,
+  random: host.Random,
+  record: host.Record,
+  schedule: (at, method, request, it) => host.Schedule(at, method, request, it?.every, it?.catchUp),
+  cancel: host.Cancel,
+  send: (method, request, it) => host.Send(method, request, it?.tenant, ...(it?.reply ?? [])),
+  callEndpoint: (call, request, it) => host.CallEndpoint(call, request, ...it.reply),
+  signalWorkflow: host.SignalWorkflow,
+  cancelWorkflow: host.CancelWorkflow,
+  continueWith: (method, request) => host.Schedule(host.Now(), method, request),
+  runAndDiscard(work) {
+    const result = dryRun(work);
+    if (result?.refusal) throw result.refusal;
+    return result;
+  },
+  runWithinBudget(itemsMax, work) {
+    let items = Math.max(itemsMax, 1);
+    while (items > 1 && !dryRun(() => work(tx, items))) items = Math.floor(items / 2);
+    return work(tx, items);
+  },
+  hook(hook, input, refuse) {
+    const [source] = host.FindScript(hook);
+    return source && ofScript(host.RunScript(hook, source, input()), refuse);
+  },
+  installScript: (hook, source, refuse) => ofScript(host.InstallScript(hook, source), refuse),
+};
+
+/** @type {Record<string, Code>} */
+const api = {
+  feature: (method, code) => void register("feature", method, code),
+  query: (method, code) => void register("query", method, code),
+  workflow: (method, code) => void register("workflow", method, code),
+  apply: (event, code) => void register("apply", event, code),
+  specs() {},
+  workload() {},
+  refuse(type, detail) {
+    throw new Refusal(type, detail);
+  },
+  asRefusal(error) {
+    if (!(error instanceof Refusal)) throw error;
+    const { type, detail } = error;
+    const is = (/** @type {string} */ other) => other === type;
+    return { refusal: host.PublicName(type), reason: host.Reason(type, detail), is };
+  },
+  pageTokens: (list) => ({
+    encode: (/** @type {bigint[]} */ position) => host.EncodeToken(list, position),
+    decode: (/** @type {string} */ token) => host.DecodeToken(list, token),
+  }),
+  time: (date) => BigInt(new Date(date).getTime()) * 1_000_000n,
+  toDate: (time) => new Date(Number((time < 0n ? time - 999_999n : time) / 1_000_000n)),
+  seconds: unit(1_000),
+  minutes: unit(60_000),
+  hours: unit(3_600_000),
+  days: unit(86_400_000),
+};
+Object.assign(globalThis, { onebox: api });
+
+/** @type {Record<string, Code>} */
+// oxlint-disable-next-line no-unused-vars -- The function around these files returns it.
+const root = {
+  Finish() {
+    const missing = [
+      ...(schema?.methods.filter((it, at) => !methods[at] && it[2] !== "declared") ?? []),
+      ...(schema?.events.filter((_, at) => !appliers[at]) ?? []),
+    ];
+    schema = undefined;
+    return missing.map(([, name, role]) => `${role}(${name})`);
+  },
+  Run: (position, request) => refusing(methods[position] ?? unimplemented, tx, request),
+  Work: (work) => refusing(work, tx),
+  Apply(position, event) {
+    const code = appliers[position];
+    if (!code) throw new Error("the event has no apply()");
+    code(tx, event);
+  },
+  ToMap: (/** @type {Foreign[]} */ entries) => new Map(entries.map((it) => [it.key, it.value])),
+  FromMap: (map) => map instanceof Map && Array.from(map, ([key, value]) => ({ key, value })),
+  ToJson: JSON.stringify,
+  FromJson: JSON.parse,
+};

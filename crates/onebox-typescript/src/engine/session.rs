@@ -1,0 +1,197 @@
+//! One use of an engine: a request, the `apply` of one event, or a whole workload.
+//!
+//! Invariant: the engine returns to its program only through a reset, however the use ends.
+
+use std::cell::{Cell, RefCell};
+use std::panic::resume_unwind;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use onebox_quickjs::{Cause, Machine, Stopped, Value as Js};
+use onebox_service::{Code, Outcome, Refusal, Rows, Tx, untyped};
+
+use super::flow::FlowState;
+use super::host::Scope;
+use super::operation::{self, Entry};
+use super::program::Program;
+use super::stack;
+use super::tables::Scans;
+use crate::limits::DRY_RUN_STEPS_MAX;
+use crate::message::Value;
+use crate::message::shape::Shape;
+use crate::schema::LoadedSchema;
+
+/// The fuel of WebAssembly that takes as long as a step, and as a request without steps. Tenants
+/// share a partition by this cost.
+const FUEL_PER_STEP: u64 = 32;
+const FUEL_PER_REQUEST: u64 = 16_384;
+
+pub(crate) struct Session {
+    pub(crate) schema: &'static LoadedSchema,
+    pub(super) program: Arc<Program>,
+    /// `None` only during the drop.
+    machine: Option<Machine>,
+    is_borrowed: bool,
+    /// The refusal with which the last call has ended.
+    pub(super) refusal: Cell<Option<Refusal>>,
+    pub(super) has_read_version: Cell<bool>,
+    /// True in a workload, which refuses for the imported services.
+    pub(crate) plays_others: Cell<bool>,
+    pub(super) scans: RefCell<Scans>,
+    pub(super) flow: RefCell<FlowState>,
+}
+
+impl Session {
+    pub(super) fn new(program: &Arc<Program>, machine: Machine, is_borrowed: bool) -> Rc<Session> {
+        Rc::new(Session {
+            schema: program.schema,
+            program: Arc::clone(program),
+            machine: Some(machine),
+            is_borrowed,
+            refusal: Cell::default(),
+            has_read_version: Cell::default(),
+            plays_others: Cell::default(),
+            scans: RefCell::default(),
+            flow: RefCell::default(),
+        })
+    }
+
+    pub(crate) fn machine(&self) -> &Machine {
+        self.machine.as_ref().expect("the session has its engine")
+    }
+
+    pub(super) fn into_machine(self: Rc<Self>) -> Machine {
+        Rc::into_inner(self).and_then(|mut it| it.machine.take()).expect("no workflow has run")
+    }
+
+    /// Calls a function of the runtime, with access to a scope.
+    pub(crate) fn enter<'m, const N: usize>(
+        self: &'m Rc<Self>,
+        entry: Entry,
+        arguments: [&Js<'m>; N],
+        scope: &mut Scope<'_, '_>,
+    ) -> Result<Js<'m>, Stopped> {
+        // Nothing would await a promise, so its events and its refusal would be lost.
+        let is_synchronous = !matches!(scope, Scope::TopLevel | Scope::Workflow(_));
+        let error =
+            is_synchronous.then_some("only a workflow can use async functions and promises");
+        let outer = self.machine().forbid_promises(error);
+        let result =
+            self.machine().call(operation::of_entry(entry), arguments, &mut |number, arguments| {
+                self.operate(scope, number, arguments)
+            });
+        self.machine().forbid_promises(outer);
+        result
+    }
+
+    /// Calls a function of the runtime that needs no host.
+    pub(crate) fn helper<'m, const N: usize>(
+        &'m self,
+        entry: Entry,
+        arguments: [&Js<'m>; N],
+    ) -> Result<Js<'m>, Stopped> {
+        self.machine().call(operation::of_entry(entry), arguments, &mut |_, _| {
+            self.fail("a value of a message cannot call onebox")
+        })
+    }
+
+    pub(super) fn run_jobs(self: &Rc<Self>, scope: &mut Scope<'_, '_>) -> Result<(), Stopped> {
+        self.machine().run_jobs(&mut |number, arguments| self.operate(scope, number, arguments))
+    }
+
+    /// Runs the feature or the query of the method at a position.
+    pub(crate) fn run(
+        self: &Rc<Self>,
+        position: usize,
+        request: &[Value],
+        scope: &mut Scope<'_, '_>,
+    ) -> Result<Outcome<Vec<u8>>, Stopped> {
+        let method = &self.schema.methods[position];
+        let arguments = [&self.number(position), &self.to_script(&method.request, request)?];
+        self.outcome(Some(&method.response), &self.enter(Entry::Run, arguments, scope)?)
+    }
+
+    /// Runs the `apply` of the event at a position.
+    pub(crate) fn apply(
+        self: &Rc<Self>,
+        position: usize,
+        event: &[Value],
+        rows: &mut Rows<'_>,
+    ) -> Result<(), Stopped> {
+        let shape = &self.schema.events[position].shape;
+        for (_, ids) in shape.fields.iter().zip(event).filter(|(field, _)| field.is_new_id) {
+            ids.items().iter().for_each(|id| untyped::note_new_id(rows, id.integer() as u64));
+        }
+        let arguments = [&self.number(position), &self.to_script(shape, event)?];
+        self.enter(Entry::Apply, arguments, &mut Scope::Apply(rows)).map(drop)
+    }
+
+    /// Runs a function, and discards its effects. Returns true if it fits the budget and its steps.
+    pub(super) fn dry_run<'m>(
+        self: &'m Rc<Self>,
+        tx: &mut Tx<'_>,
+        work: &Js<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        // A scan reads ahead, so it must not cross the border of the dry run.
+        let scans = std::mem::take(&mut self.scans.borrow_mut().open);
+        let fits = tx.run_and_discard(|trial| {
+            let run = || self.enter(Entry::Work, [work], &mut Scope::Feature(trial)).map(drop);
+            self.machine().try_within(DRY_RUN_STEPS_MAX, run)
+        });
+        self.scans.borrow_mut().open = scans;
+        Ok(self.machine().boolean(fits.unwrap_or(Ok(false))?))
+    }
+
+    /// Returns the refusal of the last call, or else encodes its result.
+    pub(crate) fn outcome<'m>(
+        &'m self,
+        shape: Option<&Shape>,
+        result: &Js<'m>,
+    ) -> Result<Outcome<Vec<u8>>, Stopped> {
+        match self.refusal.take() {
+            Some(refusal) => Ok(Err(refusal)),
+            None => shape.map_or(Ok(Vec::new()), |shape| self.encode(shape, result)).map(Ok),
+        }
+    }
+
+    pub(crate) fn report_use(&self, tx: &mut Tx<'_>) {
+        let fuel = FUEL_PER_REQUEST + FUEL_PER_STEP * self.machine().steps().min(u32::MAX.into());
+        untyped::note_use(tx, fuel, self.has_read_version.get());
+    }
+
+    pub(crate) fn fail<T>(&self, message: impl Into<String>) -> Result<T, Stopped> {
+        Err(self.machine().fail(message))
+    }
+
+    /// Returns the text of a failure. The unwinding of a transaction continues instead.
+    pub(crate) fn describe(&self, stopped: Stopped) -> String {
+        self.failure(stopped).0
+    }
+
+    /// Ends a request as Rust code would: with a panic, or with the refusal of a limit.
+    pub(crate) fn unwind(&self, stopped: Stopped) -> ! {
+        match self.failure(stopped) {
+            (text, true) => untyped::abort(Refusal::platform(Code::ResourceExhausted, text)),
+            (text, false) => resume_unwind(Box::new(text)),
+        }
+    }
+
+    /// Also returns true for a limit.
+    fn failure(&self, stopped: Stopped) -> (String, bool) {
+        let stop = self.machine().take_stop(stopped);
+        let is_limit = match stop.cause {
+            Cause::Unwound(payload) if !payload.is::<String>() => resume_unwind(payload),
+            Cause::Unwound(_) | Cause::Error(_) => false,
+            Cause::Steps | Cause::Time | Cause::Memory | Cause::Stack => true,
+        };
+        (stack::describe(&stop, self.machine().limits(), &self.program.source_map), is_limit)
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        if let Some(machine) = self.machine.take().filter(|_| self.is_borrowed) {
+            self.program.take_back(machine);
+        }
+    }
+}

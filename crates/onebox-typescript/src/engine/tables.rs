@@ -1,0 +1,186 @@
+//! The operations on tables. Their first two arguments are the table and the index.
+//!
+//! Invariant: a script passes only the values of fields, so it cannot name a row of another tenant.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use onebox_service::keyspace::Direction;
+use onebox_service::{PageTokens, Read, Rows, untyped};
+
+use super::host::Arguments;
+use super::operation::Operation;
+use super::session::Session;
+use crate::message::shape::{Integer, Kind};
+use crate::schema::table::Table;
+
+/// The scans that have begun, by table and number. The budget of a request bounds them.
+#[derive(Default)]
+pub(super) struct Scans {
+    pub(super) open: BTreeMap<u32, BTreeMap<u64, untyped::Scan>>,
+    count: u64,
+}
+
+impl Session {
+    pub(super) fn read_table<'m>(
+        &'m self,
+        read: &dyn Read,
+        operation: Operation,
+        arguments: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let (machine, (table, index)) = (self.machine(), self.index(arguments)?);
+        let row = match operation {
+            Operation::Get => untyped::get(read, table.info, index, &self.whole_key(arguments)?),
+            Operation::Next => {
+                let (number, mut scans) = (self.unsigned(&arguments[2])?, self.scans.borrow_mut());
+                let Some(scan) =
+                    scans.open.get_mut(&table.info.id).and_then(|it| it.get_mut(&number))
+                else {
+                    return self.fail(format!(
+                        "table {} has changed during a scan; call toArray() before the loop",
+                        table.name
+                    ));
+                };
+                scan.next(read)
+            }
+            Operation::Scan => {
+                let (scan, mut scans) = (self.scan(read, arguments)?, self.scans.borrow_mut());
+                scans.count += 1;
+                let number = scans.count;
+                scans.open.entry(table.info.id).or_default().insert(number, scan);
+                return Ok(self.number(number as usize));
+            }
+            Operation::Page => {
+                let size = self.item(
+                    "the size of a page",
+                    &Kind::Integer(Integer { bits: 64, ..Integer::I32 }),
+                    &arguments[6],
+                )?;
+                let page = self.scan(read, arguments)?.page(
+                    read,
+                    size.integer() as i64,
+                    &self.text(&arguments[7])?,
+                );
+                let page = page.unwrap_or_else(|refusal| untyped::abort(refusal));
+                let rows =
+                    machine.array(page.rows.iter().map(|row| self.decode(&table.layout.row, row)));
+                return machine.array([rows, machine.string(&page.next_page_token)]);
+            }
+            Operation::IsComplete => {
+                return Ok(machine.boolean(untyped::is_complete(read, table.info, index)));
+            }
+            other => unreachable!("{other:?} reads no table"),
+        };
+        row.map_or(Ok(machine.undefined()), |row| self.decode(&table.layout.row, &row))
+    }
+
+    pub(super) fn write_table<'m>(
+        &'m self,
+        rows: &mut Rows<'_>,
+        operation: Operation,
+        arguments: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let (table, _) = self.index(arguments)?;
+        // A scan reads ahead, and would return old rows. Rust rejects such code at compile time.
+        self.scans.borrow_mut().open.remove(&table.info.id);
+        if operation == Operation::Put {
+            let row =
+                self.item(&table.layout.row.name, &Kind::Message(table.layout.row), &arguments[2])?;
+            untyped::put(
+                rows,
+                table,
+                &table.layout.all_keys(row.fields()),
+                &table.layout.row.encode(row.fields()),
+            );
+        } else {
+            untyped::delete(rows, table, &self.whole_key(arguments)?);
+        }
+        Ok(self.machine().undefined())
+    }
+
+    pub(super) fn encode_token<'m>(
+        &'m self,
+        [list, position, ..]: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let position: Vec<u64> =
+            position.items()?.map(|it| self.unsigned(&it?)).collect::<Result<_, _>>()?;
+        self.machine().string(&PageTokens::new(self.text(list)?).encode(&position))
+    }
+
+    pub(super) fn decode_token<'m>(
+        &'m self,
+        [list, token, ..]: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let position = PageTokens::new(self.text(list)?).decode(&self.text(token)?);
+        let position = position.unwrap_or_else(|refusal| untyped::abort(refusal));
+        self.machine().array(position.into_iter().map(|it| self.machine().bigint(it.into())))
+    }
+
+    /// Ends all scans, for a session that outlives their rows.
+    pub(crate) fn close_scans(&self) {
+        self.scans.borrow_mut().open.clear();
+    }
+
+    fn index<'m>(
+        &'m self,
+        [table, index, ..]: &Arguments<'m>,
+    ) -> Result<(&'static Table, u32), Stopped> {
+        Ok((&self.schema.tables[self.unsigned(table)? as usize], self.unsigned(index)? as u32))
+    }
+
+    fn scan<'m>(
+        &'m self,
+        read: &dyn Read,
+        arguments: &Arguments<'m>,
+    ) -> Result<untyped::Scan, Stopped> {
+        let ((table, index), [_, _, values, range, is_reversed, after, ..]) =
+            (self.index(arguments)?, arguments);
+        let count = values.items()?.len();
+        let bound = |position: u32| -> Result<_, Stopped> {
+            let packed = |at| {
+                self.optional(&range.item(at)?, |_, _| {
+                    self.pack((table, index), count, [range.item(at)])
+                })
+            };
+            match (packed(position)?, packed(position + 1)?) {
+                (Some(_), Some(_)) => self.fail("a range has two beginnings or two ends"),
+                (Some(key), None) => Ok(Bound::Included(key)),
+                (None, key) => Ok(key.map_or(Bound::Unbounded, Bound::Excluded)),
+            }
+        };
+        let direction = if is_reversed.kind() == JsKind::Boolean(true) {
+            Direction::Backward
+        } else {
+            Direction::Forward
+        };
+        let prefix = self.pack((table, index), 0, values.items()?)?;
+        let mut scan =
+            untyped::Scan::new(read, (table, index), &prefix, &(bound(0)?, bound(2)?), direction);
+        if let Some(row) = self.optional(after, |_, row| self.encode(&table.layout.row, row))? {
+            scan.skip_past(read, &row);
+        }
+        Ok(scan)
+    }
+
+    fn whole_key<'m>(&'m self, arguments: &Arguments<'m>) -> Result<Vec<u8>, Stopped> {
+        let (table, index) = self.index(arguments)?;
+        let count = table.layout.keys[index as usize].len() as u32;
+        self.pack((table, index), 0, (0..count).map(|position| arguments[2].item(position)))
+    }
+
+    /// Encodes the values of the fields of an index, from the field at a position on.
+    fn pack<'m>(
+        &'m self,
+        (table, index): (&Table, u32),
+        first: usize,
+        values: impl IntoIterator<Item = Result<Js<'m>, Stopped>>,
+    ) -> Result<Vec<u8>, Stopped> {
+        let mut key = Vec::with_capacity(32);
+        for (position, value) in table.layout.keys[index as usize][first..].iter().zip(values) {
+            let field = &table.layout.row.fields[*position];
+            self.item(&field.name, &field.kind, &value?)?.pack(&field.kind, &mut key);
+        }
+        Ok(key)
+    }
+}

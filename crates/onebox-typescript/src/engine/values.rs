@@ -1,0 +1,328 @@
+//! Converts messages to the objects of a script, and back.
+//!
+//! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A value
+//! that does not fit its field stops the script.
+
+use onebox::{Struct, Timestamp};
+use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use prost::Message as _;
+
+use super::operation::{Entry, of_property};
+use super::session::Session;
+use crate::limits::{MESSAGE_MEMORY_BYTES_MAX, NESTING_MAX};
+use crate::message::shape::{Field, Integer, Kind, Label, Shape};
+use crate::message::{Message, Value, at};
+
+const NANOS_PER_SECOND: i128 = 1_000_000_000;
+/// `Number.MAX_SAFE_INTEGER`.
+const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+
+impl Session {
+    pub(crate) fn number(&self, number: usize) -> Js<'_> {
+        self.machine().number(number as f64)
+    }
+
+    pub(crate) fn decode(&self, shape: &Shape, bytes: &[u8]) -> Result<Js<'_>, Stopped> {
+        self.to_script(shape, &shape.decode(bytes).or_else(|error| self.fail(error))?)
+    }
+
+    pub(super) fn to_script(&self, shape: &Shape, message: &[Value]) -> Result<Js<'_>, Stopped> {
+        let machine = self.machine();
+        let object = machine.object()?;
+        for (position, field) in shape.fields.iter().enumerate() {
+            let (value, item) =
+                (at(message, position), |value| self.item_to_script(&field.kind, value));
+            let converted = match field.label {
+                Label::Optional | Label::Oneof(_) if matches!(value, Value::Absent) => continue,
+                Label::Plain | Label::Optional | Label::Oneof(_) => item(value)?,
+                Label::List | Label::PackedList => machine.array(value.items().iter().map(item))?,
+                Label::Map => {
+                    self.helper(Entry::ToMap, [&machine.array(value.items().iter().map(item))?])?
+                }
+            };
+            object.set(of_property(field.property), converted)?;
+        }
+        Ok(object)
+    }
+
+    fn item_to_script(&self, kind: &Kind, value: &Value) -> Result<Js<'_>, Stopped> {
+        let machine = self.machine();
+        match kind {
+            Kind::Integer(Integer { bits: 64, .. }) => machine.bigint(value.integer()),
+            Kind::Enum(all)
+                if let Some(it) = all.iter().find(|it| it.number == value.integer()) =>
+            {
+                machine.string(&it.name)
+            }
+            Kind::Integer(_) | Kind::Enum(_) => Ok(machine.number(value.integer() as i64 as f64)),
+            Kind::Bool => Ok(machine.boolean(value.integer() != 0)),
+            Kind::Float | Kind::Double => Ok(machine.number(value.float())),
+            Kind::Text => machine.string(value.text()),
+            Kind::Bytes => machine.bytes(value.bytes()),
+            Kind::Struct => {
+                let object = Struct::decode(value.bytes()).expect("the message was decoded");
+                let json = serde_json::to_string(&object).expect("a Struct is JSON");
+                self.helper(Entry::FromJson, [&machine.string(&json)?])
+            }
+            Kind::Time(_) | Kind::Duration(_) => {
+                let Timestamp { seconds, nanos } = value.timestamp();
+                machine.bigint(i128::from(seconds) * NANOS_PER_SECOND + i128::from(nanos))
+            }
+            Kind::Message(shape) => self.to_script(shape, value.fields()),
+        }
+    }
+
+    pub(crate) fn encode<'m>(&'m self, shape: &Shape, object: &Js<'m>) -> Result<Vec<u8>, Stopped> {
+        Ok(shape.encode(&self.message(shape, object)?))
+    }
+
+    /// `undefined` stands for an empty message.
+    pub(super) fn message<'m>(
+        &'m self,
+        shape: &Shape,
+        object: &Js<'m>,
+    ) -> Result<Message, Stopped> {
+        match object.kind() {
+            JsKind::Absent => Ok(shape.empty()),
+            _ => self.read(&shape.name, |reading| reading.message(shape, object)),
+        }
+    }
+
+    /// Reads a single value. `name` names it in an error.
+    pub(super) fn item<'m>(
+        &'m self,
+        name: &str,
+        kind: &Kind,
+        value: &Js<'m>,
+    ) -> Result<Value, Stopped> {
+        self.read(name, |reading| reading.item(kind, value))
+    }
+
+    pub(crate) fn text<'m>(&'m self, value: &Js<'m>) -> Result<String, Stopped> {
+        self.read("an argument", |_| text(value))
+    }
+
+    pub(super) fn unsigned<'m>(&'m self, value: &Js<'m>) -> Result<u64, Stopped> {
+        self.read("an argument", |_| integer(Integer::U64, value)).map(|number| number as u64)
+    }
+
+    pub(super) fn time<'m>(&'m self, value: &Js<'m>) -> Result<Timestamp, Stopped> {
+        self.read("the time", |_| time(value)).map(|it| it.timestamp())
+    }
+
+    pub(super) fn duration<'m>(&'m self, value: &Js<'m>) -> Result<onebox::Duration, Stopped> {
+        self.read("the duration", |_| duration(value)).map(|it| it.duration())
+    }
+
+    fn read<'m, T>(
+        &'m self,
+        name: &str,
+        read: impl FnOnce(&mut Reading<'m>) -> Read<T>,
+    ) -> Result<T, Stopped> {
+        let result = read(&mut Reading { session: self, depth: 0, bytes: 0 });
+        result.or_else(|Misfit { path, problem }| self.fail(format!("{name}{path} {problem}")))
+    }
+}
+
+/// The conversion of one message from a script.
+struct Reading<'m> {
+    session: &'m Session,
+    depth: usize,
+    bytes: usize,
+}
+
+#[derive(Default)]
+struct Misfit {
+    path: String,
+    problem: String,
+}
+
+type Read<T> = Result<T, Misfit>;
+
+/// The engine keeps the first failure, so this one needs no text.
+impl From<Stopped> for Misfit {
+    fn from(Stopped: Stopped) -> Misfit {
+        Misfit::default()
+    }
+}
+
+impl<'m> Reading<'m> {
+    fn message(&mut self, shape: &Shape, object: &Js<'m>) -> Read<Message> {
+        match object.kind() {
+            JsKind::Object if self.depth >= NESTING_MAX => {
+                return misfit(format!("has more than {NESTING_MAX} levels"));
+            }
+            JsKind::Object => self.depth += 1,
+            _ => return wrong_type("an object", object),
+        }
+        self.bytes += shape.fields.len() * size_of::<Value>();
+        let (mut message, names) = (shape.empty(), &self.session.schema.shapes.properties);
+        for (position, field) in shape.fields.iter().enumerate() {
+            let (value, name) = (object.get(of_property(field.property))?, &names[field.property]);
+            if value.kind() == JsKind::Absent {
+                continue;
+            }
+            if let Some(rival) = shape.rival(&message, position) {
+                return misfit(format!(
+                    "has both {} and {name}; set only one",
+                    names[shape.fields[rival].property]
+                ));
+            }
+            let value = self.field(field, &value).map_err(|it| it.inside(&format!(".{name}")))?;
+            // `apply` must see the event as the log stores it, which drops the sign of -0.
+            if field.is_set(&value) {
+                message[position] = value;
+            }
+        }
+        self.depth -= 1;
+        Ok(message)
+    }
+
+    fn field(&mut self, field: &Field, value: &Js<'m>) -> Read<Value> {
+        match field.label {
+            Label::Plain | Label::Optional | Label::Oneof(_) => self.item(&field.kind, value),
+            Label::List | Label::PackedList if value.kind() != JsKind::Array => {
+                wrong_type("an array", value)
+            }
+            Label::List | Label::PackedList => self.items(&field.kind, value).map(Value::List),
+            Label::Map => match self.session.helper(Entry::FromMap, [value])? {
+                entries if entries.kind() == JsKind::Array => {
+                    self.items(&field.kind, &entries).map(Value::map)
+                }
+                _ => wrong_type("a Map", value),
+            },
+        }
+    }
+
+    fn items(&mut self, kind: &Kind, array: &Js<'m>) -> Read<Vec<Value>> {
+        array
+            .items()?
+            .enumerate()
+            .map(|(position, item)| {
+                self.item(kind, &item?).map_err(|it| it.inside(&format!("[{position}]")))
+            })
+            .collect()
+    }
+
+    fn item(&mut self, kind: &Kind, value: &Js<'m>) -> Read<Value> {
+        let read = match (kind, value.kind()) {
+            (Kind::Integer(declared), _) => Value::Integer(integer(*declared, value)?),
+            (Kind::Bool, JsKind::Boolean(is_true)) => Value::Integer(is_true.into()),
+            (Kind::Bool, _) => return wrong_type("a boolean", value),
+            (Kind::Enum(_), JsKind::Number(_)) => Value::Integer(integer(Integer::I32, value)?),
+            (Kind::Enum(values), _) => match text(value)? {
+                name if let Some(it) = values.iter().find(|it| it.name == name) => {
+                    Value::Integer(it.number)
+                }
+                name => return misfit(format!("is {name:?}, which is no value of its enum")),
+            },
+            // Processors differ in the bits of a computed NaN.
+            (Kind::Float | Kind::Double, JsKind::Number(number)) if number.is_nan() => {
+                Value::Float(f64::NAN)
+            }
+            (Kind::Float, JsKind::Number(number)) => Value::Float((number as f32).into()),
+            (Kind::Double, JsKind::Number(number)) => Value::Float(number),
+            (Kind::Float | Kind::Double, _) => return wrong_type("a number", value),
+            (Kind::Text, _) => Value::Text(text(value)?),
+            (Kind::Bytes, JsKind::Uint8Array) => Value::Bytes(value.to_bytes()?),
+            (Kind::Bytes, _) => return wrong_type("a Uint8Array", value),
+            (Kind::Struct, _) => {
+                let object = serde_json::from_str::<Struct>(&text(
+                    &self.session.helper(Entry::ToJson, [value])?,
+                )?);
+                Value::Bytes(
+                    object
+                        .or_else(|error| misfit(format!("is no Struct: {error}")))?
+                        .encode_to_vec(),
+                )
+            }
+            (Kind::Time(_), _) => time(value)?,
+            (Kind::Duration(_), _) => duration(value)?,
+            (Kind::Message(shape), _) => Value::Message(self.message(shape, value)?),
+        };
+        self.bytes += size_of::<Value>() + read.bytes().len();
+        if self.bytes > MESSAGE_MEMORY_BYTES_MAX {
+            return misfit(format!(
+                "makes the message larger than {MESSAGE_MEMORY_BYTES_MAX} bytes"
+            ));
+        }
+        Ok(read)
+    }
+}
+
+fn integer(declared: Integer, value: &Js<'_>) -> Read<i128> {
+    let number = match value.kind() {
+        JsKind::BigInt => value.to_integer()?,
+        JsKind::Number(number)
+            if number.abs() <= SAFE_INTEGER_MAX && number as i64 as f64 == number =>
+        {
+            Some((number as i64).into())
+        }
+        JsKind::Number(number) => return misfit(format!("is {number}, which is no exact integer")),
+        _ => return wrong_type(if declared.bits == 64 { "a bigint" } else { "a number" }, value),
+    };
+    match (number, declared.range()) {
+        (Some(number), range) if range.contains(&number) => Ok(number),
+        (_, range) => {
+            misfit(format!("is outside of the range from {} to {}", range.start(), range.end()))
+        }
+    }
+}
+
+fn text(value: &Js<'_>) -> Read<String> {
+    if value.kind() != JsKind::String {
+        return wrong_type("a string", value);
+    }
+    value
+        .to_text()?
+        .map_or_else(|| misfit("contains half of a character; call toWellFormed()".to_owned()), Ok)
+}
+
+fn time(value: &Js<'_>) -> Read<Value> {
+    let nanos = nanoseconds(value)?;
+    Ok(Value::time(
+        nanos.div_euclid(NANOS_PER_SECOND) as i64,
+        nanos.rem_euclid(NANOS_PER_SECOND) as i32,
+    ))
+}
+
+fn duration(value: &Js<'_>) -> Read<Value> {
+    let nanos = nanoseconds(value)?;
+    Ok(Value::time((nanos / NANOS_PER_SECOND) as i64, (nanos % NANOS_PER_SECOND) as i32))
+}
+
+/// A plain number would probably be milliseconds.
+fn nanoseconds(value: &Js<'_>) -> Read<i128> {
+    if value.kind() != JsKind::BigInt {
+        return wrong_type("a bigint of nanoseconds, as from now(), time() or seconds()", value);
+    }
+    let nanos =
+        value.to_integer()?.filter(|it| i64::try_from(it.div_euclid(NANOS_PER_SECOND)).is_ok());
+    nanos.map_or_else(|| misfit("is outside of the range of times".to_owned()), Ok)
+}
+
+fn wrong_type<T>(expected: &str, value: &Js<'_>) -> Read<T> {
+    let found = match value.kind() {
+        JsKind::Absent => "undefined",
+        JsKind::Boolean(_) => "a boolean",
+        JsKind::Number(_) => "a number",
+        JsKind::BigInt => "a bigint",
+        JsKind::String => "a string",
+        JsKind::Array => "an array",
+        JsKind::Uint8Array => "a Uint8Array",
+        JsKind::Promise => "a promise",
+        JsKind::Object => "an object",
+        JsKind::Symbol => "a symbol",
+    };
+    misfit(format!("is {found}, but must be {expected}"))
+}
+
+fn misfit<T>(problem: String) -> Read<T> {
+    Err(Misfit { path: String::new(), problem })
+}
+
+impl Misfit {
+    fn inside(self, outer: &str) -> Misfit {
+        Misfit { path: format!("{outer}{}", self.path), ..self }
+    }
+}

@@ -1,0 +1,44 @@
+//! The limits of a service in TypeScript.
+
+use std::time::Duration;
+
+use onebox_quickjs::Limits;
+
+/// Bytes of a bundle before compression.
+pub(crate) const BUNDLE_CONTENT_BYTES_MAX: usize = 16 << 20;
+/// Calls and branches of one request, and of the top level of a script.
+const STEPS_MAX: u64 = 5_000_000;
+/// Steps of a dry run. They also count for its request, which may need ten dry runs.
+pub(crate) const DRY_RUN_STEPS_MAX: u64 = 300_000;
+/// Processor time of one request. It ends a loop over slow built-in functions.
+const TIME_MAX: Duration = Duration::from_millis(500);
+/// Bytes that one request allocates at the same time.
+const MEMORY_BYTES_MAX: usize = 32 << 20;
+/// Bytes of stack for one request.
+const STACK_BYTES_MAX: usize = 512 << 10;
+/// Bytes that the top level of a script leaves on the heap. Each request copies them.
+pub(crate) const IMAGE_BYTES_MAX: usize = 8 << 20;
+/// Bytes of heap above which an engine is dropped after its request.
+pub(crate) const KEPT_HEAP_BYTES_MAX: usize = 8 << 20;
+/// Levels of nested messages. Rust decodes no more.
+pub(crate) const NESTING_MAX: usize = 100;
+/// Bytes of memory for one message from a script. Its parts can refer to the same large value.
+pub(crate) const MESSAGE_MEMORY_BYTES_MAX: usize = 64 << 20;
+/// Loaded modules that a process keeps.
+pub(crate) const LOADED_MODULES_MAX: usize = 16;
+
+pub(crate) const REQUEST: Limits = Limits {
+    steps: STEPS_MAX,
+    time: TIME_MAX,
+    memory_bytes: MEMORY_BYTES_MAX,
+    stack_bytes: STACK_BYTES_MAX,
+};
+/// The top level of a script has passed these limits at its push, on any processor.
+pub(crate) const START: Limits = Limits { time: Duration::from_secs(10), ..REQUEST };
+/// The limits of work that must not be refused: a committed event without rows, and a workload.
+pub(crate) const GENEROUS: Limits = Limits {
+    steps: 100 * STEPS_MAX,
+    time: Duration::from_secs(60),
+    memory_bytes: usize::MAX,
+    stack_bytes: 2 * STACK_BYTES_MAX,
+};

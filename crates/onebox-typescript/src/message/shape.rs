@@ -1,0 +1,282 @@
+//! The type of a message, reduced from its descriptor to the facts that requests need.
+//!
+//! Shapes refer to each other in cycles, and are never freed.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, RangeInclusive};
+use std::sync::OnceLock;
+
+use onebox::private::{FieldRules, Pattern};
+use onebox_schema::model::{ReplyFields, contains_secret};
+use onebox_schema::options::{self, FieldOptions};
+use onebox_schema::public_names::{PublicName, json_name};
+use prost_reflect::{FieldDescriptor, Kind as Declared, MessageDescriptor};
+
+use super::Value;
+
+pub(crate) struct Shape {
+    /// The name without the package.
+    pub(crate) name: String,
+    pub(crate) public_full_name: String,
+    /// In the order of their declaration.
+    pub(crate) fields: Vec<Field>,
+    /// The positions of the fields, in the order in which prost encodes them.
+    pub(crate) wire_order: Vec<usize>,
+    pub(crate) is_map_entry: bool,
+    pub(crate) has_secrets: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct ShapeRef(&'static OnceLock<Shape>);
+
+pub(crate) struct Field {
+    pub(crate) name: String,
+    pub(crate) public_name: String,
+    pub(crate) json_name: String,
+    /// A position in [`Shapes::properties`].
+    pub(crate) property: usize,
+    pub(crate) number: u32,
+    pub(crate) kind: Kind,
+    pub(crate) label: Label,
+    pub(crate) rules: Option<FieldRules>,
+    /// The field receives the response to a message, to which no rules apply.
+    pub(crate) is_reply: bool,
+    pub(crate) is_secret: bool,
+    pub(crate) is_new_id: bool,
+    pub(crate) since_version: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Label {
+    Plain,
+    Optional,
+    /// Contains the lowest number in the oneof.
+    Oneof(u32),
+    List,
+    PackedList,
+    Map,
+}
+
+pub(crate) enum Kind {
+    Integer(Integer),
+    Bool,
+    Enum(Vec<EnumValue>),
+    Float,
+    Double,
+    Text,
+    Bytes,
+    Struct,
+    Time(ShapeRef),
+    Duration(ShapeRef),
+    Message(ShapeRef),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Integer {
+    pub(crate) bits: u32,
+    pub(crate) is_signed: bool,
+    pub(crate) encoding: Encoding,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Varint,
+    Zigzag,
+    Fixed,
+}
+
+pub(crate) struct EnumValue {
+    pub(crate) number: i128,
+    pub(crate) name: String,
+    pub(crate) public_name: String,
+}
+
+/// The shapes of a schema.
+#[derive(Default)]
+pub(crate) struct Shapes {
+    pub(crate) by_name: BTreeMap<String, ShapeRef>,
+    /// The names that fields have in a script.
+    pub(crate) properties: Vec<String>,
+}
+
+impl Shapes {
+    pub(crate) fn of(&mut self, message: &MessageDescriptor) -> ShapeRef {
+        if let Some(known) = self.by_name.get(message.full_name()) {
+            return *known;
+        }
+        let shape = ShapeRef(Box::leak(Box::default()));
+        self.by_name.insert(message.full_name().to_owned(), shape);
+        let declared = message.descriptor_proto().field.iter();
+        let declared = declared.filter_map(|field| message.get_field_by_name(field.name()));
+        let fields = Vec::from_iter(declared.map(|field| self.field(&field)));
+        let mut wire_order = Vec::from_iter(0..fields.len());
+        wire_order.sort_by_key(|position| match fields[*position] {
+            Field { label: Label::Oneof(number), .. } | Field { number, .. } => number,
+        });
+        shape.0.get_or_init(|| Shape {
+            name: message.name().to_owned(),
+            public_full_name: message.public_full_name(),
+            fields,
+            wire_order,
+            is_map_entry: message.is_map_entry(),
+            has_secrets: contains_secret(message),
+        });
+        shape
+    }
+
+    fn field(&mut self, field: &FieldDescriptor) -> Field {
+        let (options, property) = (options::field(field), camel_case(field.name()));
+        let known = self.properties.iter().position(|known| *known == property);
+        let position = known.unwrap_or(self.properties.len());
+        self.properties.extend(known.is_none().then_some(property));
+        let reply = ReplyFields::of(field.parent_message());
+        Field {
+            name: field.name().to_owned(),
+            public_name: field.public_name(),
+            json_name: json_name(field),
+            property: position,
+            number: field.number(),
+            kind: self.kind(field.kind()),
+            label: label_of(field),
+            is_reply: reply.is_some_and(|reply| reply.numbers.0 == field.number()),
+            is_secret: options.secret,
+            is_new_id: options.new_id,
+            since_version: options.since_version,
+            rules: options.has_rules().then(|| rules_of(options)),
+        }
+    }
+
+    fn kind(&mut self, declared: Declared) -> Kind {
+        let integer =
+            |bits, is_signed, encoding| Kind::Integer(Integer { bits, is_signed, encoding });
+        match declared {
+            Declared::Double => Kind::Double,
+            Declared::Float => Kind::Float,
+            Declared::Int32 => integer(32, true, Encoding::Varint),
+            Declared::Int64 => integer(64, true, Encoding::Varint),
+            Declared::Uint32 => integer(32, false, Encoding::Varint),
+            Declared::Uint64 => integer(64, false, Encoding::Varint),
+            Declared::Sint32 => integer(32, true, Encoding::Zigzag),
+            Declared::Sint64 => integer(64, true, Encoding::Zigzag),
+            Declared::Fixed32 => integer(32, false, Encoding::Fixed),
+            Declared::Fixed64 => integer(64, false, Encoding::Fixed),
+            Declared::Sfixed32 => integer(32, true, Encoding::Fixed),
+            Declared::Sfixed64 => integer(64, true, Encoding::Fixed),
+            Declared::Bool => Kind::Bool,
+            Declared::String => Kind::Text,
+            Declared::Bytes => Kind::Bytes,
+            Declared::Enum(values) => {
+                Kind::Enum(Vec::from_iter(values.values().map(|it| EnumValue {
+                    number: it.number().into(),
+                    name: it.name().to_owned(),
+                    public_name: it.public_name(),
+                })))
+            }
+            Declared::Message(message) => match message.full_name() {
+                "google.protobuf.Struct" => Kind::Struct,
+                "google.protobuf.Timestamp" => Kind::Time(self.of(&message)),
+                "google.protobuf.Duration" => Kind::Duration(self.of(&message)),
+                _ => Kind::Message(self.of(&message)),
+            },
+        }
+    }
+}
+
+/// Converts a name of the schema to the name in a script.
+pub(crate) fn camel_case(name: &str) -> String {
+    let mut words = name.split('_').filter(|word| !word.is_empty());
+    let first = words.next().unwrap_or(name).to_owned();
+    words.fold(first, |text, word| text + &word[..1].to_ascii_uppercase() + &word[1..])
+}
+
+fn label_of(field: &FieldDescriptor) -> Label {
+    let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic());
+    // prost does not pack a list that has any other option.
+    let is_unpacked =
+        field.field_descriptor_proto().options.as_ref().is_some_and(|it| !it.packed());
+    let has_length =
+        matches!(field.kind(), Declared::String | Declared::Bytes | Declared::Message(_));
+    match oneof.and_then(|oneof| oneof.fields().map(|it| it.number()).min()) {
+        Some(lowest) => Label::Oneof(lowest),
+        None if field.is_map() => Label::Map,
+        None if field.is_list() && (is_unpacked || has_length) => Label::List,
+        None if field.is_list() => Label::PackedList,
+        None if field.supports_presence() && !field.parent_message().is_map_entry() => {
+            Label::Optional
+        }
+        None => Label::Plain,
+    }
+}
+
+fn rules_of(
+    FieldOptions { required, min, max, max_length, max_items, pattern, .. }: FieldOptions,
+) -> FieldRules {
+    let [max_length, max_items] = [max_length, max_items].map(|it| (it > 0).then_some(it as usize));
+    let pattern =
+        (!pattern.is_empty()).then(|| &*Box::leak(Box::new(Pattern::new(pattern.leak()))));
+    FieldRules { required, min, max, max_length, max_items, pattern }
+}
+
+impl Deref for ShapeRef {
+    type Target = Shape;
+
+    fn deref(&self) -> &Shape {
+        self.0.get().expect("the schema is complete")
+    }
+}
+
+impl Shape {
+    /// # Panics
+    /// If the field does not exist. The check of the schema has ensured that it does.
+    pub(crate) fn position(&self, field: &str) -> usize {
+        self.fields.iter().position(|it| it.name == field).expect("the schema has the field")
+    }
+
+    /// Returns the position of another field of the same oneof that is set.
+    pub(crate) fn rival(&self, message: &[Value], position: usize) -> Option<usize> {
+        let label @ Label::Oneof(_) = self.fields[position].label else { return None };
+        (0..message.len()).find(|it| {
+            *it != position && self.fields[*it].label == label && message[*it] != Value::Absent
+        })
+    }
+}
+
+impl Field {
+    pub(crate) fn shape(&self) -> Option<&Shape> {
+        match &self.kind {
+            Kind::Time(shape) | Kind::Duration(shape) | Kind::Message(shape) => Some(shape),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn has_presence(&self) -> bool {
+        matches!(self.label, Label::Optional | Label::Oneof(_))
+    }
+
+    /// Returns true if the binary form contains the value.
+    pub(crate) fn is_set(&self, value: &Value) -> bool {
+        match value {
+            Value::Absent => false,
+            _ if self.has_presence() => true,
+            Value::Integer(number) => *number != 0,
+            Value::Float(number) => *number != 0.0,
+            Value::Text(_) | Value::Bytes(_) => !value.bytes().is_empty(),
+            Value::List(items) => !items.is_empty(),
+            // The value of a map.
+            Value::Message(values) => self.shape().is_some_and(|shape| {
+                shape.fields.iter().zip(values).any(|(field, value)| field.is_set(value))
+            }),
+        }
+    }
+}
+
+impl Integer {
+    pub(crate) const I32: Integer =
+        Integer { bits: 32, is_signed: true, encoding: Encoding::Varint };
+    pub(crate) const U64: Integer = Integer { bits: 64, is_signed: false, ..Integer::I32 };
+
+    pub(crate) fn range(self) -> RangeInclusive<i128> {
+        let min = if self.is_signed { -(1 << (self.bits - 1)) } else { 0 };
+        min..=min + (1 << self.bits) - 1
+    }
+}

@@ -1,0 +1,190 @@
+//! The binary form of a message, byte for byte as prost writes it.
+
+use prost::Message as _;
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+};
+
+use super::shape::{Encoding, Field, Integer, Kind, Label, Shape};
+use super::{Message, Value};
+use crate::limits::NESTING_MAX;
+
+type Decoded<T> = Result<T, Box<dyn std::error::Error>>;
+
+impl Shape {
+    pub(crate) fn encode(&self, message: &[Value]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(64);
+        for position in &self.wire_order {
+            let (field, value) = (&self.fields[*position], super::at(message, *position));
+            if !field.is_set(value) {
+                continue;
+            }
+            if field.label == Label::PackedList {
+                let mut packed = Vec::new();
+                value.items().iter().for_each(|item| encode_item(&field.kind, item, &mut packed));
+                prost::encoding::bytes::encode(field.number, &packed, &mut out);
+                continue;
+            }
+            for item in value.items() {
+                encode_key(field.number, wire_type(&field.kind), &mut out);
+                encode_item(&field.kind, item, &mut out);
+            }
+        }
+        out
+    }
+
+    /// Decodes a message, without its unknown fields.
+    pub(crate) fn decode(&self, bytes: &[u8]) -> Result<Message, String> {
+        let mut message = self.empty();
+        let merged = self.merge(&mut message, bytes, 0);
+        merged.map_err(|error| format!("the bytes are no {}: {error}", self.name))?;
+        self.sort_maps(&mut message);
+        Ok(message)
+    }
+
+    fn merge(&self, message: &mut [Value], mut bytes: &[u8], depth: usize) -> Decoded<()> {
+        if depth > NESTING_MAX {
+            return Err(format!("it has more than {NESTING_MAX} levels").into());
+        }
+        while !bytes.is_empty() {
+            let (number, found) = decode_key(&mut bytes)?;
+            let Some(position) = self.fields.iter().position(|it| it.number == number) else {
+                skip_field(found, number, &mut bytes, DecodeContext::default())?;
+                continue;
+            };
+            if let Some(rival) = self.rival(message, position) {
+                message[rival] = Value::Absent;
+            }
+            merge_field(&self.fields[position], &mut message[position], found, &mut bytes, depth)?;
+        }
+        Ok(())
+    }
+
+    fn sort_maps(&self, message: &mut [Value]) {
+        for (field, value) in self.fields.iter().zip(message) {
+            match (field.shape(), &mut *value) {
+                (Some(shape), Value::Message(inner)) => shape.sort_maps(inner),
+                (Some(shape), Value::List(items)) => {
+                    for item in &mut *items {
+                        if let Value::Message(inner) = item {
+                            shape.sort_maps(inner);
+                        }
+                    }
+                    if shape.is_map_entry {
+                        *value = Value::map(std::mem::take(items));
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+fn merge_field(
+    field: &Field,
+    value: &mut Value,
+    found: WireType,
+    bytes: &mut &[u8],
+    depth: usize,
+) -> Decoded<()> {
+    let is_list = matches!(field.label, Label::List | Label::PackedList | Label::Map);
+    match (found == wire_type(&field.kind), is_list) {
+        (true, false) => *value = decode_item(&field.kind, std::mem::take(value), bytes, depth)?,
+        (true, true) => value.push(decode_item(&field.kind, Value::Absent, bytes, depth)?),
+        (false, true) if found == WireType::LengthDelimited => {
+            let mut packed = delimited(bytes)?;
+            while !packed.is_empty() {
+                value.push(decode_item(&field.kind, Value::Absent, &mut packed, depth)?);
+            }
+        }
+        (false, _) => return Err(format!("field {} has another type", field.public_name).into()),
+    }
+    Ok(())
+}
+
+fn wire_type(kind: &Kind) -> WireType {
+    match kind {
+        Kind::Float | Kind::Integer(Integer { encoding: Encoding::Fixed, bits: 32, .. }) => {
+            WireType::ThirtyTwoBit
+        }
+        Kind::Double | Kind::Integer(Integer { encoding: Encoding::Fixed, .. }) => {
+            WireType::SixtyFourBit
+        }
+        Kind::Integer(_) | Kind::Bool | Kind::Enum(_) => WireType::Varint,
+        Kind::Text
+        | Kind::Bytes
+        | Kind::Struct
+        | Kind::Time(_)
+        | Kind::Duration(_)
+        | Kind::Message(_) => WireType::LengthDelimited,
+    }
+}
+
+fn encode_item(kind: &Kind, value: &Value, out: &mut Vec<u8>) {
+    let mut with_length = |bytes: &[u8]| {
+        encode_varint(bytes.len() as u64, out);
+        out.extend_from_slice(bytes);
+    };
+    let number = value.integer();
+    match kind {
+        Kind::Text | Kind::Bytes | Kind::Struct => with_length(value.bytes()),
+        Kind::Time(shape) | Kind::Duration(shape) | Kind::Message(shape) => {
+            with_length(&shape.encode(value.fields()))
+        }
+        Kind::Float => out.extend((value.float() as f32).to_le_bytes()),
+        Kind::Double => out.extend(value.float().to_le_bytes()),
+        Kind::Integer(Integer { encoding: Encoding::Fixed, bits, .. }) => {
+            out.extend(&number.to_le_bytes()[..*bits as usize / 8])
+        }
+        Kind::Integer(Integer { encoding: Encoding::Zigzag, .. }) => {
+            encode_varint(((number << 1) ^ (number >> 127)) as u64, out)
+        }
+        Kind::Integer(_) | Kind::Bool | Kind::Enum(_) => encode_varint(number as u64, out),
+    }
+}
+
+/// A message that occurs twice is merged with the `earlier` one.
+fn decode_item(kind: &Kind, earlier: Value, bytes: &mut &[u8], depth: usize) -> Decoded<Value> {
+    Ok(match kind {
+        Kind::Integer(integer) => Value::Integer(decode_integer(*integer, bytes)?),
+        Kind::Enum(_) => Value::Integer(decode_integer(Integer::I32, bytes)?),
+        Kind::Bool => Value::Integer((decode_varint(bytes)? != 0).into()),
+        Kind::Float => Value::Float(f32::from_le_bytes(take(bytes, 4)?.try_into()?).into()),
+        Kind::Double => Value::Float(f64::from_le_bytes(take(bytes, 8)?.try_into()?)),
+        Kind::Text => Value::Text(std::str::from_utf8(delimited(bytes)?)?.to_owned()),
+        Kind::Bytes => Value::Bytes(delimited(bytes)?.to_vec()),
+        Kind::Struct if earlier != Value::Absent => return Err("a Struct occurs twice".into()),
+        Kind::Struct => Value::Bytes(onebox::Struct::decode(delimited(bytes)?)?.encode_to_vec()),
+        Kind::Time(shape) | Kind::Duration(shape) | Kind::Message(shape) => {
+            let mut message = if let Value::Message(it) = earlier { it } else { shape.empty() };
+            shape.merge(&mut message, delimited(bytes)?, depth + 1)?;
+            Value::Message(message)
+        }
+    })
+}
+
+fn decode_integer(
+    Integer { bits, is_signed, encoding }: Integer,
+    bytes: &mut &[u8],
+) -> Decoded<i128> {
+    let raw = match (encoding, bits) {
+        (Encoding::Fixed, 32) => u32::from_le_bytes(take(bytes, 4)?.try_into()?).into(),
+        (Encoding::Fixed, _) => u64::from_le_bytes(take(bytes, 8)?.try_into()?),
+        (Encoding::Varint | Encoding::Zigzag, _) => decode_varint(bytes)?,
+    };
+    let unsigned = i128::from(raw) & ((1 << bits) - 1);
+    Ok(match encoding {
+        Encoding::Zigzag => (unsigned >> 1) ^ -(unsigned & 1),
+        Encoding::Varint | Encoding::Fixed if is_signed => unsigned << (128 - bits) >> (128 - bits),
+        Encoding::Varint | Encoding::Fixed => unsigned,
+    })
+}
+
+fn delimited<'b>(bytes: &mut &'b [u8]) -> Decoded<&'b [u8]> {
+    let length = decode_varint(bytes)?.try_into()?;
+    take(bytes, length)
+}
+
+fn take<'b>(bytes: &mut &'b [u8], length: usize) -> Decoded<&'b [u8]> {
+    Ok(bytes.split_off(..length).ok_or("a field is longer than its message")?)
+}

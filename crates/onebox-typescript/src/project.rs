@@ -1,0 +1,134 @@
+//! Builds the bundle of a project: checks its schema, writes its types, and bundles its code.
+//!
+//! Invariant: the bundle depends on no path outside of the project, and a file is written only if
+//! its content changes. The nodes of a local cluster build at the same time.
+
+mod tools;
+mod types;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{env, fs};
+
+pub(crate) use self::tools::check_types;
+use crate::bundle::{Bundle, SchemaSource};
+use crate::schema::LoadedSchema;
+use crate::version::Version;
+
+const LOCK: &str = "schema.lock";
+
+/// The service of a verb.
+pub(crate) struct Project {
+    /// `None` if the service comes from a bundle.
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) version: Arc<Version>,
+}
+
+impl Project {
+    /// Builds the project or reads the bundle that `ONEBOX_SERVICE` names. The default is `.`.
+    pub(crate) fn open() -> Result<Project, String> {
+        let path = env::var_os("ONEBOX_SERVICE").filter(|it| !it.is_empty());
+        let path = path.map_or(Ok(".".into()), onebox_input::path::read)?;
+        if path.is_dir() {
+            return Ok(Project {
+                version: Version::load(&build(&path)?.to_code()?)?,
+                folder: Some(path),
+            });
+        }
+        let version =
+            fs::read(&path).map_err(|it| it.to_string()).and_then(|code| Version::load(&code));
+        let failed = |why| format!("cannot use {} from ONEBOX_SERVICE: {why}", path.display());
+        Ok(Project { folder: None, version: version.map_err(failed)? })
+    }
+}
+
+fn build(folder: &Path) -> Result<Bundle, String> {
+    let mut schema = read_schema(folder)?;
+    let checked = schema.check().map_err(|errors| {
+        errors.to_string().replace(
+            "beside the schema, or pass its folder to `onebox_schema::build_with_imports`",
+            "to the folder imports",
+        )
+    })?;
+    let (lock, types) = (checked.lock.clone(), types::text(&checked.model)?);
+    let is_current = schema.lock.replace(lock.clone()).is_some_and(|old| old == lock);
+    if !is_current && env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false")) {
+        return Err(format!(
+            "{LOCK} does not match the schema; run `onebox build` without the CI environment variable, and commit the file"
+        ));
+    }
+    LoadedSchema::of(&schema, Some(checked))?;
+    write(&folder.join(LOCK), &lock)?;
+    write(&folder.join("generated/schema.ts"), &types)?;
+    write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
+    let is_code = |path: &String| path.ends_with(".ts") && !path.ends_with(".d.ts");
+    let (script, source_map) =
+        tools::bundle(folder, files_in(&folder.join("src"))?.into_keys().filter(is_code))?;
+    let read =
+        |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
+    let web =
+        files_in(&folder.join("web"))?.into_iter().map(read).collect::<Result<_, String>>()?;
+    Ok(Bundle { schema, script, source_map, web })
+}
+
+fn read_schema(folder: &Path) -> Result<SchemaSource, String> {
+    let own =
+        Vec::from_iter(entries(folder)?.into_iter().filter(|(name, _)| name.ends_with(".proto")));
+    let main = match &own[..] {
+        _ if folder.join("Cargo.toml").exists() && !folder.join("package.json").exists() => {
+            return Err("this is a Rust project; run the verb with `cargo run -- VERB`".to_owned());
+        }
+        [(main, _)] => main.clone(),
+        [] => return Err("there is no .proto file here; run the command in the folder of a service, or set ONEBOX_SERVICE to that folder or to a bundle".to_owned()),
+        [..] => return Err("the project has several .proto files; move the imported ones to the folder imports".to_owned()),
+    };
+    let text = |path: &Path| onebox_input::text::read(path).map_err(unreadable(path));
+    let all = files_in(&folder.join("imports"))?
+        .into_iter()
+        .filter(|(name, _)| name.ends_with(".proto"))
+        .chain(own);
+    let files = all.map(|(name, path)| Ok((name, text(&path)?))).collect::<Result<_, String>>()?;
+    // A missing lock of a released schema is an error.
+    let has_lock = [LOCK, "apply.lock"].iter().any(|name| folder.join(name).exists());
+    Ok(SchemaSource { main, files, lock: has_lock.then(|| text(&folder.join(LOCK))).transpose()? })
+}
+
+/// Returns the files below a folder that may be missing, by their relative paths.
+fn files_in(folder: &Path) -> Result<BTreeMap<String, PathBuf>, String> {
+    let mut files = BTreeMap::new();
+    for (name, path) in if folder.exists() { entries(folder)? } else { BTreeMap::new() } {
+        if path.is_dir() {
+            files.extend(
+                files_in(&path)?.into_iter().map(|(inner, path)| (format!("{name}/{inner}"), path)),
+            );
+        } else {
+            files.insert(name, path);
+        }
+    }
+    Ok(files)
+}
+
+/// Lists a folder, without hidden files and the copies of editors.
+fn entries(folder: &Path) -> Result<BTreeMap<String, PathBuf>, String> {
+    let all: Vec<_> =
+        fs::read_dir(folder).and_then(Iterator::collect).map_err(unreadable(folder))?;
+    let all = all.iter().map(|it| (it.file_name().to_string_lossy().into_owned(), it.path()));
+    Ok(all.filter(|(name, _)| !name.starts_with(['.', '#']) && !name.ends_with('~')).collect())
+}
+
+fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
+    move |error| format!("cannot read {}: {error}", path.display())
+}
+
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    if onebox_input::text::read(path).is_ok_and(|old| old == text) {
+        return Ok(());
+    }
+    let temporary = path.with_file_name(format!(".onebox-{}", std::process::id()));
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(&temporary, text))
+        .and_then(|()| fs::rename(&temporary, path))
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))
+}

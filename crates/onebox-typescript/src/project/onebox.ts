@@ -1,0 +1,327 @@
+// The API of onebox for a service. Each build writes this file. Do not edit.
+
+import type { $Reads, $Writes } from "./schema.ts";
+
+declare const types: unique symbol;
+type Constant<Kind, T, Response = unknown> = string & { readonly [types]: [Kind, T, Response] };
+
+// The types of the constants in "#schema".
+export type Message<T> = Constant<string, T>;
+export type Event<T> = Constant<"event", T>;
+export type Refusal<T> = Constant<"refusal", T>;
+export type Method<Request, Response> = Constant<"method", Request, Response>;
+export type Endpoint<Request, Response> = Constant<"endpoint", Request, Response>;
+export type Hook<Given, Result> = Constant<"hook", Given, Result>;
+export type Callable<Request, Response> = Constant<"method" | "endpoint", Request, Response>;
+
+/** Nanoseconds since 1970, in UTC. */
+export type Timestamp = bigint;
+/** Nanoseconds. */
+export type Duration = bigint;
+/** Any JSON object. */
+export type Struct = Record<string, unknown>;
+
+/** A message that the code writes. An omitted field has its default. */
+export type Input<T> = NoInfer<Partly<T>>;
+type Partly<T> = T extends Uint8Array
+  ? T
+  : T extends (infer Item)[]
+    ? readonly Partly<Item>[]
+    : T extends Map<infer Key, infer Value>
+      ? ReadonlyMap<Key, Partly<Value>>
+      : T extends object
+        ? { [Field in keyof T]?: Partly<T[Field]> }
+        : T;
+
+/** Rejects a returned object with a field that the message lacks. */
+type Exactly<Given, T> = Given & { [Field in Exclude<keyof Given, keyof T>]: never };
+
+export type Code =
+  | "INVALID_ARGUMENT"
+  | "DEADLINE_EXCEEDED"
+  | "NOT_FOUND"
+  | "ALREADY_EXISTS"
+  | "PERMISSION_DENIED"
+  | "RESOURCE_EXHAUSTED"
+  | "FAILED_PRECONDITION"
+  | "ABORTED"
+  | "OUT_OF_RANGE"
+  | "UNIMPLEMENTED"
+  | "UNAVAILABLE"
+  | "UNAUTHENTICATED";
+/** The refusal of a call or a run: one of a schema, a code, or the status of an endpoint. */
+export type RefusalName = Refusal<unknown> | Code | "UNKNOWN" | `http.${number}`;
+
+/** Rows in the order of an index. It has `toArray()`, `map()`, `find()` and the like. */
+export interface Scan<Row> extends IteratorObject<Row, undefined> {
+  reverse(): Scan<Row>;
+  /** Skips all rows up to the position of this one, which need not exist. */
+  after(row: Input<Row>): Scan<Row>;
+  /** Returns up to 1,000 rows. A size of 0 means 50. The last page has an empty token. */
+  page(pageSize: number, pageToken: string): { rows: Row[]; nextPageToken: string };
+}
+
+/** `from` and `through` include their value. `after` and `before` exclude it. */
+export type Range<T> = { from?: T; after?: T; through?: T; before?: T };
+
+export interface Writes<Row, Key extends unknown[]> {
+  /** Inserts a row, or replaces the whole row with the same key. */
+  put(row: Input<Row>): void;
+  delete(...key: Key): void;
+}
+
+export interface Caller {
+  readonly name: string;
+  readonly roles: readonly string[];
+  hasRole(role: string): boolean;
+  /** Returns the sender of a message or of a followed event. */
+  service(): { service: string; tenant: string } | undefined;
+}
+
+/** Read access to the rows of one tenant. Features, queries and `apply` all have it. */
+export interface Tables extends $Reads {
+  /** Returns the log time. */
+  now(): Timestamp;
+  /** Returns the active version of `apply`. */
+  version(): number;
+}
+
+/** The access of `apply`. */
+export type Rows = Tables & $Writes;
+
+/** The access of a query. */
+export interface Reader extends Tables {
+  caller(): Caller;
+}
+
+/** `every` repeats a timer. With `catchUp`, it also fires for each time that it has missed. */
+type Repetition = { every?: Duration; catchUp?: boolean };
+/** The request that receives the result, in its fields `response` and `refusal`. */
+type Reply<T> = [Method<T, unknown>, Input<T>];
+type Delivery<T> = { tenant?: string; reply?: Reply<T> };
+
+/** Receives the refusal or the failure of a script. */
+export type RefuseScript = (error: { isRefusal: boolean; reason: string }) => never;
+
+/** The access of a feature. */
+export interface Tx extends Reader {
+  /** Records an event and applies it. Later reads see its rows. */
+  record<T>(type: Event<T>, event: Input<T>): void;
+  /** Returns an id. The request must record it in a field with the option `new_id`. */
+  newId(): bigint;
+  /** Returns 64 bits. Anybody who can read the log can compute them. */
+  random(): bigint;
+  /** Executes a request later, exactly once. An equal request moves the timer. */
+  schedule<T>(at: Timestamp, method: Method<T, unknown>, request: Input<T>, how?: Repetition): void;
+  /** Cancels the timer of an equal request. */
+  cancel<T>(method: Method<T, unknown>, request: Input<T>): void;
+  /** Sends a message to this service or an imported one. The default is the same tenant. */
+  send<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): void;
+  callEndpoint<T, R>(call: Endpoint<T, unknown>, request: Input<T>, how: { reply: Reply<R> }): void;
+  /** Records an event, and passes it to a run. Returns false if the run has ended. */
+  signalWorkflow<T>(run: bigint, type: Event<T>, event: Input<T>): boolean;
+  cancelWorkflow(run: bigint): boolean;
+  /** Executes the next step of large work soon after this request. */
+  continueWith<T>(method: Method<T, unknown>, request: Input<T>): void;
+  /** Discards the events of `work`. Returns `undefined` if it is too large for this request. */
+  runAndDiscard<T>(work: (tx: Tx) => T): { value: T } | undefined;
+  /** Halves `itemsMax` until a dry run of `work` fits, and then runs it. */
+  runWithinBudget<T>(itemsMax: number, work: (tx: Tx, items: number) => T): T;
+  /** Runs the script of the tenant. Returns `undefined` without a script or a result. */
+  hook<T, R>(hook: Hook<T, R>, input: () => Input<T>, refuse?: RefuseScript): R | undefined;
+  /** An empty source removes the script. */
+  installScript(hook: Hook<unknown, unknown>, source: string, refuse?: RefuseScript): void;
+}
+
+export interface Refused {
+  /** The full name of the refusal, or its code. */
+  readonly refusal: string;
+  readonly reason: string;
+  is(refusal: RefusalName): boolean;
+}
+
+/** The refusal of a step. A workflow that does not catch it fails with it. */
+export interface FlowError extends Refused {
+  /** The call may have taken effect. */
+  readonly isOutcomeUnknown: boolean;
+}
+
+/** One wait of a workflow. Unlike a promise, it stops when it loses in `within` or `first`. */
+export interface Step<T> extends PromiseLike<T> {
+  readonly [types]: "step";
+  catch<U>(rejected: (error: FlowError) => U | PromiseLike<U>): Promise<T | U>;
+}
+
+export interface CallStep<T> extends Step<T> {
+  /** Calls another method if this call succeeds and the run fails. */
+  undoWith<U>(method: Callable<U, unknown>, request: (response: T) => Input<U>): Step<T>;
+}
+
+/** The access of a workflow. */
+export interface Flow {
+  id(): bigint;
+  caller(): Caller;
+  now(): Timestamp;
+  newId(): bigint;
+  random(): bigint;
+  /** Begins a call at once. `await` returns its response, or throws a `FlowError`. */
+  call<T, R>(method: Callable<T, R>, request: Input<T>, how?: { tenant?: string }): CallStep<R>;
+  /** Runs `work` once, like a feature. A replay skips it, so it must change no variable. */
+  transact(name: string, work: (tx: Tx) => undefined | void): void;
+  transact<T>(name: string, result: Message<T>, work: (tx: Tx) => Input<T>): T;
+  record<T>(type: Event<T>, event: Input<T>): void;
+  sleep(duration: Duration): Step<void>;
+  sleepUntil(time: Timestamp): Step<void>;
+  /** Waits for the next event of this type from `tx.signalWorkflow`. */
+  signal<T>(type: Event<T>): Step<T>;
+  /** Fails with DEADLINE_EXCEEDED if the step takes longer. */
+  within<T>(duration: Duration, step: Step<T>): Step<T>;
+  /** Returns an object with only the first result. The other steps consume no signal. */
+  first<S extends Record<string, Step<unknown>>>(
+    steps: S,
+  ): Step<{ [Name in keyof S]?: Awaited<S[Name]> extends void ? true : Awaited<S[Name]> }>;
+  /** Registers work for a failed or cancelled run. The newest runs first. */
+  compensate(undo: () => unknown): void;
+  failure(): FlowError | undefined;
+  /** Returns false if the run has passed this place with code that lacked this call. */
+  hasChange(name: string): boolean;
+  /** Begins the run again with an empty journal. */
+  continueAs<T>(method: Method<T, unknown>, request: Input<T>): Promise<never>;
+}
+
+type Output<Response> = Response extends { response?: infer T } ? T : never;
+
+/** A spec before its request. A user is `"ann"`, `"ann [clerk]"`, or `""` without a token. */
+export interface Given<Request, Response> {
+  about(markdown: string): this;
+  given<T>(type: Event<T>, event: Input<T>, ...more: Input<T>[]): this;
+  givenRequest<T>(method: Method<T, unknown>, request: Input<T>): this;
+  givenRequestBy<T>(user: string, method: Method<T, unknown>, request: Input<T>): this;
+  givenResponse<T, R>(call: Callable<T, R>, request: Input<T>, response: Input<R>): this;
+  givenRefusal<T>(call: Callable<T, unknown>, request: Input<T>, refusal: RefusalName): this;
+  /** Default: 2020-01-01T00:00:00Z. */
+  at(time: Timestamp): this;
+  /** Lets time pass. Due timers fire. */
+  after(duration: Duration): this;
+  tenant(name: string): this;
+  asUser(user: string): this;
+  sentBy(service: string, tenant: string): this;
+  nextId(id: bigint): this;
+  when(request: Input<Request>): When<Response>;
+}
+
+export interface When<Response> {
+  returns(response: Input<Response>): Spec;
+  refused<T>(type: Refusal<T>, fields: Input<T>): Spec;
+  refused(code: Code): Spec;
+}
+
+/** A complete spec. It expects exactly the listed effects, in their order. */
+export interface Spec {
+  records<T>(type: Event<T>, event: Input<T>, ...more: Input<T>[]): Spec;
+  schedules<T>(at: Timestamp, method: Method<T, unknown>, request: Input<T>, how?: Repetition): Spec;
+  installs(hook: Hook<unknown, unknown>, source: string): Spec;
+  cancels<T>(method: Method<T, unknown>, request: Input<T>): Spec;
+  sends<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): Spec;
+  /** Expects an outside call, or any call of a workflow. */
+  calls<T>(call: Callable<T, unknown>, request: Input<T>, how?: { tenant?: string }): Spec;
+  thenResponse<T, R>(call: Callable<T, R>, request: Input<T>, response: Input<R>): Spec;
+  thenRefusal<T>(call: Callable<T, unknown>, request: Input<T>, it: RefusalName, why?: string): Spec;
+  thenRequest<T>(method: Method<T, unknown>, request: Input<T>): Spec;
+  thenRequestBy<T>(user: string, method: Method<T, unknown>, request: Input<T>): Spec;
+  thenWait(duration: Duration): Spec;
+  completes<R>(workflow: Method<unknown, R>, output: Input<Output<R>>): Spec;
+  fails(workflow: Method<unknown, unknown>, refusal: RefusalName): Spec;
+  parks(workflow: Method<unknown, unknown>): Spec;
+}
+
+export interface Random {
+  below(bound: number): number;
+  oneIn(times: number): boolean;
+  choose<T>(items: readonly T[]): T | undefined;
+}
+
+export type Call = { readonly [types]: "call" };
+
+export interface SentCall {
+  is<T>(method: Callable<T, unknown>): this is { request: T };
+  /** Lets an endpoint send a webhook. It can arrive early, late, and several times. */
+  sendWebhook<T>(method: Method<T, unknown>, request: Input<T>): void;
+}
+
+export interface SuccessfulCall {
+  readonly caller: Caller;
+  is<T, R>(method: Method<T, R>): this is { request: T; response: R };
+}
+
+/** The requests and the invariants of one tenant in `simulate`. A check fails by throwing. */
+export interface Workload {
+  users?: string[];
+  next(random: Random, caller: Caller): Call;
+  /** A client has received a response. */
+  succeeded?(call: SuccessfulCall): void;
+  /** The log has another write. A timer has an empty response. */
+  committed?(call: SuccessfulCall): void;
+  /** Plays the other services and the endpoints. `undefined` and `refuse()` refuse the call. */
+  respond?(call: SentCall, random: Random): object | undefined;
+  /** Returns the next event of a followed service, as a call of its method. */
+  followedEvent?(random: Random): Call | undefined;
+  /** Returns true if a run may stay parked with this problem. */
+  mayPark?(problem: string): boolean;
+  checkState?(tables: Tables): void;
+  /** Checks the last state, in which no message or call is under way. Runs may still wait. */
+  checkEnd?(tables: Tables): void;
+}
+
+interface Api {
+  /** Implements a method that records events. */
+  feature<T, R, Given extends Partly<R>>(
+    method: Method<T, R>,
+    run: (tx: Tx, request: NoInfer<T>) => Exactly<Given, NoInfer<R>>,
+  ): void;
+  /** Implements a read-only method. */
+  query<T, R, Given extends Partly<R>>(
+    method: Method<T, R>,
+    run: (reader: Reader, request: NoInfer<T>) => Exactly<Given, NoInfer<R>>,
+  ): void;
+  /** Writes the rows of an event. The result must depend only on the event and on rows. */
+  apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<T>) => void): void;
+  workflow<T, R>(
+    method: Method<T, R>,
+    run: (flow: Flow, request: NoInfer<T>) => Promise<Input<Output<R>>>,
+    options?: { retention?: Duration },
+  ): void;
+  /** Ends the request, and undoes its events. */
+  refuse<T>(type: Refusal<T>, fields: Input<T>): never;
+  refuse(code: Code, message: string): never;
+  /** Describes a `refuse()` or a `FlowError`, and throws other errors again. Earlier events stay. */
+  asRefusal(error: unknown): Refused;
+  isFlowError(error: unknown): error is FlowError;
+  specs<T, R>(method: Method<T, R>, list: (spec: (name: string) => Given<T, R>) => Spec[]): void;
+  workload(create: () => Workload): void;
+  call<T>(method: Method<T, unknown>, request: Input<T>): Call;
+  /** `list` names a method and the values that select its items, like `GetStock 7`. */
+  pageTokens(list: string): { encode(position: bigint[]): string; decode(token: string): bigint[] };
+  /** Converts a `Date`, or a text like "2030-01-31T12:00:00Z", to the millisecond. */
+  time(date: string | Date): Timestamp;
+  toDate(time: Timestamp): Date;
+  seconds(count: number | bigint): Duration;
+  minutes(count: number | bigint): Duration;
+  hours(count: number | bigint): Duration;
+  days(count: number | bigint): Duration;
+}
+
+declare const onebox: Api;
+
+export const { feature, query, apply, workflow, specs, workload, call, pageTokens } = onebox;
+export const { asRefusal, isFlowError, time, toDate, seconds, minutes, hours, days } = onebox;
+// With this annotation, TypeScript treats the code after a call as unreachable.
+export const refuse: Api["refuse"] = onebox.refuse;
+
+declare global {
+  interface Console {
+    /** `onebox dev` prints the values. */
+    log(...values: unknown[]): void;
+  }
+  var console: Console;
+}

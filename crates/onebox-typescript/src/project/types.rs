@@ -1,0 +1,175 @@
+//! Generates `schema.ts`: the types of a schema's messages and tables, and a constant for each of its
+//! messages and methods. The constants are names, so a bundle depends on no layout of the server.
+
+use std::fmt::Write;
+
+use onebox_schema::model::{KeyField, Model, Table};
+use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
+
+use crate::message::shape::camel_case;
+use crate::schema::table::{Access, accessors, key_fields};
+
+/// The functions of a transaction that a table would hide.
+const FUNCTIONS: [&str; 10] =
+    ["caller", "cancel", "hook", "newId", "now", "random", "record", "schedule", "send", "version"];
+
+pub(super) fn text(model: &Model) -> Result<String, String> {
+    if let Some(table) =
+        model.tables.iter().find(|it| FUNCTIONS.contains(&&camel_case(&it.name)[..]))
+    {
+        return Err(format!(
+            "the table {} has the name of a function of the transaction; rename it",
+            table.name
+        ));
+    }
+    let mut text = format!(
+        "// Generated from {} by onebox. Do not edit.\n\nimport type * as onebox from \"./onebox.ts\";\n",
+        model.package
+    );
+    let names = Names(model);
+    for owner in [model].into_iter().chain(&model.imports) {
+        for method in &owner.methods {
+            let (descriptor, request) = (&method.descriptor, method.descriptor.input());
+            let _ = writeln!(
+                text,
+                "\n{}export const {} = {:?} as onebox.Method<{}, {}>;",
+                comment(&descriptor.parent_file(), descriptor.path()),
+                names.of(&format!("{}.{}", owner.package, descriptor.name())),
+                request.full_name(),
+                names.of(request.full_name()),
+                names.of(descriptor.output().full_name()),
+            );
+        }
+        text.extend(owner.messages.iter().map(|message| names.message(owner, message)));
+        for values in
+            owner.service.parent_pool().all_enums().filter(|it| it.package_name() == owner.package)
+        {
+            let union =
+                Vec::from_iter(values.values().map(|it| format!("{:?}", it.name()))).join(" | ");
+            let _ = writeln!(text, "\nexport type {} = {union};", names.of(values.full_name()));
+        }
+    }
+    let (reads, writes): (String, String) = model.tables.iter().map(|it| names.table(it)).unzip();
+    Ok(text
+        + &format!(
+            "\nexport interface $Reads {{\n{reads}}}\n\nexport interface $Writes {{\n{writes}}}\n"
+        ))
+}
+
+struct Names<'m>(&'m Model);
+
+impl Names<'_> {
+    /// An imported name begins with its service, as in `inventory_Reserve`.
+    fn of(&self, full_name: &str) -> String {
+        let inside = |model: &Model| full_name.strip_prefix(&model.package)?.strip_prefix('.');
+        let imported =
+            self.0.imports.iter().find_map(|it| Some(format!("{}_{}", it.name(), inside(it)?)));
+        imported.as_deref().or(inside(self.0)).unwrap_or(full_name).replace('.', "_")
+    }
+
+    fn message(&self, owner: &Model, message: &MessageDescriptor) -> String {
+        let (name, file) = (self.of(message.full_name()), message.parent_file());
+        let fields = String::from_iter(message.fields().map(|field| {
+            let mark = if field.supports_presence() { "?" } else { "" };
+            format!(
+                "  {}{}{mark}: {};\n",
+                comment(&file, field.path()),
+                camel_case(field.name()),
+                self.field(&field)
+            )
+        }));
+        let constant = match owner.calls.iter().find(|call| call.request == *message) {
+            Some(call) => format!("Endpoint<{name}, {}>", self.of(call.response.full_name())),
+            None if owner.events.iter().any(|it| it.message == *message) => {
+                format!("Event<{name}>")
+            }
+            None if owner.refusals.iter().any(|it| it.message == *message) => {
+                format!("Refusal<{name}>")
+            }
+            None if let Some(hook) = owner.hooks.iter().find(|it| it.input == *message) => {
+                format!("Hook<{name}, {}>", self.of(hook.output.full_name()))
+            }
+            None => format!("Message<{name}>"),
+        };
+        format!(
+            "\n{}export interface {name} {{\n{fields}}}\nexport const {name} = {:?} as onebox.{constant};\n",
+            comment(&file, message.path()),
+            message.full_name()
+        )
+    }
+
+    fn field(&self, field: &FieldDescriptor) -> String {
+        let single = match field.kind() {
+            Kind::Message(entry) if field.is_map() => {
+                return format!(
+                    "globalThis.Map<{}, {}>",
+                    self.field(&entry.map_entry_key_field()),
+                    self.field(&entry.map_entry_value_field())
+                );
+            }
+            Kind::Message(message) if message.package_name() == "google.protobuf" => {
+                &format!("onebox.{}", message.name())
+            }
+            Kind::Message(message) => &self.of(message.full_name()),
+            Kind::Enum(values) => &self.of(values.full_name()),
+            Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64 => "bigint",
+            Kind::Int32
+            | Kind::Uint32
+            | Kind::Sint32
+            | Kind::Fixed32
+            | Kind::Sfixed32
+            | Kind::Float
+            | Kind::Double => "number",
+            Kind::Bool => "boolean",
+            Kind::String => "string",
+            Kind::Bytes => "Uint8Array",
+        };
+        format!("{single}{}", if field.is_list() { "[]" } else { "" })
+    }
+
+    /// Returns the members of a table for reading, and for writing.
+    fn table(&self, table: &Table) -> (String, String) {
+        let (name, row) = (camel_case(&table.name), self.of(table.row.full_name()));
+        let kind = |it: &KeyField| {
+            self.field(&table.row.get_field_by_name(&it.name).expect("the row has its keys"))
+        };
+        // A field can have the name of a keyword, which only the label of a tuple allows.
+        let labels = |fields: &[KeyField]| {
+            Vec::from_iter(
+                fields.iter().map(|it| format!("{}: {}", camel_case(&it.name), kind(it))),
+            )
+        };
+        let reads = String::from_iter(accessors(table).iter().map(|accessor| {
+            let fields = key_fields(table).nth(accessor.index).expect("the table has the index");
+            let mut arguments = labels(&fields[..accessor.arguments]);
+            if let Access::Range = accessor.kind {
+                arguments
+                    .push(format!("range: onebox.Range<{}>", kind(&fields[accessor.arguments])));
+            }
+            let result = match accessor.kind {
+                Access::Get => format!("{row} | undefined"),
+                Access::Scan | Access::Range => format!("onebox.Scan<{row}>"),
+                Access::IsComplete => "boolean".to_owned(),
+            };
+            format!("    {}(...key: [{}]): {result};\n", accessor.name, arguments.join(", "))
+        }));
+        let writes =
+            format!("  {name}: onebox.Writes<{row}, [{}]>;\n", labels(&table.key).join(", "));
+        (format!("  {name}: {{\n{reads}  }};\n"), writes)
+    }
+}
+
+/// Returns the comment of a declaration, for the hints of an editor.
+fn comment(file: &FileDescriptor, path: &[i32]) -> String {
+    let mut locations =
+        file.file_descriptor_proto().source_code_info.iter().flat_map(|it| &it.location);
+    let found = locations
+        .find(|it| it.path == path)
+        .and_then(|it| it.leading_comments.as_ref().or(it.trailing_comments.as_ref()));
+    found.map_or_else(String::new, |text| {
+        format!(
+            "/** {} */ ",
+            Vec::from_iter(text.split_whitespace()).join(" ").replace("*/", "* /")
+        )
+    })
+}

@@ -1,0 +1,261 @@
+//! The service of the generic server. Each request runs the version that is active in its rows.
+//!
+//! Invariant: the rows alone select the code. The memory of this type is a cache of modules, and
+//! determines only the routes and the conversions of messages.
+
+mod api;
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use onebox::generic_server::media_type;
+use onebox_service::function::services::Serving;
+use onebox_service::function::{ModuleId, registry};
+use onebox_service::pushed::{Published, Pushed, ServiceChange};
+use onebox_service::untyped::PlatformRows;
+use onebox_service::version::FIRST_VERSION;
+use onebox_service::webhook::WebhookInfo;
+use onebox_service::{
+    BadRequest, Code, EventId, Fault, FaultKind, Keyspace, MethodId, Outcome, Reader, Refusal,
+    Rows, Schema, Service, Spec, Time, Tx,
+};
+
+use self::api::Api;
+use crate::bundle::Bundle;
+use crate::limits::{LOADED_MODULES_MAX, REQUEST};
+use crate::schema::method::{Method, redact};
+use crate::schema::{LoadedSchema, change};
+use crate::version::{Version, forward_to_method};
+
+/// A service that follows the pushes in its log.
+pub struct PushedService {
+    first: Arc<Version>,
+    state: RwLock<State>,
+    /// Each partition of a push needs the same comparison.
+    last_change: Mutex<Option<([ModuleId; 2], ServiceChange)>>,
+}
+
+struct State {
+    /// The newest first.
+    loaded: VecDeque<Arc<Version>>,
+    api: &'static Api,
+    published: Arc<Published>,
+    published_at: Time,
+    /// The time never decreases, so that a view from before a rollback has no effect.
+    latest: (Time, &'static LoadedSchema),
+}
+
+impl PushedService {
+    /// Creates a service that runs `first` until its data has an active version.
+    pub fn new(first: Arc<Version>) -> PushedService {
+        let state = State {
+            loaded: VecDeque::from([Arc::clone(&first)]),
+            api: Api::first(first.loaded),
+            published: Arc::new(Published { id: None, ..publication(&first) }),
+            published_at: Time(0),
+            latest: (Time(0), first.loaded),
+        };
+        PushedService { first, state: RwLock::new(state), last_change: Mutex::default() }
+    }
+
+    fn state(&self) -> RwLockReadGuard<'_, State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn state_mut(&self) -> RwLockWriteGuard<'_, State> {
+        self.state.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn find(&self, id: ModuleId) -> Option<Arc<Version>> {
+        self.state().loaded.iter().find(|version| version.id == id).cloned()
+    }
+
+    fn load(&self, code: &[u8]) -> Result<Arc<Version>, String> {
+        if let Some(known) = self.find(ModuleId::of(code)) {
+            return Ok(known);
+        }
+        let (version, mut state) = (Version::load(code)?, self.state_mut());
+        state.api = state.api.with(version.loaded, state.api.published);
+        state.loaded.push_front(Arc::clone(&version));
+        state.loaded.truncate(LOADED_MODULES_MAX);
+        Ok(version)
+    }
+
+    fn stored(&self, space: &dyn Keyspace, id: ModuleId) -> Result<Arc<Version>, Fault> {
+        let unusable = |why| {
+            Fault::new(FaultKind::Version, "load", format!("version {id} of the service"), why)
+        };
+        self.find(id).map_or_else(|| self.load(&registry::code(space, id)?).map_err(unusable), Ok)
+    }
+
+    fn version_of(&self, rows: &impl PlatformRows) -> Arc<Version> {
+        rows.read_platform(|space| match Serving::read(space)? {
+            Some(serving) => self.stored(space, serving.module_of(space, rows.tenant())?),
+            None => Ok(Arc::clone(&self.first)),
+        })
+    }
+
+    /// Returns the version for a request, and the id that the method has there.
+    fn code_of(
+        &self,
+        id: MethodId,
+        rows: &impl PlatformRows,
+        read_only: bool,
+    ) -> Outcome<(Arc<Version>, MethodId)> {
+        let (version, name) = (self.version_of(rows), self.schema().info(id).name);
+        match version
+            .schema()
+            .method(name)
+            .filter(|own| version.schema().info(*own).read_only == read_only)
+        {
+            Some(own) => Ok((version, own)),
+            None => Err(Refusal::platform(
+                Code::Unimplemented,
+                format!("the active version {} has no method {name}", version.id),
+            )),
+        }
+    }
+
+    fn method(&self, id: MethodId) -> &'static Method {
+        self.state().api.method(id.0.into()).1
+    }
+
+    /// A leader executes a version before it publishes it. Samples and traces omit its secrets, too.
+    fn latest_method(&self, id: MethodId) -> &'static Method {
+        let (name, latest) = (self.schema().info(id).name, self.state().latest.1);
+        latest
+            .info
+            .method(name)
+            .map_or_else(|| self.method(id), |own| &latest.methods[usize::from(own.0)])
+    }
+
+    fn note_activation(&self, version: &Version, at: Time) {
+        if at > self.state().latest.0 {
+            let mut state = self.state_mut();
+            state.latest = std::cmp::max_by_key(state.latest, (at, version.loaded), |it| it.0);
+        }
+    }
+}
+
+fn publication(version: &Arc<Version>) -> Published {
+    let mut files = Vec::new();
+    for (path, content) in Bundle::from_code(&version.code).expect("the version is loaded").web {
+        let path = &*format!("/web/{path}").leak();
+        files.extend(
+            (path == "/web/index.html").then(|| ("/web/", media_type(path), content.clone())),
+        );
+        files.push((path, media_type(path), content));
+    }
+    Published { id: Some(version.id), service: Arc::clone(version) as _, files }
+}
+
+impl Pushed for PushedService {
+    fn first_module(&self) -> &[u8] {
+        &self.first.code
+    }
+
+    fn prepare(&self, code: &[u8]) -> Result<(), String> {
+        self.load(code)?.program.session(REQUEST).map(drop)
+    }
+
+    fn change(&self, old: &[u8], new: &[u8]) -> Result<ServiceChange, String> {
+        let ids = [old, new].map(ModuleId::of);
+        let mut last = self.last_change.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, change)) = last.as_ref().filter(|(known, _)| *known == ids) {
+            return Ok(change.clone());
+        }
+        let (base, old) = if old.is_empty() {
+            (Vec::new(), self.first_module())
+        } else {
+            (ids[0].0.to_vec(), old)
+        };
+        let change =
+            change::between(&Bundle::from_code(old)?.schema, &Bundle::from_code(new)?.schema)?;
+        Ok(last.insert((ids, ServiceChange { base, ..change })).1.clone())
+    }
+
+    fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault> {
+        let Some((id, at)) = Serving::read(space)?.map(|serving| serving.module()) else {
+            return Ok(Arc::clone(&self.first) as _);
+        };
+        let version = self.stored(space, id)?;
+        self.note_activation(&version, at);
+        Ok(version)
+    }
+
+    fn publish(&self, code: &[u8], activated_at: Time) -> Result<(), String> {
+        let version = self.load(code)?;
+        self.note_activation(&version, activated_at);
+        let (published, mut state) = (Arc::new(publication(&version)), self.state_mut());
+        (state.api, state.published) = (state.api.with(version.loaded, version.loaded), published);
+        if activated_at < std::mem::replace(&mut state.published_at, activated_at) {
+            state.latest.1 = version.loaded;
+        }
+        Ok(())
+    }
+
+    fn published(&self) -> Arc<Published> {
+        Arc::clone(&self.state().published)
+    }
+
+    fn latest_schema(&self) -> &'static Schema {
+        &self.state().latest.1.info
+    }
+}
+
+impl Service for PushedService {
+    fn schema(&self) -> &'static Schema {
+        &self.state().api.schema
+    }
+
+    fn pushed(&self) -> Option<&dyn Pushed> {
+        Some(self)
+    }
+
+    fn versions(&self) -> RangeInclusive<u32> {
+        FIRST_VERSION..=*self.state().api.published.versions.end()
+    }
+
+    fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+        &self.state().api.published.followed
+    }
+
+    fn query_of_runs(&self, id: MethodId) -> Option<MethodId> {
+        let (schema, method) = self.state().api.method(id.0.into());
+        self.schema().method(schema.info.methods[method.query_of_runs?].name)
+    }
+
+    fn execute(&self, id: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+        let (version, own) = self.code_of(id, tx, false)?;
+        version.execute(own, tx, request)
+    }
+
+    fn query(&self, id: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+        let (version, own) = self.code_of(id, reader, true)?;
+        version.query(own, reader, request)
+    }
+
+    fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
+        self.version_of(rows).apply(event, bytes, rows)
+    }
+
+    fn redact_request<'r>(&self, id: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {
+        redact(&self.latest_method(id).request, request)
+    }
+
+    fn redact_response<'r>(&self, id: MethodId, response: &'r [u8]) -> Cow<'r, [u8]> {
+        redact(&self.latest_method(id).response, response)
+    }
+
+    fn specs(&self) -> Vec<Spec> {
+        self.first.specs()
+    }
+
+    fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
+        self.state().api.schema_of_refusal(kind)?.refusal_to_json(kind, detail)
+    }
+
+    forward_to_method!();
+}

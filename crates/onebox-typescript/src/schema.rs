@@ -1,0 +1,192 @@
+//! A schema that is loaded at run time: the counterpart of the code that a build generates.
+//!
+//! The rest of onebox refers to a schema as `'static`, so a process never frees one. It loads equal
+//! files only once.
+
+pub(crate) mod change;
+pub(crate) mod declared;
+pub(crate) mod method;
+pub(crate) mod table;
+pub(crate) mod target;
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::{Mutex, PoisonError};
+
+use onebox_schema::load::Checked;
+use onebox_schema::model::{Hook, Model, Origin, Piece};
+use onebox_schema::options;
+use onebox_schema::public_names::PublicName;
+use onebox_service::{Code, EventId, EventInfo, Refusal, RefusalInfo, Schema};
+
+use self::method::Method;
+use self::table::Table;
+use self::target::Target;
+use crate::bundle::SchemaSource;
+use crate::message::Value;
+use crate::message::rules::display;
+use crate::message::shape::{ShapeRef, Shapes};
+
+/// A script refers to a message by its full name in the schema, and to a method by that of its
+/// request. The lists are in the order of `info`.
+pub(crate) struct LoadedSchema {
+    pub(crate) info: Schema,
+    pub(crate) versions: RangeInclusive<u32>,
+    pub(crate) has_json_numbers: bool,
+    pub(crate) followed: Vec<(&'static str, &'static str)>,
+    pub(crate) shapes: Shapes,
+    pub(crate) methods: Vec<Method>,
+    pub(crate) events: Vec<Event>,
+    pub(crate) refusals: Vec<RefusalType>,
+    pub(crate) imported_refusals: Vec<RefusalType>,
+    pub(crate) tables: Vec<Table>,
+    pub(crate) targets: BTreeMap<String, Target>,
+    /// Their messages have the public names.
+    pub(crate) hooks: BTreeMap<String, (Hook, [ShapeRef; 2])>,
+}
+
+pub(crate) struct Event {
+    pub(crate) name: String,
+    pub(crate) shape: ShapeRef,
+    pub(crate) since_version: u32,
+}
+
+pub(crate) struct RefusalType {
+    pub(crate) name: String,
+    pub(crate) shape: ShapeRef,
+    pub(crate) info: RefusalInfo,
+    pieces: Vec<Piece>,
+}
+
+impl LoadedSchema {
+    /// `checked` saves the check of `source`, if the caller has made it.
+    pub(crate) fn of(
+        source: &SchemaSource,
+        checked: Option<Checked>,
+    ) -> Result<&'static LoadedSchema, String> {
+        static ALL: Mutex<BTreeMap<SchemaSource, &'static LoadedSchema>> =
+            Mutex::new(BTreeMap::new());
+        let all = || ALL.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = all().get(source) {
+            return Ok(known);
+        }
+        let checked = checked.map_or_else(|| source.check(), Ok).map_err(|it| it.to_string())?;
+        check_is_supported(&checked.model)?;
+        Ok(all().entry(source.clone()).or_insert_with(|| Box::leak(Box::new(Self::new(checked)))))
+    }
+
+    fn new(checked: Checked) -> LoadedSchema {
+        let (draft, Checked { mut model, public, descriptors, .. }) = (checked.draft(), checked);
+        let mut shapes = Shapes::default();
+        for message in model.imports.iter().chain([&model]).flat_map(|it| &it.messages) {
+            shapes.of(message);
+        }
+        let refusals = RefusalType::all(&mut model, &public, &mut shapes);
+        let imports = model.imports.iter_mut().zip(&public.imports);
+        let imported_refusals =
+            imports.flat_map(|(own, public)| RefusalType::all(own, public, &mut shapes)).collect();
+        let events = Vec::from_iter(model.events.iter().map(|event| Event {
+            name: event.message.full_name().to_owned(),
+            shape: shapes.of(&event.message),
+            since_version: event.since_version,
+        }));
+        let (table_infos, tables) = table::load(&model, &public, &mut shapes);
+        let event_infos = public
+            .events
+            .iter()
+            .map(|it| EventInfo { id: EventId(it.id), name: leak(it.message.name()) });
+        let followed = model.methods.iter().filter_map(|it| {
+            Some((leak(it.follows.as_ref()?), leak(&it.descriptor.input().public_full_name())))
+        });
+        let descriptors = &*descriptors.leak();
+        LoadedSchema {
+            info: Schema {
+                name: leak(&public.name()),
+                service: leak(public.service.full_name()),
+                methods: Vec::from_iter(public.methods.iter().map(method::info)).leak(),
+                events: Vec::from_iter(event_infos).leak(),
+                refusals: Vec::from_iter(refusals.iter().map(|it| it.info.clone())).leak(),
+                tables: table_infos,
+                draft,
+                descriptors,
+            },
+            versions: model.versions.0..=model.versions.1,
+            has_json_numbers: model.json_numbers,
+            followed: followed.collect(),
+            methods: model.methods.iter().map(|it| Method::new(&model, it, &mut shapes)).collect(),
+            targets: target::load(&model, &public, &mut shapes),
+            hooks: model
+                .hooks
+                .iter()
+                .zip(public.hooks)
+                .map(|(own, public)| {
+                    let messages = [&own.input, &own.output].map(|it| shapes.of(it));
+                    (own.input.full_name().to_owned(), (public, messages))
+                })
+                .collect(),
+            shapes,
+            events,
+            refusals,
+            imported_refusals,
+            tables,
+        }
+    }
+
+    pub(crate) fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
+        let refusal = self.refusals.iter().find(|refusal| refusal.info.name == kind)?;
+        refusal.shape.to_json(detail, self.has_json_numbers).ok()
+    }
+}
+
+impl RefusalType {
+    fn all(model: &mut Model, public: &Model, shapes: &mut Shapes) -> Vec<RefusalType> {
+        Vec::from_iter(model.refusals.iter_mut().zip(&public.refusals).map(|(own, public)| {
+            let code = Code::ALL
+                .into_iter()
+                .find(|code| *code as i32 == own.code)
+                .expect("the check accepts only known codes");
+            let info = RefusalInfo {
+                name: leak(public.message.full_name()),
+                code,
+                message: leak(&public.template),
+            };
+            let (name, shape) = (own.message.full_name().to_owned(), shapes.of(&own.message));
+            RefusalType { name, shape, info, pieces: std::mem::take(&mut own.pieces) }
+        }))
+    }
+
+    pub(crate) fn with(&self, fields: &[Value]) -> Refusal {
+        let text = |piece: &Piece| match piece {
+            Piece::Text(text) => text.clone(),
+            Piece::Field(name) => {
+                let position = self.shape.position(name);
+                display(&self.shape.fields[position].kind, &fields[position])
+            }
+        };
+        let (message, detail) = (self.pieces.iter().map(text).collect(), self.shape.encode(fields));
+        Refusal { code: self.info.code, kind: self.info.name, message, detail }
+    }
+}
+
+fn check_is_supported(model: &Model) -> Result<(), String> {
+    let refuse = |what: String| {
+        Err(format!(
+            "{what}, which only a Rust service can have; see docs/build/typescript.md#limits"
+        ))
+    };
+    for table in &model.tables {
+        if table.is_canvas {
+            return refuse(format!("table {} is a canvas", table.name));
+        } else if table.origin != Origin::Empty || table.replaced_in.is_some() {
+            return refuse(format!("table {} has a migration", table.name));
+        }
+    }
+    match model.messages.iter().flat_map(|it| it.fields()).find(|it| options::field(it).prepared) {
+        Some(field) => refuse(format!("{} is a prepared field", field.full_name())),
+        None => Ok(()),
+    }
+}
+
+fn leak(text: &str) -> &'static str {
+    text.to_owned().leak()
+}

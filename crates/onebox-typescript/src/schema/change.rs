@@ -1,0 +1,86 @@
+//! Compares the schema of a push with the running one.
+
+use onebox_service::pushed::{NewData, ServiceChange};
+
+use super::LoadedSchema;
+use crate::bundle::SchemaSource;
+use crate::message::shape::{Kind, Shape};
+
+/// Checks that `new` can replace `old`, and lists the data that only `new` understands.
+pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceChange, String> {
+    let (was, now) = (LoadedSchema::of(old, None)?, LoadedSchema::of(new, None)?);
+    let mut change = ServiceChange { version: *now.versions.end(), ..ServiceChange::default() };
+    let [running, pushed] =
+        [was, now].map(|it| format!("{} draft {}", it.info.service, it.info.draft));
+    if running != pushed {
+        return Err(format!(
+            "the schema cannot replace the running one: it is {pushed}, and the data is of {running}"
+        ));
+    }
+    if (&old.main, &old.files) == (&new.main, &new.files) {
+        return Ok(change);
+    }
+    let checked = new.check().and_then(|new| new.check_replaces(&old.check()?));
+    checked.map_err(|errors| format!("the schema cannot replace the running one:\n{errors}"))?;
+    (change.changes_schema, change.new_data) = (true, new_data(was, now));
+    for table in &now.tables {
+        let Some(old) = was.info.tables.iter().find(|it| it.id == table.info.id) else { continue };
+        for (position, since) in table.index_versions.iter().enumerate().skip(old.indexes.len()) {
+            change.index_version = change.index_version.into_iter().chain([*since]).min();
+            // The fill begins with the activation.
+            change.dependent_data =
+                format!("index {} of table {}", table.info.indexes[position].name, old.name);
+        }
+    }
+    Ok(change)
+}
+
+fn new_data(was: &LoadedSchema, now: &LoadedSchema) -> NewData {
+    let is_new = |old: Option<&Shape>, new: &Shape| {
+        old.is_none_or(|old| has_more(old, new, &mut Vec::new()))
+    };
+    let mut new =
+        NewData { version: now.versions.end() > was.versions.end(), ..NewData::default() };
+    for (info, event) in now.info.events.iter().zip(&now.events) {
+        let old = was.info.events.iter().position(|it| it.id == info.id);
+        new.events.extend(
+            is_new(old.map(|at| &*was.events[at].shape), &event.shape).then_some(info.id.0),
+        );
+    }
+    for table in &now.tables {
+        let old = was.tables.iter().find(|it| it.info.id == table.info.id);
+        new.tables.extend(
+            is_new(old.map(|it| &*it.layout.row), &table.layout.row).then_some(table.info.id),
+        );
+    }
+    for target in now.targets.values() {
+        let name = &target.request.public_full_name;
+        let old = was.targets.values().find(|it| it.request.public_full_name == *name);
+        let is_changed = is_new(old.map(|it| &*it.request), &target.request)
+            || is_new(old.map(|it| &*it.response), &target.response);
+        new.requests.extend(is_changed.then(|| name.clone()));
+    }
+    new
+}
+
+/// Returns true if `new` has a field or a value of an enum that `old` lacks, at any depth.
+fn has_more<'s>(old: &'s Shape, new: &'s Shape, seen: &mut Vec<[&'s str; 2]>) -> bool {
+    let pair = [old, new].map(|shape| &shape.public_full_name[..]);
+    if seen.contains(&pair) {
+        return false;
+    }
+    seen.push(pair);
+    new.fields.iter().any(|field| {
+        match (
+            old.fields.iter().find(|it| it.number == field.number).map(|it| &it.kind),
+            &field.kind,
+        ) {
+            (None, _) => true,
+            (Some(Kind::Message(old)), Kind::Message(new)) => has_more(old, new, seen),
+            (Some(Kind::Enum(old)), Kind::Enum(new)) => {
+                new.iter().any(|value| old.iter().all(|it| it.number != value.number))
+            }
+            (Some(_), _) => false,
+        }
+    })
+}

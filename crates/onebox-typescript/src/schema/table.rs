@@ -1,0 +1,155 @@
+//! A table of a loaded schema: its keys, and the lookups that a script has for it.
+
+use onebox_schema::load::lookups;
+use onebox_schema::model::{self, KeyField, Model};
+use onebox_service::untyped::{self, RowKeys};
+use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
+
+use super::leak;
+use crate::message::shape::{ShapeRef, Shapes, camel_case};
+use crate::message::{Message, Value};
+
+pub(crate) struct Table {
+    pub(crate) info: &'static TableInfo,
+    /// The name in a script.
+    pub(crate) name: String,
+    pub(crate) layout: Layout,
+    pub(crate) accessors: Vec<Accessor>,
+    /// The `since_version` of each index.
+    pub(crate) index_versions: Vec<u32>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Layout {
+    pub(crate) row: ShapeRef,
+    /// The positions of the fields of the primary key, and then those of each index.
+    pub(crate) keys: Vec<Vec<usize>>,
+}
+
+/// A function of a table in a script.
+pub(crate) struct Accessor {
+    pub(crate) name: String,
+    pub(crate) kind: Access,
+    pub(crate) index: usize,
+    /// The number of the first fields of the index whose values are arguments.
+    pub(crate) arguments: usize,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Access {
+    Get,
+    Scan,
+    /// A last argument is a range of the next field.
+    Range,
+    IsComplete,
+}
+
+pub(super) fn load(
+    model: &Model,
+    public: &Model,
+    shapes: &mut Shapes,
+) -> (&'static [TableInfo], Vec<Table>) {
+    let layouts = Vec::from_iter(model.tables.iter().map(|table| {
+        let row = shapes.of(&table.row);
+        let positions =
+            |fields: &[KeyField]| fields.iter().map(|it| row.position(&it.name)).collect();
+        Layout { row, keys: key_fields(table).map(positions).collect() }
+    }));
+    let infos = &*Vec::from_iter(public.tables.iter().zip(&layouts).map(info)).leak();
+    let tables = model.tables.iter().zip(infos).zip(layouts).map(|((table, info), layout)| Table {
+        info,
+        name: camel_case(&table.name),
+        layout,
+        accessors: accessors(table),
+        index_versions: table.indexes.iter().map(|it| it.since_version).collect(),
+    });
+    (infos, tables.collect())
+}
+
+/// Returns the fields of the primary key, and then those of each index.
+pub(crate) fn key_fields(table: &model::Table) -> impl Iterator<Item = &[KeyField]> {
+    [&table.key[..]].into_iter().chain(table.indexes.iter().map(|index| &index.fields[..]))
+}
+
+/// Returns the same functions that a table has in Rust.
+pub(crate) fn accessors(table: &model::Table) -> Vec<Accessor> {
+    let mut all: Vec<Accessor> = Vec::new();
+    let mut add = |name: &str, kind, index, arguments| {
+        let name = camel_case(name);
+        if all.iter().all(|known| known.name != name) {
+            all.push(Accessor { name, kind, index, arguments });
+        }
+    };
+    add("get", Access::Get, 0, table.key.len());
+    add("all", Access::Scan, 0, 0);
+    add("range", Access::Range, 0, table.key.len() - 1);
+    for lookup in lookups(table) {
+        let kind = if lookup.unique { Access::Get } else { Access::Scan };
+        add(&lookup.name, kind, lookup.index, lookup.fields.len());
+    }
+    for (number, index) in (1..).zip(&table.indexes) {
+        add(&format!("{}_range", index.name), Access::Range, number, index.fields.len() - 1);
+        if index.since_version > 1 {
+            add(&format!("{}_is_complete", index.name), Access::IsComplete, number, 0);
+        }
+    }
+    all
+}
+
+fn info((table, layout): (&model::Table, &Layout)) -> TableInfo {
+    let fields = |fields: &[KeyField]| {
+        &*Vec::from_iter(fields.iter().map(|it| FieldInfo { name: leak(&it.name) })).leak()
+    };
+    let index = |it: &model::Index| IndexInfo {
+        name: leak(&it.name),
+        fields: fields(&it.fields),
+        unique: it.unique,
+    };
+    let (name, layout) = (leak(&table.name), layout.clone());
+    let indexed = &*Box::leak(Box::new(move |row: &[u8], number: u32| {
+        Ok(layout.key(&layout.row.decode(row)?, number as usize))
+    }));
+    let added = (1..).zip(&table.indexes).filter(|(_, index)| index.since_version > 1);
+    let added = added.map(|(number, it)| {
+        AddedIndex::new((table.id, name), (number, leak(&it.name)), it.since_version, indexed)
+    });
+    TableInfo {
+        id: table.id,
+        name,
+        row: leak(table.row.full_name()),
+        key: fields(&table.key),
+        indexes: Vec::from_iter(table.indexes.iter().map(index)).leak(),
+        added_indexes: Vec::from_iter(added).leak(),
+        lifetime: Lifetime::UNLIMITED,
+        is_canvas: false,
+    }
+}
+
+impl Layout {
+    pub(crate) fn all_keys(&self, row: &[Value]) -> RowKeys {
+        (0..self.keys.len()).map(|index| self.key(row, index)).collect()
+    }
+
+    fn key(&self, row: &[Value], index: usize) -> Vec<u8> {
+        let mut key = Vec::with_capacity(32);
+        self.keys[index].iter().for_each(|at| row[*at].pack(&self.row.fields[*at].kind, &mut key));
+        key
+    }
+}
+
+impl Table {
+    pub(crate) fn decode(&self, row: &[u8]) -> Message {
+        let row = self.layout.row.decode(row);
+        row.unwrap_or_else(|error| panic!("cannot decode a row of table {}: {error}", self.name))
+    }
+}
+
+impl untyped::Table for Table {
+    fn info(&self) -> &TableInfo {
+        self.info
+    }
+
+    fn keys(&self, row: &[u8]) -> RowKeys {
+        self.layout.all_keys(&self.decode(row))
+    }
+}

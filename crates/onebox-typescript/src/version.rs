@@ -1,0 +1,212 @@
+//! One bundle as a service. Like a Rust build, it runs its own code on any data.
+
+use std::borrow::Cow;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+
+use onebox_quickjs::Limits;
+use onebox_service::function::ModuleId;
+use onebox_service::webhook::WebhookInfo;
+use onebox_service::workflow::{self, Wake, untyped};
+use onebox_service::{
+    BadRequest, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Schema, Service, Spec, Tx,
+};
+
+use crate::bundle::Bundle;
+use crate::engine::host::Scope;
+use crate::engine::program::Program;
+use crate::engine::session::Session;
+use crate::limits::{GENEROUS, REQUEST};
+use crate::message::Message;
+use crate::schema::LoadedSchema;
+use crate::schema::method::{Body, Method, redact};
+
+/// A loaded bundle. Its script is compiled at its first use.
+pub struct Version {
+    pub(crate) id: ModuleId,
+    pub(crate) code: Vec<u8>,
+    pub(crate) loaded: &'static LoadedSchema,
+    pub(crate) program: Arc<Program>,
+    specs: OnceLock<Result<Vec<Spec>, String>>,
+}
+
+impl Version {
+    /// Loads the schema of a bundle.
+    ///
+    /// # Errors
+    /// The bundle is invalid.
+    pub fn load(code: &[u8]) -> Result<Arc<Version>, String> {
+        let Bundle { schema, script, source_map, .. } = Bundle::from_code(code)?;
+        let loaded = LoadedSchema::of(&schema, None)?;
+        let program = Program::new(loaded, script, source_map);
+        Ok(Arc::new(Version {
+            id: ModuleId::of(code),
+            code: code.to_vec(),
+            loaded,
+            program,
+            specs: OnceLock::new(),
+        }))
+    }
+
+    /// Like [`Service::specs`], with the error of a spec that cannot be read.
+    pub(crate) fn checked_specs(&self) -> Result<Vec<Spec>, String> {
+        self.specs.get_or_init(|| self.program.test_session()?.0.specs()).clone()
+    }
+
+    fn method(&self, id: MethodId) -> &'static Method {
+        &self.loaded.methods[usize::from(id.0)]
+    }
+
+    fn session(&self, limits: Limits) -> Outcome<Rc<Session>> {
+        let failed = |why| {
+            Refusal::platform(
+                Code::Unavailable,
+                format!("this node cannot run version {}: {why}", self.id),
+            )
+        };
+        self.program.session(limits).map_err(failed)
+    }
+}
+
+impl Service for Version {
+    fn schema(&self) -> &'static Schema {
+        &self.loaded.info
+    }
+
+    fn versions(&self) -> RangeInclusive<u32> {
+        self.loaded.versions.clone()
+    }
+
+    fn followed_events(&self) -> &'static [(&'static str, &'static str)] {
+        &self.loaded.followed
+    }
+
+    fn query_of_runs(&self, method: MethodId) -> Option<MethodId> {
+        self.method(method).query_of_runs.map(|position| MethodId(position as u16))
+    }
+
+    fn execute(&self, id: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+        let (method, position, session) =
+            (self.method(id), usize::from(id.0), self.session(REQUEST)?);
+        let result = match (&method.body, Wake::of(request)) {
+            (Body::Workflow { output, fields }, wake) => {
+                Ok(session.with_workflow(position, *output, |workflow| match wake {
+                    Some(wake) => {
+                        untyped::resume_run(workflow, tx, wake);
+                        Ok(Vec::new())
+                    }
+                    None => {
+                        let run = untyped::start_run(
+                            workflow,
+                            tx,
+                            method.request.encode(&decode(method, request)?),
+                        )?;
+                        canonical_response(method, &untyped::encode_response(*fields, &run))
+                    }
+                }))
+            }
+            (_, Some(wake)) => Ok(workflow::resume_without_code(tx, &wake).map(|()| Vec::new())),
+            (_, None) => session.run(position, &decode(method, request)?, &mut Scope::Feature(tx)),
+        };
+        session.report_use(tx);
+        result.unwrap_or_else(|stopped| session.unwind(stopped))
+    }
+
+    fn query(&self, id: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+        let method = self.method(id);
+        let request = decode(method, request)?;
+        match &method.body {
+            Body::Declared(declared) => {
+                let response = declared.run(
+                    (method, &self.loaded.tables[declared.table]),
+                    reader,
+                    &request,
+                )?;
+                Ok(method.response.encode(&response))
+            }
+            Body::GetRun { workflow, fields } => {
+                let info = &self.schema().methods[*workflow];
+                let run = untyped::visible_run(
+                    reader,
+                    (info.name, info.request),
+                    request[0].integer() as u64,
+                )?;
+                canonical_response(method, &untyped::encode_response(*fields, &run))
+            }
+            Body::Query => {
+                let session = self.session(REQUEST)?;
+                let result = session.run(id.0.into(), &request, &mut Scope::Query(reader));
+                result.unwrap_or_else(|stopped| session.unwind(stopped))
+            }
+            Body::Feature | Body::Workflow { .. } => onebox::private::not_read_only(&method.name),
+        }
+    }
+
+    fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
+        let Some(position) = self.schema().events.iter().position(|it| it.id == event) else {
+            return onebox::private::no_such_event(event);
+        };
+        let (event, session) =
+            (self.loaded.events[position].shape.decode(bytes)?, self.program.session(GENEROUS)?);
+        session.apply(position, &event, rows).map_err(|stopped| session.describe(stopped))
+    }
+
+    fn redact_request<'r>(&self, id: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {
+        redact(&self.method(id).request, request)
+    }
+
+    fn redact_response<'r>(&self, id: MethodId, response: &'r [u8]) -> Cow<'r, [u8]> {
+        redact(&self.method(id).response, response)
+    }
+
+    fn specs(&self) -> Vec<Spec> {
+        self.checked_specs().unwrap_or_default()
+    }
+
+    fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
+        self.loaded.refusal_to_json(kind, detail)
+    }
+
+    forward_to_method!();
+}
+
+/// Implements the functions of [`Service`] that need only the result of `self.method(id)`.
+macro_rules! forward_to_method {
+    () => {
+        fn logs_rows(&self) -> bool {
+            true
+        }
+        fn webhook(&self, id: MethodId) -> Option<WebhookInfo> {
+            self.method(id).webhook
+        }
+        fn request_from_json(
+            &self,
+            id: MethodId,
+            body: &[u8],
+            variables: &[(&str, &str)],
+        ) -> Result<Vec<u8>, BadRequest> {
+            self.method(id).request_from_json(body, variables)
+        }
+        fn request_from_binary(&self, id: MethodId, body: &[u8]) -> Result<Vec<u8>, BadRequest> {
+            self.method(id).request_from_binary(body)
+        }
+        fn check_times(&self, id: MethodId, request: &[u8]) -> Result<(), BadRequest> {
+            self.method(id).check_times(request)
+        }
+        fn response_to_json(&self, id: MethodId, response: &[u8]) -> Result<Vec<u8>, String> {
+            self.method(id).response_to_json(response)
+        }
+    };
+}
+pub(crate) use forward_to_method;
+
+fn decode(method: &Method, request: &[u8]) -> Outcome<Message> {
+    method.request.decode(request).map_err(|error| Refusal::platform(Code::InvalidArgument, error))
+}
+
+fn canonical_response(method: &Method, bytes: &[u8]) -> Outcome<Vec<u8>> {
+    let response =
+        method.response.decode(bytes).map_err(|it| Refusal::platform(Code::Internal, it))?;
+    Ok(method.response.encode(&response))
+}
