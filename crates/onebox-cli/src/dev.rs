@@ -1,7 +1,7 @@
 //! `onebox dev`: builds and runs the service of a folder, again after each change of a file.
 //!
 //! The service keeps its data in the folder `data`. Its requests are printed from its log lines,
-//! and the events from `SERVICE log --follow`.
+//! and the events from `SERVICE log --follow`. A TypeScript service is pushed, and not restarted.
 
 use std::fs;
 use std::io::{BufRead, IsTerminal};
@@ -12,10 +12,11 @@ use std::time::{Duration, Instant};
 
 use self::build::Build;
 use self::service::{Running, Start};
-use crate::schema;
+use crate::{schema, server};
 
 mod build;
 mod files;
+mod push;
 mod service;
 
 /// The time without a further change after which a build begins. Editors write several files.
@@ -46,10 +47,11 @@ enum Question {
 
 /// Runs until the process is interrupted. Sends the requests of `preset` to a service without data.
 pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, String> {
-    if !folder.join("Cargo.toml").exists() {
+    let is_pushed = server::is_typescript(folder);
+    if !is_pushed && !folder.join("Cargo.toml").exists() {
         return Err(format!(
-            "{} has no Cargo.toml; run the command in the folder of a service, or create one with \
-             `onebox new NAME`",
+            "{} has no Cargo.toml or package.json; run the command in the folder of a service, or \
+             create one with `onebox new NAME`",
             folder.display()
         ));
     }
@@ -62,7 +64,15 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
     loop {
         let started = Instant::now();
         watcher.add_new_folders();
-        let question = match build::build(folder, is_first)? {
+        let build = match (is_pushed, &running) {
+            (false, _) => build::build(folder, is_first)?,
+            (true, Some(_)) => Build::Done { binary: server::path(), is_unchanged: true },
+            (true, None) => match push::run(&["build"])? {
+                Ok(_) => Build::Done { binary: server::path(), is_unchanged: false },
+                Err(question) => Build::Failed { is_draft_change: question.is_some() },
+            },
+        };
+        let mut question = match build {
             Build::Failed { is_draft_change } => is_draft_change.then_some(Question::AcceptSchema),
             Build::Done { is_unchanged: true, .. } if running.is_some() => None,
             Build::Done { binary, .. } => {
@@ -80,7 +90,9 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
                             service.send_requests(preset)?;
                         }
                         running = Some(service);
-                        service::run_specs(&binary)?;
+                        if !is_pushed {
+                            service::run_specs(&binary)?;
+                        }
                         None
                     }
                     Start::OtherSchema => Some(Question::DeleteData),
@@ -88,6 +100,9 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
                 }
             }
         };
+        if let Some(service) = running.as_mut().filter(|_| is_pushed) {
+            question = push_and_check(service, started)?;
+        }
         is_first = false;
         if let Some(question) = question {
             print(match question {
@@ -110,6 +125,17 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
             }
         }
     }
+}
+
+/// The new code serves before its types and specs are checked.
+fn push_and_check(service: &mut Running, started: Instant) -> Result<Option<Question>, String> {
+    match push::run(&["push", "--unchecked", "--at", &service.url()])? {
+        Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
+        Err(question) => return Ok(question),
+    }
+    service.follow_schema()?;
+    push::run(&["check"])?.iter().for_each(|summary| print(summary));
+    Ok(None)
 }
 
 /// Waits for a change of the files, for the end of the service, or for the answer `y` to a

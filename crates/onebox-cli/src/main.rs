@@ -1,29 +1,39 @@
 //! The command `onebox`, for authors of services. It has few dependencies, so that it installs in
-//! seconds. The commands that run a service belong to the service's own binary.
+//! seconds. The commands that run a service belong to the service's own binary, or to the generic
+//! server.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+
+use crate::new::Language;
 
 mod completions;
 mod dev;
 mod new;
 mod origin;
 mod schema;
+mod server;
 
 /// A test compares the formats with those of the services that this command creates.
 const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 4)");
 
+const OTHER_VERBS: &str = "A TypeScript service also has `onebox push`, `onebox serve` and many more; `onebox verbs` lists them.";
+
 /// Creates services that run on onebox
 #[derive(Parser)]
-#[command(name = "onebox", version = VERSION)]
+#[command(name = "onebox", version = VERSION, after_help = OTHER_VERBS)]
 enum Verb {
     /// Creates the project of a new service
     New {
         /// Name of the service, for example `lockers`: lowercase letters, digits and `_`
         name: String,
+        /// Language of the service's code
+        #[arg(long, value_enum, ignore_case = true, default_value_t = Language::Rust)]
+        language: Language,
         /// Folder of the project [default: ./NAME]
         #[arg(long)]
         dir: Option<PathBuf>,
@@ -43,8 +53,18 @@ enum Verb {
         preset: Option<PathBuf>,
     },
     /// Decides whether the build protects the data of the service in this folder
-    #[command(subcommand)]
-    Schema(SchemaAction),
+    #[command(args_conflicts_with_subcommands = true)]
+    Schema {
+        #[command(subcommand)]
+        action: Option<SchemaAction>,
+        /// Prints the schema of a TypeScript service as JSON, and not as text
+        #[arg(long)]
+        json: bool,
+    },
+    /// Lists the verbs of a TypeScript service
+    Verbs,
+    #[command(external_subcommand)]
+    Other(Vec<OsString>),
 }
 
 #[derive(Subcommand)]
@@ -59,10 +79,13 @@ enum SchemaAction {
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
 fn main() -> ExitCode {
     let result = match Verb::parse() {
-        Verb::New { name, dir, git } => create(&name, dir, git.as_deref()),
+        Verb::New { name, language, dir, git } => create(&name, language, dir, git.as_deref()),
         Verb::Dev { preset } => dev::run(Path::new("."), preset.as_ref()),
-        Verb::Schema(SchemaAction::Accept) => schema::accept(Path::new(".")),
-        Verb::Schema(SchemaAction::Release) => schema::release(Path::new(".")),
+        Verb::Other(arguments) => Err(server::run(arguments.into_iter())),
+        Verb::Verbs => Err(server::run(["--help".into()].into_iter())),
+        Verb::Schema { action: None, .. } => Err(server::run(std::env::args_os().skip(1))),
+        Verb::Schema { action: Some(SchemaAction::Accept), .. } => schema::accept(Path::new(".")),
+        Verb::Schema { action: Some(SchemaAction::Release), .. } => schema::release(Path::new(".")),
         Verb::Completions(arguments) => match completions::run(Verb::command(), &arguments) {
             Ok(code) => return code,
             Err(message) => Err(message),
@@ -81,11 +104,18 @@ fn main() -> ExitCode {
 }
 
 /// Creates a project and returns the next steps.
-fn create(name: &str, folder: Option<PathBuf>, git: Option<&str>) -> Result<String, String> {
+fn create(
+    name: &str,
+    language: Language,
+    folder: Option<PathBuf>,
+    git: Option<&str>,
+) -> Result<String, String> {
     let folder = folder.unwrap_or_else(|| name.into());
-    new::create(name, &folder, git)?;
+    new::create(name, language, &folder, git)?;
+    let next =
+        if language == Language::Rust { "The first build takes a few minutes" } else { "Start it" };
     Ok(format!(
-        "Created the service {name}. The first build takes a few minutes:\n\n  cd {}\n  onebox dev\n\n\
+        "Created the service {name}. {next}:\n\n  cd {}\n  onebox dev\n\n\
          README.md explains the next steps.",
         folder.display()
     ))

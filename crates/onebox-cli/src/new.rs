@@ -27,6 +27,28 @@ const FILES: &[(&str, &str)] = &[
     (".dockerignore", ".git\ncluster-data\ndata\ntarget\n"),
 ];
 
+/// The files of a TypeScript project, by path.
+const TYPESCRIPT_FILES: &[(&str, &str)] = &[
+    ("README.md", include_str!("../template/typescript/README.md")),
+    ("package.json", include_str!("../template/typescript/package.json")),
+    ("tsconfig.json", include_str!("../template/typescript/tsconfig.json")),
+    ("src/add_item.ts", include_str!("../template/typescript/add_item.ts")),
+    ("src/list_items.ts", include_str!("../template/typescript/list_items.ts")),
+    ("src/workload.ts", include_str!("../template/typescript/workload.ts")),
+    ("web/index.html", include_str!("../template/typescript/index.html")),
+    ("web/page.js", include_str!("../template/typescript/page.js")),
+    ("schema.lock", include_str!("../template/schema.lock")),
+    ("starter.proto", include_str!("../template/starter.proto")),
+    (".gitignore", "/cluster-data\n/data\n/generated\n/node_modules\n"),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Language {
+    Rust,
+    #[value(alias = "ts")]
+    Typescript,
+}
+
 /// The name in [`DEPLOY_FILES`] that the name of the new service replaces.
 const DEPLOY_NAME: &str = "inventory";
 
@@ -59,17 +81,27 @@ const DEPLOY_FILES: &[(&str, &str)] = deploy_files![
 
 /// Creates the service `name` in `folder`, which must not exist or be empty. `git` is the
 /// repository of onebox, if the user has named one.
-pub(crate) fn create(name: &str, folder: &Path, git: Option<&str>) -> Result<(), String> {
+pub(crate) fn create(
+    name: &str,
+    language: Language,
+    folder: &Path,
+    git: Option<&str>,
+) -> Result<(), String> {
     check_name(name)?;
-    let origin = Origin::find(git)?;
     let has_files =
         |folder: &Path| fs::read_dir(folder).is_ok_and(|mut files| files.next().is_some());
     if has_files(folder) || folder.is_file() {
         return Err(format!("{} exists already; choose another --dir", folder.display()));
     }
-    for (path, text) in FILES {
-        write(&folder.join(rename(path, name)), &rename(text, name))?;
+    let copy =
+        |(path, text): &(&str, &str)| write(&folder.join(rename(path, name)), &rename(text, name));
+    match (language, git) {
+        (Language::Rust, _) => {}
+        (Language::Typescript, None) => return TYPESCRIPT_FILES.iter().try_for_each(copy),
+        (Language::Typescript, Some(_)) => return Err("--git is only for Rust; omit it".to_owned()),
     }
+    let origin = Origin::find(git)?;
+    FILES.iter().try_for_each(copy)?;
     for (path, text) in DEPLOY_FILES {
         write(&folder.join("deploy").join(path), &text.replace(DEPLOY_NAME, name))?;
     }

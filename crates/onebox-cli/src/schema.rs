@@ -13,8 +13,6 @@ const VERSION: &str = "version 1";
 /// Makes the next build rewrite a lock of the first format, which lacks most public names.
 const UPGRADE: &str = "# The next build completes this file.";
 
-const NEXT_STEPS: &str = "Run `cargo test`, then commit schema.lock and apply.lock.";
-
 /// Accepts any change of a draft. Returns what happened.
 pub(crate) fn accept(folder: &Path) -> Result<String, String> {
     let text = read(folder)?;
@@ -44,12 +42,14 @@ pub(crate) fn accept(folder: &Path) -> Result<String, String> {
 /// Protects the data and the public names from now on. Returns what happened.
 pub(crate) fn release(folder: &Path) -> Result<String, String> {
     let mut text = read(folder)?;
+    let check = if crate::server::is_typescript(folder) { "onebox check" } else { "cargo test" };
+    let next_steps = format!("Run `{check}`, then commit schema.lock and apply.lock.");
     if text.lines().any(|line| line == VERSION) && !text.contains(UPGRADE) {
         text = format!("{}\n{UPGRADE}\n", text.trim_end());
     }
     if predates_drafts(&text) {
         write(folder, &text)?;
-        return Ok(format!("The schema counts as released already. {NEXT_STEPS}"));
+        return Ok(format!("The schema counts as released already. {next_steps}"));
     }
     let version = value_of(&text, "newest_version")
         .ok_or("schema.lock is incomplete; build the service once, then run the command again")?;
@@ -62,7 +62,7 @@ pub(crate) fn release(folder: &Path) -> Result<String, String> {
     write(folder, &lines.collect::<String>())?;
     Ok(format!(
         "The schema of the last build is released with version {version} of apply. From now on, the build and the tests \
-         reject changes that existing data or clients would not survive. {NEXT_STEPS}"
+         reject changes that existing data or clients would not survive. {next_steps}"
     ))
 }
 

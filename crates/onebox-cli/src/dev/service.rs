@@ -26,6 +26,9 @@ pub(super) enum Start {
 /// A service that accepts requests. Dropping it stops the service.
 pub(super) struct Running {
     binary: PathBuf,
+    data: PathBuf,
+    /// The content of `schema.lock` at the start of `events`.
+    schema: Vec<u8>,
     address: String,
     service: Child,
     events: Child,
@@ -47,7 +50,8 @@ impl Running {
             .env("ONEBOX_LOG_FORMAT", "json")
             .env(
                 "ONEBOX_LOG_LEVEL",
-                "warn,onebox_node::node=info,onebox::functions=info,onebox_gateway=debug",
+                "warn,onebox_node::node=info,onebox::functions=info,onebox_gateway=debug,\
+                 onebox::typescript=debug",
             )
             .env("ONEBOX_INTERPRET_FUNCTIONS", "true")
             .stdin(Stdio::piped())
@@ -75,16 +79,24 @@ impl Running {
                 return Ok(Start::Failed);
             }
         };
-        let mut log = Command::new(binary);
-        log.args(["log", "--json", "--follow", "--at"]).arg(data);
-        if !has_data {
-            log.args(["--from", "1"]);
+        let events = follow_events(binary, data, !has_data)?;
+        let (binary, data) = (binary.to_owned(), data.to_owned());
+        Ok(Start::Ready(Running { schema: lock_of(&data), binary, data, address, service, events }))
+    }
+
+    /// Prints the further events with the current schema, after a push.
+    pub(super) fn follow_schema(&mut self) -> Result<(), String> {
+        if std::mem::replace(&mut self.schema, lock_of(&self.data)) != self.schema {
+            self.stop_events();
+            self.events = follow_events(&self.binary, &self.data, false)?;
         }
-        let events = log.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-        let mut events = events.map_err(|error| format!("cannot print the events: {error}"))?;
-        let lines = events.stdout.take().expect("standard output is piped");
-        thread::spawn(move || print_events(lines));
-        Ok(Start::Ready(Running { binary: binary.to_owned(), address, service, events }))
+        Ok(())
+    }
+
+    fn stop_events(&mut self) {
+        // The process may have ended already.
+        let _ = self.events.kill();
+        wait(&mut self.events);
     }
 
     pub(super) fn url(&self) -> String {
@@ -117,10 +129,25 @@ impl Drop for Running {
         // The service stops at the end of its input.
         drop(self.service.stdin.take());
         wait(&mut self.service);
-        // The other process may have ended already.
-        let _ = self.events.kill();
-        wait(&mut self.events);
+        self.stop_events();
     }
+}
+
+fn lock_of(data: &Path) -> Vec<u8> {
+    std::fs::read(data.with_file_name("schema.lock")).unwrap_or_default()
+}
+
+fn follow_events(binary: &Path, data: &Path, is_new: bool) -> Result<Child, String> {
+    let mut log = Command::new(binary);
+    log.args(["log", "--json", "--follow", "--at"]).arg(data);
+    if is_new {
+        log.args(["--from", "1"]);
+    }
+    let events = log.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+    let mut events = events.map_err(|error| format!("cannot print the events: {error}"))?;
+    let lines = events.stdout.take().expect("standard output is piped");
+    thread::spawn(move || print_events(lines));
+    Ok(events)
 }
 
 fn wait(process: &mut Child) {
@@ -138,6 +165,7 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, String>>) {
         let field = |name: &str| entry[name].as_str().unwrap_or_default();
         let message = field("message");
         match field("level") {
+            "DEBUG" if field("method").starts_with("/onebox/v1/admin/") => {}
             "DEBUG" if message == "request completed" || message == "request failed" => {
                 let milliseconds = entry["micros"].as_f64().unwrap_or_default() / 1_000.0;
                 let (method, status, code) = (field("method"), &entry["status"], field("code"));
@@ -148,7 +176,7 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, String>>) {
             "INFO" if message.starts_with("serving ") => {
                 let _ = started.send(Ok(field("address").to_owned()));
             }
-            "INFO" if field("trace_of") == "function" => print(message),
+            "INFO" | "DEBUG" if field("trace_of") == "function" => print(message),
             "WARN" | "ERROR" => {
                 let detail = field("detail");
                 let separator = if detail.is_empty() { "" } else { ": " };

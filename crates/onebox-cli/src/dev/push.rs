@@ -1,0 +1,23 @@
+//! Builds a TypeScript project, and pushes it to the running service.
+
+use std::process::Command;
+
+use super::{Question, print};
+use crate::server;
+
+/// Runs a verb of the generic server, and prints its problems. Returns its output, or the question
+/// that its failure raises.
+pub(super) fn run(arguments: &[&str]) -> Result<Result<String, Option<Question>>, String> {
+    let ran = Command::new(server::path()).args(arguments).output();
+    let ran = ran.map_err(|error| server::cannot_start(&error))?;
+    let problems = String::from_utf8_lossy(&ran.stderr);
+    // The push has printed the warnings of `check`.
+    problems.lines().filter(|_| arguments[0] == "push" || !ran.status.success()).for_each(print);
+    Ok(match ran.status.success() {
+        true => Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()),
+        false if problems.contains("onebox schema accept") => Err(Some(Question::AcceptSchema)),
+        false => {
+            Err(problems.contains("cannot replace the running").then_some(Question::DeleteData))
+        }
+    })
+}

@@ -1,0 +1,1 @@
+../../../../services/starter/typescript/src/add_item.ts

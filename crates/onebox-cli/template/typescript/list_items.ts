@@ -1,0 +1,1 @@
+../../../../services/starter/typescript/src/list_items.ts

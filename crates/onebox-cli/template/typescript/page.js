@@ -1,0 +1,1 @@
+../../../../services/starter/typescript/web/page.js

@@ -1,0 +1,1 @@
+../../../../services/starter/typescript/src/workload.ts
