@@ -30,6 +30,7 @@ mod report;
 mod scenarios;
 mod systems;
 mod transport;
+mod typescript;
 mod usage;
 mod workload;
 
@@ -48,8 +49,8 @@ struct Options {
     /// An earlier build of the service, for the sections `baseline` and `medians`.
     #[arg(long, value_name = "PATH")]
     baseline: Option<PathBuf>,
-    /// The sections to run [default: all but `hour`; `medians` only with --baseline; with --cell:
-    /// peers].
+    /// The sections to run [default: all but `hour` and `typescript`; `medians` only with
+    /// --baseline; with --cell: peers].
     #[arg(long, value_name = "SECTIONS", value_delimiter = ',')]
     only: Vec<Section>,
     /// The systems of the section `peers`. Without --cell, each runs only its usual loads.
@@ -92,6 +93,7 @@ enum Section {
     Size,
     Soak,
     Hour,
+    Typescript,
 }
 
 /// The options and the files that all sections share.
@@ -128,7 +130,7 @@ impl Bench {
 
     fn run(&self) -> Result<ExitCode> {
         let is_usual = |section: &Section| match section {
-            Section::Hour => false,
+            Section::Hour | Section::Typescript => false,
             Section::Medians => self.options.baseline.is_some(),
             Section::Peers
             | Section::Latency
@@ -152,6 +154,7 @@ impl Bench {
             self.describe_machine(report)?;
             let (title, result) = match section {
                 Section::Peers => ("onebox and other systems", peers::run(self, report)),
+                Section::Typescript => ("The ledger in TypeScript", typescript::run(self, report)),
                 Section::Latency => ("Latency below the peak", loads::latency(self, report)),
                 Section::Loads => ("Random ids, and reads", loads::variants(self, report)),
                 Section::Baseline => ("Replay and replication", baseline::run(self, report)),

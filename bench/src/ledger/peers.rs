@@ -11,7 +11,7 @@ use super::systems::System::{self, Onebox, Postgres, Redis, Tigerbeetle};
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
 
-const ACCOUNTS: u64 = 100_000;
+pub(super) const ACCOUNTS: u64 = 100_000;
 pub(super) const BATCH_8190: Cell = Cell { clients: 2, batch: 8190, ..Cell::SINGLE };
 pub(super) const BATCH_100: Cell = Cell { clients: 4, batch: 100, ..Cell::SINGLE };
 pub(super) const PLAIN_64: Cell = Cell { clients: 64, ..Cell::SINGLE };

@@ -29,6 +29,9 @@ const SQLITE: &str = "locking_mode=exclusive journal_mode=wal synchronous=full c
 const TIGERBEETLE: &str =
     "--cache-grid=4GiB --cache-accounts=512MiB --query-count=0 --id-order=sequential";
 
+const GENERIC_SERVER: &str = "onebox-server";
+const TYPESCRIPT_LEDGER: (&str, &str) = ("ONEBOX_SERVICE", "services/ledger/typescript");
+
 /// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
 const POSTGRES_DEPTH_MAX: u64 = 64;
 const TIGERBEETLE_BATCH_MAX: u64 = 8189;
@@ -42,6 +45,8 @@ const NOBODY: u32 = 65534;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum System {
     Onebox,
+    /// onebox with the ledger in TypeScript. It needs `onebox-server` beside the ledger.
+    Typescript,
     Postgres,
     Redis,
     Sqlite,
@@ -52,6 +57,7 @@ impl System {
     pub(super) fn name(self) -> &'static str {
         match self {
             System::Onebox => "onebox",
+            System::Typescript => "onebox in TypeScript",
             System::Postgres => "PostgreSQL",
             System::Redis => "Redis",
             System::Sqlite => "SQLite",
@@ -61,7 +67,7 @@ impl System {
 
     pub(super) fn supports(self, cell: Cell) -> bool {
         match self {
-            System::Onebox | System::Postgres | System::Redis => true,
+            System::Onebox | System::Typescript | System::Postgres | System::Redis => true,
             System::Sqlite => cell.depth == 1,
             System::Tigerbeetle => {
                 cell.depth == 1 && cell.clients <= TIGERBEETLE_CLIENTS_MAX && !cell.has_random_ids
@@ -74,6 +80,10 @@ impl System {
         let folder = &bench.folder.0;
         let (version, settings) = match self {
             System::Onebox => return Ok("default settings, with a timeout of 60 s".to_owned()),
+            System::Typescript => {
+                let mut build = Command::new(bench.binary.with_file_name(GENERIC_SERVER));
+                return Ok(output(build.arg("build").envs([TYPESCRIPT_LEDGER]))?);
+            }
             System::Postgres => (prepare_postgres(&folder.join("postgres"))?, POSTGRES),
             System::Redis => (output(Command::new("redis-server").arg("--version"))?, REDIS),
             System::Sqlite => {
@@ -93,6 +103,15 @@ impl System {
         let data = bench.empty_data()?;
         match self {
             System::Onebox => Nodes::with_accounts(bench, workload)?.measure(workload, runs),
+            System::Typescript => {
+                let nodes = Nodes::single(
+                    &bench.binary.with_file_name(GENERIC_SERVER),
+                    &data,
+                    &[TYPESCRIPT_LEDGER],
+                )?;
+                nodes.open_accounts(workload)?;
+                nodes.measure(workload, runs)
+            }
             // The cells share a directory, so that PostgreSQL can recycle its log segments.
             System::Postgres => postgres(&bench.folder.0.join("postgres"), workload, runs),
             System::Redis => redis(&data, workload, runs),
