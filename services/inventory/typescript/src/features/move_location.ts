@@ -1,0 +1,64 @@
+// Moves a location with its subtree, if the old ancestors keep enough stock for their reservations.
+
+import { apply, feature, refuse, specs, type Tables } from "#onebox";
+import { ContinueMove, LocationMoved, MoveAdvanced, MoveInProgress, MoveIntoItself } from "#schema";
+import { MoveLocation, NameTaken, NotEnoughAvailable, RootCannotMove } from "#schema";
+import { UnknownLocation } from "#schema";
+import { requireMovable } from "../availability.ts";
+import * as balance from "../balance.ts";
+import { GPU, HALL, reserved, SHELF, warehouse, YARD } from "../given.ts";
+import * as moving from "../moving.ts";
+import * as steps from "../steps.ts";
+import * as tree from "../tree.ts";
+
+feature(MoveLocation, (tx, { location, newParent, stepSize }) => {
+  const moved = tx.locations.get(location);
+  if (!moved && location !== tree.ROOT) refuse(UnknownLocation, { location });
+  const newPath = tree.path(tx, newParent);
+  if (!moved) refuse(RootCannotMove, {});
+  const running = moving.running(tx);
+  if (running) refuse(MoveInProgress, { location: running.location });
+  const { name, parent: oldParent } = moved;
+  if (oldParent === newParent) return {};
+  if (tx.locations.byParentName(newParent, name)) refuse(NameTaken, { name, parent: newParent });
+  if (newPath.includes(location)) refuse(MoveIntoItself, { location, newParent });
+  const isLimited = tx.version() >= tree.LIMITED_SINCE_VERSION;
+  if (isLimited && newPath.length > tree.path(tx, oldParent).length) {
+    requireLevels(tx, location, newPath.length);
+  }
+  if (steps.areNeeded(tx, stepSize)) {
+    tx.record(MoveAdvanced, { progress: { location, oldParent, newParent, stepSize } });
+    tx.schedule(tx.now(), ContinueMove, {});
+    return { inProgress: true };
+  }
+  requireMovable(tx, tx.balances.byLocation(location), oldParent, newParent);
+  tx.record(LocationMoved, { location, oldParent, newParent });
+  return {};
+});
+
+apply(LocationMoved, (rows, { location, oldParent, newParent }) => {
+  // The steps of a move have moved its stock already.
+  if (!moving.running(rows)) {
+    balance.changeParent(rows, rows.balances.byLocation(location).toArray(), oldParent, newParent);
+  }
+  const { id, name } = rows.locations.get(location)!;
+  rows.locations.put({ id, name, parent: newParent });
+});
+
+/** Refuses to put a location on this level if a part of its subtree would be too deep. */
+function requireLevels(tables: Tables, location: bigint, level: number) {
+  for (let ids = [location]; ids.length > 0; level++) {
+    tree.requireLevel(level);
+    ids = ids.flatMap((id) => Array.from(tables.locations.byParent(id), (child) => child.id));
+  }
+}
+
+specs(MoveLocation, (spec) => [
+  warehouse(spec("a location moves to another parent"))
+    .when({ location: SHELF, newParent: YARD })
+    .returns({})
+    .records(LocationMoved, { location: SHELF, oldParent: HALL, newParent: YARD }),
+  reserved(spec("the old parent keeps the stock for its reservations"))
+    .when({ location: SHELF, newParent: YARD })
+    .refused(NotEnoughAvailable, { location: HALL, product: GPU, available: 2n, wanted: 7n }),
+]);
