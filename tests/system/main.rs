@@ -15,6 +15,7 @@ mod outside;
 mod people;
 mod setup;
 mod tools;
+mod typescript;
 mod upgrades;
 mod world;
 

@@ -1,0 +1,95 @@
+//! Services in TypeScript, on the generic server.
+
+mod encoding;
+mod engine;
+mod later_versions;
+mod nodes;
+mod ports;
+mod pushes;
+mod simulation;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use onebox_typescript::{Bundle, SchemaSource};
+
+use crate::setup::server::{Server, await_condition, command_of};
+use crate::setup::test_folder::TestFolder;
+
+const SERVER: &str = env!("CARGO_BIN_EXE_onebox-server-under-test");
+
+/// A copy of the TypeScript project of a service.
+struct Project(TestFolder);
+
+impl Project {
+    /// Returns `None` if the tools are not installed.
+    fn of(service: &str, test: &str) -> Option<Project> {
+        if !Path::new(env!("CARGO_TARGET_TMPDIR")).join("../node_modules/.bin/esbuild").exists() {
+            eprintln!("SKIPPED: run tests/system/install/typescript");
+            return None;
+        }
+        let project = Project(TestFolder::new(&format!("typescript-{test}")));
+        let source = format!("{}/../../{service}/typescript", env!("CARGO_MANIFEST_DIR"));
+        run(Command::new("cp").args(["-RL", &source]).arg(project.0.join("project"))).unwrap();
+        Some(project)
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.0.join("project").join(file)
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path(file), text).unwrap();
+    }
+
+    /// Replaces the first occurrence of a text.
+    fn edit(&self, file: &str, old: &str, new: &str) {
+        let text = fs::read_to_string(self.path(file)).unwrap();
+        assert!(text.contains(old), "{file} lacks {old}");
+        self.write(file, &text.replacen(old, new, 1));
+    }
+
+    fn command(&self, settings: &[(&str, &str)]) -> Command {
+        let mut command = command_of(&[], SERVER, settings);
+        command.current_dir(self.path("")).env_remove("CI");
+        command
+    }
+
+    fn run(&self, words: &str) -> Result<String, String> {
+        run(self.command(&[]).args(words.split(' ')))
+    }
+
+    fn run_at(&self, server: &Server, words: &str) -> Result<String, String> {
+        self.run(&format!("{words} --at http://{}", server.address()))
+    }
+
+    /// Starts a single node.
+    fn serve(&self, flags: &[&str], settings: &[(&str, &str)]) -> Server {
+        let mut command = self.command(settings);
+        command.args(["serve", "--listen", "127.0.0.1:0"]).args(flags);
+        let server = Server::run_until_it_listens(command);
+        await_condition("the node is ready", || server.is_ready());
+        server
+    }
+}
+
+/// Returns the output of a success, or all that a failure has printed.
+fn run(command: &mut Command) -> Result<String, String> {
+    let ran = command.output().unwrap();
+    let [output, errors] = [ran.stdout, ran.stderr].map(|it| String::from_utf8(it).unwrap());
+    if ran.status.success() { Ok(output) } else { Err(output + &errors) }
+}
+
+#[track_caller]
+fn check_error(result: Result<String, String>, expected: &str) {
+    assert!(result.as_ref().is_err_and(|error| error.contains(expected)), "{result:?}");
+}
+
+/// Encodes a bundle without the tools.
+fn bundle(proto: &str, script: &str) -> Vec<u8> {
+    let main = "test.proto".to_owned();
+    let schema =
+        SchemaSource { files: [(main.clone(), proto.to_owned())].into(), main, lock: None };
+    Bundle { schema, script: script.to_owned(), ..Bundle::default() }.to_code().unwrap()
+}
