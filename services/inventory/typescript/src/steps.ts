@@ -1,7 +1,7 @@
 // Decides which work runs in steps, and how large a step is.
 //
-// The Rust build also begins or halves steps if a dry run exceeds the budget. TypeScript has no dry
-// runs, so such a request is refused with RESOURCE_EXHAUSTED, and needs a small `step_size`.
+// A dry run also ends at a limit of the engine, so steps can begin earlier and be smaller than in
+// the Rust build.
 
 import type { Tx } from "#onebox";
 
@@ -10,11 +10,12 @@ const SINCE_VERSION = 2;
 /** The largest number of products in a step. Other writes wait while a step runs. */
 const PRODUCTS_MAX = 2_000;
 
-export function areNeeded(tx: Tx, stepSize: number | undefined): boolean {
-  return tx.version() >= SINCE_VERSION && stepSize !== undefined;
+/** Returns true if the caller has asked for steps, or if `atOnce` exceeds the budget. */
+export function areNeeded(tx: Tx, stepSize: number | undefined, atOnce: (tx: Tx) => void): boolean {
+  return tx.version() >= SINCE_VERSION && (stepSize !== undefined || !tx.runAndDiscard(atOnce));
 }
 
-/** Returns the number of products in a step: at least one, and otherwise at most `limit`. */
-export function size(stepSize: number | undefined, limit: number): number {
-  return Math.max(1, Math.min(stepSize ?? PRODUCTS_MAX, PRODUCTS_MAX, limit));
+/** Returns the largest number of products in a step, which is at most `limit`. */
+export function productsMax(stepSize: number | undefined, limit: number): number {
+  return Math.min(stepSize ?? PRODUCTS_MAX, PRODUCTS_MAX, limit);
 }

@@ -4,11 +4,12 @@ import { apply, feature, specs } from "#onebox";
 import { Cancel, Cancelled, UnknownReservation } from "#schema";
 import { CPU, GPU, HALL, RESERVATION, reserved } from "../given.ts";
 import { closeReservation, openReservation } from "../reservation.ts";
+import { close } from "./continue_release.ts";
 
 feature(Cancel, (tx, { reservation }) => {
   const open = openReservation(tx, reservation);
   const items = open.items.map((item) => ({ ...item, released: item.quantity }));
-  tx.record(Cancelled, { reservation, items });
+  close(tx, { reservation }, open.items, (tx) => tx.record(Cancelled, { reservation, items }));
   return {};
 });
 

@@ -18,11 +18,13 @@ feature(ContinueMove, (tx) => {
   const move = moving.running(tx);
   if (!move) return {};
   const { lost, gained } = tree.changedAncestors(tx, move.oldParent, move.newParent);
-  const count = steps.size(move.stepSize, Math.floor(BALANCES_MAX / (lost.length + gained.length)));
+  const limit = Math.floor(BALANCES_MAX / (lost.length + gained.length));
   const step = move.state === "MOVE_STATE_RETURNING" ? returnProducts : moveProducts;
-  const progress = step(tx, move, count);
-  tx.record(MoveAdvanced, { progress });
-  if (moving.isRunning(progress)) tx.schedule(tx.now(), ContinueMove, {});
+  tx.runWithinBudget(steps.productsMax(move.stepSize, limit), (tx, count) => {
+    const progress = step(tx, move, count);
+    tx.record(MoveAdvanced, { progress });
+    if (moving.isRunning(progress)) tx.continueWith(ContinueMove, {});
+  });
   return {};
 });
 

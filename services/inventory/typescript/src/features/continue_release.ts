@@ -1,19 +1,39 @@
 // Releases the stock of a closed reservation in steps.
 
-import { apply, feature, specs } from "#onebox";
+import { apply, feature, specs, type Tx } from "#onebox";
 import { ContinueRelease, Fulfill, ItemsReleased, ReleaseDeferred } from "#schema";
+import type { ContinueReleaseRequest, ReservedItem } from "#schema";
 import * as balance from "../balance.ts";
 import { NOW, RESERVATION, reserved } from "../given.ts";
 import { openReservation } from "../reservation.ts";
 import * as steps from "../steps.ts";
 
+/** This many items fit one request in any tree, so most reservations need no dry run. */
+const ITEMS_WITHOUT_DRY_RUN = 3;
+
+/** Records the event that closes a reservation. Leaves `items` to steps if that is necessary. */
+export function close(
+  tx: Tx,
+  { reservation, stepSize }: ContinueReleaseRequest,
+  items: ReservedItem[],
+  recordClosed: (tx: Tx) => void,
+) {
+  const isSmall = items.length <= (stepSize ?? ITEMS_WITHOUT_DRY_RUN);
+  if (!isSmall && steps.areNeeded(tx, stepSize, recordClosed)) {
+    tx.continueWith(ContinueRelease, { reservation, stepSize });
+    tx.record(ReleaseDeferred, { reservation, items });
+  }
+  recordClosed(tx);
+}
+
 feature(ContinueRelease, (tx, request) => {
   const { reservation, stepSize } = request;
   const pending = tx.pendingReleases.get(reservation);
   if (!pending) return {};
-  const count = steps.size(stepSize, pending.items.length);
-  tx.record(ItemsReleased, { reservation, count });
-  if (count < pending.items.length) tx.schedule(tx.now(), ContinueRelease, request);
+  tx.runWithinBudget(steps.productsMax(stepSize, pending.items.length), (tx, count) => {
+    tx.record(ItemsReleased, { reservation, count });
+    if (count < pending.items.length) tx.continueWith(ContinueRelease, request);
+  });
   return {};
 });
 

@@ -1,15 +1,15 @@
 // Removes picked stock and closes a reservation, if the rest covers all other reservations.
 
 import { apply, feature, refuse, specs, type Tables } from "#onebox";
-import { ContinueRelease, Fulfill, Fulfilled, NotEnoughAvailable, NotEnoughOnHand } from "#schema";
-import { QuantityBelowOne, ReleaseDeferred, RootHoldsNoStock, UnknownProduct } from "#schema";
+import { Fulfill, Fulfilled, NotEnoughAvailable, NotEnoughOnHand } from "#schema";
+import { QuantityBelowOne, RootHoldsNoStock, UnknownProduct } from "#schema";
 import type { FulfilledItem, Pick, ReservedItem } from "#schema";
 import * as balance from "../balance.ts";
 import { GPU, RESERVATION, reserved, SHELF } from "../given.ts";
 import * as moving from "../moving.ts";
 import { closeReservation, openReservation } from "../reservation.ts";
-import * as steps from "../steps.ts";
 import * as tree from "../tree.ts";
+import { close } from "./continue_release.ts";
 
 feature(Fulfill, (tx, { reservation, picks, stepSize }) => {
   for (const [position, { location, quantity }] of picks.entries()) {
@@ -27,11 +27,9 @@ feature(Fulfill, (tx, { reservation, picks, stepSize }) => {
   const picked = open.items.filter((item) => products.has(item.product));
   const others = open.items.filter((item) => !products.has(item.product));
   requireUnneeded(tx, picked, picks);
-  if (steps.areNeeded(tx, stepSize) && others.length > stepSize!) {
-    tx.schedule(tx.now(), ContinueRelease, { reservation, stepSize });
-    tx.record(ReleaseDeferred, { reservation, items: others });
-  }
-  tx.record(Fulfilled, { reservation, items });
+  close(tx, { reservation, stepSize }, others, (tx) => {
+    tx.record(Fulfilled, { reservation, items });
+  });
   return {};
 });
 

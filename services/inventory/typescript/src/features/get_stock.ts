@@ -1,6 +1,6 @@
 // Returns the stock in a subtree, by product.
 
-import { query, specs } from "#onebox";
+import { pageTokens, query, specs } from "#onebox";
 import { type Balance, GetStock, type StockItem } from "#schema";
 import * as balance from "../balance.ts";
 import { CPU, GPU, HALL, reserved } from "../given.ts";
@@ -11,10 +11,10 @@ query(GetStock, (reader, { location, pageSize, pageToken }) => {
   tree.requireExists(reader, location);
   const size = page.size(pageSize, pageToken);
   if (!size) return { items: reader.balances.byLocation(location).map(item).toArray() };
-  const list = `GetStock ${location}`;
-  const after = page.decode(list, pageToken).at(-1) ?? 0n;
+  const tokens = pageTokens(`GetStock ${location}`);
+  const after = tokens.decode(pageToken).at(-1) ?? 0n;
   const rows = reader.balances.range(location, { after }).take(size + 1).toArray();
-  const nextPageToken = rows.length > size ? page.encode(list, [rows[size - 1].product]) : "";
+  const nextPageToken = rows.length > size ? tokens.encode([rows[size - 1].product]) : "";
   return { items: rows.slice(0, size).map(item), nextPageToken };
 });
 
@@ -32,6 +32,6 @@ specs(GetStock, (spec) => [
       ],
     }),
   spec("a token of another location is refused")
-    .when({ pageToken: page.encode("GetStock 1", [GPU]) })
+    .when({ pageToken: pageTokens("GetStock 1").encode([GPU]) })
     .refused("INVALID_ARGUMENT"),
 ]);

@@ -1,6 +1,6 @@
 // Returns a subtree of locations.
 
-import { query, refuse, specs, type Tables } from "#onebox";
+import { pageTokens, query, refuse, specs, type Tables } from "#onebox";
 import { ListingTooDeep, ListLocations, UnknownLocation } from "#schema";
 import type { Location, LocationNode } from "#schema";
 import { HALL, SHELF, warehouse, YARD } from "../given.ts";
@@ -25,37 +25,29 @@ query(ListLocations, (reader, { location, pageSize, pageToken }) => {
 
 /** The token has the whole path to the last location, so that its move does not affect the rest. */
 function flatPage(tables: Tables, top: Location | undefined, size: number, token: string) {
-  const list = `ListLocations ${top?.id ?? ROOT}`;
-  const path = page.decode(list, token);
+  const tokens = pageTokens(`ListLocations ${top?.id ?? ROOT}`);
+  const path = tokens.decode(token);
   const locations = top && path.length === 0 ? [top] : [];
   if (path.length === 0) path.push(top?.id ?? ROOT);
-  const rest = walk(tables, path);
   while (locations.length < size) {
-    const next = rest.next();
-    if (next.done) break;
-    locations.push(next.value);
+    const next = advance(tables, path);
+    if (!next) break;
+    locations.push(next);
   }
-  const last = [...path];
-  return { locations, nextPageToken: rest.next().done ? "" : page.encode(list, last) };
+  return { locations, nextPageToken: advance(tables, [...path]) ? tokens.encode(path) : "" };
 }
 
-/** Yields the locations after the end of `path` in depth-first order, and moves `path` along. */
-function* walk(tables: Tables, path: bigint[]): Generator<Location> {
-  // A scan of an index cannot begin at an id, so each level skips its visited children once.
-  const childrenAfter = (parent: bigint, visited = 0n) =>
-    tables.locations.byParent(parent).filter((child) => child.id > visited);
-  const scans = path.map((parent, level) => childrenAfter(parent, path.at(level + 1)));
-  while (scans.length > 0) {
-    const next = scans.at(-1)!.next().value;
+/** Moves the end of `path` to the next location in depth-first order, and returns it. */
+function advance(tables: Tables, path: bigint[]): Location | undefined {
+  for (let visited = 0n; path.length > 0; visited = path.pop()!) {
+    const parent = path.at(-1)!;
+    const next = tables.locations.byParent(parent).after({ id: visited, parent }).next().value;
     if (next) {
       path.push(next.id);
-      scans.push(childrenAfter(next.id));
-      yield next;
-    } else {
-      path.pop();
-      scans.pop();
+      return next;
     }
   }
+  return undefined;
 }
 
 specs(ListLocations, (spec) => {
@@ -65,7 +57,7 @@ specs(ListLocations, (spec) => {
       .when({ location: HALL })
       .returns({ locations: [{ id: HALL, name: "Hall", children: [shelf] }] }),
     warehouse(spec("a page is flat, and begins after its token"))
-      .when({ pageToken: page.encode("ListLocations 0", [ROOT, HALL]) })
+      .when({ pageToken: pageTokens("ListLocations 0").encode([ROOT, HALL]) })
       .returns({ locations: [shelf, { id: YARD, name: "Yard" }], nextPageToken: "" }),
   ];
 });

@@ -1,6 +1,6 @@
 // Moves a location with its subtree, if the old ancestors keep enough stock for their reservations.
 
-import { apply, feature, refuse, specs, type Tables } from "#onebox";
+import { apply, feature, refuse, specs, type Tables, type Tx } from "#onebox";
 import { ContinueMove, LocationMoved, MoveAdvanced, MoveInProgress, MoveIntoItself } from "#schema";
 import { MoveLocation, NameTaken, NotEnoughAvailable, RootCannotMove } from "#schema";
 import { UnknownLocation } from "#schema";
@@ -24,16 +24,18 @@ feature(MoveLocation, (tx, { location, newParent, stepSize }) => {
   if (newPath.includes(location)) refuse(MoveIntoItself, { location, newParent });
   const isLimited = tx.version() >= tree.LIMITED_SINCE_VERSION;
   if (isLimited && newPath.length > tree.path(tx, oldParent).length) {
-    requireLevels(tx, location, newPath.length);
+    // The search ends with the budget, so that a subtree of any size can move.
+    tx.runAndDiscard((tx) => requireLevels(tx, location, newPath.length));
   }
-  if (steps.areNeeded(tx, stepSize)) {
-    tx.record(MoveAdvanced, { progress: { location, oldParent, newParent, stepSize } });
-    tx.schedule(tx.now(), ContinueMove, {});
-    return { inProgress: true };
-  }
-  requireMovable(tx, tx.balances.byLocation(location), oldParent, newParent);
-  tx.record(LocationMoved, { location, oldParent, newParent });
-  return {};
+  const atOnce = (tx: Tx) => {
+    requireMovable(tx, tx.balances.byLocation(location), oldParent, newParent);
+    tx.record(LocationMoved, { location, oldParent, newParent });
+    return {};
+  };
+  if (!steps.areNeeded(tx, stepSize, atOnce)) return atOnce(tx);
+  tx.record(MoveAdvanced, { progress: { location, oldParent, newParent, stepSize } });
+  tx.continueWith(ContinueMove, {});
+  return { inProgress: true };
 });
 
 apply(LocationMoved, (rows, { location, oldParent, newParent }) => {
@@ -47,9 +49,12 @@ apply(LocationMoved, (rows, { location, oldParent, newParent }) => {
 
 /** Refuses to put a location on this level if a part of its subtree would be too deep. */
 function requireLevels(tables: Tables, location: bigint, level: number) {
-  for (let ids = [location]; ids.length > 0; level++) {
-    tree.requireLevel(level);
-    ids = ids.flatMap((id) => Array.from(tables.locations.byParent(id), (child) => child.id));
+  const unvisited = [{ id: location, level }];
+  for (let next = unvisited.pop(); next; next = unvisited.pop()) {
+    tree.requireLevel(next.level);
+    for (const { id } of tables.locations.byParent(next.id)) {
+      unvisited.push({ id, level: next.level + 1 });
+    }
   }
 }
 
