@@ -3,18 +3,17 @@
 
 import { call, type Random, seconds, workload } from "#onebox";
 import { Book, CancelDebit, Count, CreateDebit, GetCounter, Pay } from "#schema";
-import { ReceiveSettlement, Remind, Tally } from "#schema";
+import { ReceiveDispute, ReceiveSettlement, Remind, Tally } from "#schema";
 
 const newName = (random: Random) => `${random.below(2 ** 53)}`;
 
 workload(() => {
   const debits = new Map<string, number>();
   const cancelled = new Set<string>();
-  const unsettled: string[] = [];
+  const disputes = new Set<string>();
   let tallies = 0n;
   return {
     next(random) {
-      if (unsettled.length) return call(ReceiveSettlement, { reference: unsettled.pop() });
       const duration = random.choose([0.1, 1, 3].map(seconds));
       if (random.oneIn(5)) return call(Book, { reference: newName(random), patience: duration });
       if (random.oneIn(12)) return call(Pay, { amount: 5n, card: newName(random) });
@@ -34,7 +33,13 @@ workload(() => {
         const { reference } = sent.request;
         if (cancelled.has(reference)) return undefined;
         debits.set(reference, (debits.get(reference) ?? 0) + 1);
-        unsettled.push(reference);
+        sent.sendWebhook(ReceiveSettlement, { reference });
+      } else if (random.oneIn(2)) {
+        // The service refuses an end that arrives before the beginning.
+        disputes.add(response.id);
+        for (const type of ["CHARGE_DISPUTE_CREATED", "CHARGE_DISPUTE_CLOSED"] as const) {
+          sent.sendWebhook(ReceiveDispute, { type, data: { object: response } });
+        }
       }
       return response;
     },
@@ -57,11 +62,11 @@ workload(() => {
     checkEnd(tables) {
       for (const { reference, isConfirmed, settlements } of tables.bookings.all()) {
         const paid = debits.get(reference) ?? 0;
-        if (settlements > paid) throw new Error(`${reference} has ${settlements} settlements`);
-        if (isConfirmed === undefined && settlements === paid) {
-          throw new Error(`${reference} has not ended, and awaits no settlement`);
-        }
+        if (settlements !== paid) throw new Error(`${reference} has ${settlements} settlements`);
+        if (isConfirmed === undefined) throw new Error(`${reference} has not ended`);
       }
+      const wrong = disputes.values().find((id) => tables.disputes.get(id)?.notices !== 2);
+      if (wrong) throw new Error(`the dispute ${wrong} does not have two notices`);
       const [steps, done] = ["a", "done"].map((name) => tables.counters.get(name)?.value ?? 0n);
       // The operator cancels some tallies.
       if (steps < 3n * done || steps > 3n * tallies) {
