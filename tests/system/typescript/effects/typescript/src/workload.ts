@@ -1,7 +1,7 @@
 // Random requests. No order may end twice, and each question must have one reply.
 
 import { call, refuse, workload } from "#onebox";
-import { Ask, Decide, depot_Hold, Forward, Order } from "#schema";
+import { Ask, Decide, depot_Hold, depot_SoldOut, Follow, Forward, Order } from "#schema";
 import { Poll, Read, Repeat, Stamp, Write } from "#schema";
 
 workload(() => {
@@ -32,9 +32,11 @@ workload(() => {
     },
 
     respond(sent, random) {
-      if (sent.is(depot_Hold) && random.oneIn(5)) refuse("NOT_FOUND", "no such item");
+      if (sent.is(depot_Hold) && random.oneIn(5)) refuse(depot_SoldOut, sent.request);
       return { id: BigInt(random.below(100)) };
     },
+
+    followedEvent: () => call(Follow, { item: "ink" }),
 
     checkState(tables) {
       const wrong = tables.version() < 2 && tables.notes.all().find((it) => it.length);
