@@ -293,18 +293,24 @@ impl Machine {
         }
     }
 
-    /// Runs calls with a lower limit of steps. Returns false if they exceed it, and unwinds if the
-    /// host has unwound. The machine can continue after both.
+    /// Runs calls with a lower limit of steps, and a quarter of the remaining time. Returns false
+    /// if they exceed either, and unwinds if the host has unwound. The machine can continue then.
     pub fn try_within(
         &self,
         steps: u64,
         calls: impl FnOnce() -> Result<(), Stopped>,
     ) -> Result<bool, Stopped> {
-        let outer = self.limits();
-        self.shared.limits.set(Limits { steps: outer.steps.min(self.steps() + steps), ..outer });
+        let (outer, used) = (self.limits(), self.shared.stopwatch.get().used);
+        let time = used + outer.time.saturating_sub(used) / 4;
+        self.shared.limits.set(Limits {
+            steps: outer.steps.min(self.steps() + steps),
+            time,
+            ..outer
+        });
         let result = calls();
         self.shared.limits.set(outer);
-        let is_local = |stop: &mut Stop| matches!(stop.cause, Cause::Steps | Cause::Unwound(_));
+        let is_local =
+            |stop: &mut Stop| matches!(stop.cause, Cause::Steps | Cause::Time | Cause::Unwound(_));
         let stop = self.shared.stop.borrow_mut().take_if(is_local);
         match stop {
             Some(Stop { cause: Cause::Unwound(payload), .. }) => resume_unwind(payload),
@@ -313,8 +319,8 @@ impl Machine {
         }
     }
 
-    /// Runs the reactions of settled promises, until none is left. Fails with an `Error` that no handler has
-    /// received. Other rejections are ignored.
+    /// Runs the reactions of settled promises, until none is left. Fails with an `Error` that no
+    /// handler has received. Other rejections are ignored.
     pub fn run_jobs<'m>(&'m self, host: &mut Host<'_, 'm>) -> Result<(), Stopped> {
         loop {
             let mut context = ptr::null_mut();

@@ -29,7 +29,8 @@ impl Countdown {
     /// Finds the field by its values after the first and the second step.
     ///
     /// # Safety
-    /// The context has taken no step, has no handler of interrupts, and outlives each use of `self`.
+    /// The context has taken no step, has no handler of interrupts, and outlives each use of
+    /// `self`.
     pub(crate) unsafe fn locate(&self, context: *mut js::JSContext) {
         // SAFETY: QuickJS initializes the whole context, and the search ends at a field of it.
         unsafe {
@@ -57,12 +58,13 @@ impl Countdown {
     }
 }
 
-/// The processor time of this thread. Reading it takes a system call, so the stopwatch reads it only
-/// after each tick of a coarse clock. It starts at the first tick.
+/// The processor time of this thread. Reading it takes a system call, so the stopwatch reads it
+/// only after each tick of a coarse clock. It starts at the first tick.
 #[derive(Default, Clone, Copy)]
 pub(crate) struct Stopwatch {
     tick: Option<Duration>,
     started: Option<Duration>,
+    pub(crate) used: Duration,
 }
 
 impl Stopwatch {
@@ -72,7 +74,8 @@ impl Stopwatch {
             return false;
         }
         let now = read(ClockId::ThreadCPUTime);
-        now.saturating_sub(*self.started.get_or_insert(now)) > limit
+        self.used = now.saturating_sub(*self.started.get_or_insert(now));
+        self.used > limit
     }
 }
 

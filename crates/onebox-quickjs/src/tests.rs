@@ -77,10 +77,25 @@ fn time_ends_a_loop_that_has_steps_left() {
 
 #[test]
 fn a_machine_survives_the_end_of_its_memory_at_any_point() {
-    let code = "for (let all = [], n = 0n; ; n++) all.push(new Map([[`${n}`, JSON.parse('{\"a\":[1]}')]]), new RegExp(`a${n}`), n << 99n, () => n);";
+    let code = "for (let all = [], n = 0n; ; n++)
+        all.push(new Map([[`${n}`, JSON.parse('{\"a\":[1]}')]]),
+            new RegExp(`a${n}`), n << 99n, () => n);";
     (0..200).fold(start(), |idle, blocks| {
         let (idle, result) = run(idle, Limits { memory_bytes: blocks * 2_048, ..LIMITS }, code);
         assert_eq!(result, "Memory");
         idle
     });
+}
+
+#[test]
+fn a_machine_continues_after_a_try_has_used_up_its_time() {
+    let machine =
+        start().wake(Limits { steps: u64::MAX, time: Duration::from_millis(200), ..LIMITS });
+    let fits = |code| {
+        let call = || {
+            machine.call(Name(0), [&machine.string(code)?], &mut |_, _| unreachable!()).map(drop)
+        };
+        machine.try_within(1 << 60, call).unwrap()
+    };
+    assert_eq!(["for (;;);", "1"].map(fits), [false, true]);
 }
