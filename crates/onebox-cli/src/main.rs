@@ -21,7 +21,8 @@ mod server;
 const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 4)");
 
-const OTHER_VERBS: &str = "A TypeScript service also has `onebox push`, `onebox serve` and many more; `onebox verbs` lists them.";
+const OTHER_VERBS: &str = "A TypeScript service also has `onebox push`, `onebox serve` and many \
+    more; `onebox verbs` lists them.";
 
 /// Creates services that run on onebox
 #[derive(Parser)]

@@ -24,7 +24,8 @@ pub(crate) fn run(arguments: impl Iterator<Item = std::ffi::OsString>) -> String
 
 pub(crate) fn cannot_start(error: &io::Error) -> String {
     format!(
-        "cannot start {NAME}, which has the verbs of a TypeScript service: {error}; install the npm \
-         package or the archive of onebox. A Rust service runs its verbs with `cargo run -- VERB`"
+        "cannot start {NAME}, which has the verbs of a TypeScript service: {error}; install the \
+         npm package or the archive of onebox. A Rust service runs its verbs with \
+         `cargo run -- VERB`"
     )
 }

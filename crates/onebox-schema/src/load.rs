@@ -54,7 +54,8 @@ impl Checked {
         self.locked.built.draft
     }
 
-    /// Checks that this schema can replace one that has stored data, whether or not it was released.
+    /// Checks that this schema can replace one that has stored data, whether or not it was
+    /// released.
     pub fn check_replaces(&self, running: &Checked) -> Result<(), SchemaErrors> {
         let stored = Lock { released: None, ..running.locked.built.clone() };
         for old in running.locked.release.iter().chain([&stored]) {

@@ -39,7 +39,8 @@ enum Verb {
         /// A label for `versions`, for example a commit
         #[arg(long, default_value = "", hide_default_value = true)]
         name: String,
-        /// Skips the types, the specs and the runs of workflows; the cluster still checks the schema
+        /// Skips the types, the specs and the runs of workflows; the cluster still checks the
+        /// schema
         #[arg(long)]
         unchecked: bool,
         #[command(flatten)]
@@ -79,8 +80,8 @@ pub fn main() -> ExitCode {
         .get_subcommands()
         .map(|it| format!("  {:14}{}\n", it.get_name(), it.get_about().unwrap_or_default()));
     let about = format!(
-        "Runs, tests and operates the TypeScript service in this folder, or in the folder or bundle \
-         that ONEBOX_SERVICE names\n\nChange a service:\n{}",
+        "Runs, tests and operates the TypeScript service in this folder, or in the folder or \
+         bundle that ONEBOX_SERVICE names\n\nChange a service:\n{}",
         String::from_iter(lines).trim_end()
     );
     let matches = Verb::augment_subcommands(onebox::command_line("onebox"))

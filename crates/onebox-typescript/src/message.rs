@@ -1,7 +1,8 @@
 //! Messages whose types are known only at run time.
 //!
 //! Invariant: the binary form and the JSON of a message equal those of generated Rust code.
-//! `prost_reflect::DynamicMessage` differs in the order of maps and oneofs, and keeps unknown fields.
+//! `prost_reflect::DynamicMessage` differs in the order of maps and oneofs, and keeps unknown
+//! fields.
 
 pub(crate) mod json;
 pub(crate) mod rules;

@@ -17,6 +17,10 @@ use crate::schema::LoadedSchema;
 use crate::version::Version;
 
 const LOCK: &str = "schema.lock";
+const NO_SCHEMA: &str = "there is no .proto file here; run the command in the folder of a service, \
+    or set ONEBOX_SERVICE to that folder or to a bundle";
+const SEVERAL_SCHEMAS: &str =
+    "the project has several .proto files; move the imported ones to the folder imports";
 
 /// The service of a verb.
 pub(crate) struct Project {
@@ -55,7 +59,8 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     let is_current = schema.lock.replace(lock.clone()).is_some_and(|old| old == lock);
     if !is_current && env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false")) {
         return Err(format!(
-            "{LOCK} does not match the schema; run `onebox build` without the CI environment variable, and commit the file"
+            "{LOCK} does not match the schema; run `onebox build` without the CI environment \
+             variable, and commit the file"
         ));
     }
     LoadedSchema::of(&schema, Some(checked))?;
@@ -80,8 +85,8 @@ fn read_schema(folder: &Path) -> Result<SchemaSource, String> {
             return Err("this is a Rust project; run the verb with `cargo run -- VERB`".to_owned());
         }
         [(main, _)] => main.clone(),
-        [] => return Err("there is no .proto file here; run the command in the folder of a service, or set ONEBOX_SERVICE to that folder or to a bundle".to_owned()),
-        [..] => return Err("the project has several .proto files; move the imported ones to the folder imports".to_owned()),
+        [] => return Err(NO_SCHEMA.to_owned()),
+        [..] => return Err(SEVERAL_SCHEMAS.to_owned()),
     };
     let text = |path: &Path| onebox_input::text::read(path).map_err(unreadable(path));
     let all = files_in(&folder.join("imports"))?

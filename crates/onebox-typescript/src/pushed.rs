@@ -122,7 +122,8 @@ impl PushedService {
         self.state().api.method(id.0.into()).1
     }
 
-    /// A leader executes a version before it publishes it. Samples and traces omit its secrets, too.
+    /// A leader executes a version before it publishes it. Samples and traces omit its secrets,
+    /// too.
     fn latest_method(&self, id: MethodId) -> &'static Method {
         let (name, latest) = (self.schema().info(id).name, self.state().latest.1);
         latest

@@ -1,5 +1,5 @@
-//! The workload of a script, for `simulate` and `stress`. Each tenant has an engine of its own, which
-//! keeps its variables for the whole run.
+//! The workload of a script, for `simulate` and `stress`. Each tenant has an engine of its own,
+//! which keeps its variables for the whole run.
 
 use std::rc::Rc;
 use std::sync::Arc;

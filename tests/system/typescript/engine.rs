@@ -51,6 +51,9 @@ fn faulty_scripts_are_refused_and_disturb_nothing_else() {
     let _turn = turn();
     let Some(project) = Project::of("services/starter", "engine") else { return };
     project.write("src/add_item.ts", SCRIPT);
+    let method = "returns (AddItemResponse) {";
+    let limits = "option (onebox.method) = { limits: { rows_written: 99 } };";
+    project.edit("starter.proto", method, &[method, limits].concat());
     let server = project.serve(&[], &[("TZ", "JST-9")]);
     let mut connection = server.connect();
     connection.request(&Request::post("/onebox/v1/tenants", &json!({ "name": "other" })));

@@ -1,4 +1,5 @@
-//! The operation `versions`: lists, stores, activates and rolls back the modules of a pushed service.
+//! The operation `versions`: lists, stores, activates and rolls back the modules of a pushed
+//! service.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

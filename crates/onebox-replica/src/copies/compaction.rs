@@ -331,7 +331,8 @@ impl Compaction<'_> {
     ) -> Result<TableDigest, CompactionError> {
         let mut reader = stream.clone();
         let mut next = || Ok(reader.next_batch()?.map(|batch| vec![batch]));
-        // The replayed rows have no modules, so the checkpoint selects the code of a pushed service.
+        // The replayed rows have no modules, so the checkpoint selects the code of a pushed
+        // service.
         let pushed = self.service.pushed().map(|it| it.active(checkpoint.rows())).transpose()?;
         let service = &**pushed.as_ref().unwrap_or(self.service);
         let (replayed, mut digest) =

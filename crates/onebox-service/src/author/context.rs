@@ -68,7 +68,8 @@ impl RecordedEvents {
         self.rows = None;
     }
 
-    /// Returns the encoded writes of the request, if the service [logs them](crate::Service::logs_rows).
+    /// Returns the encoded writes of the request, if the service
+    /// [logs them](crate::Service::logs_rows).
     pub fn rows(&self) -> Option<&[u8]> {
         self.rows.as_deref()
     }

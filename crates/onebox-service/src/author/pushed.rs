@@ -1,11 +1,11 @@
 //! The interface of a service whose schema and code are modules in its own log.
 //!
-//! Each partition executes requests with its *active* module. A node takes its routes and pages from
-//! the *published* module, which is the committed one of partition 0.
+//! Each partition executes requests with its *active* module. A node takes its routes and pages
+//! from the *published* module, which is the committed one of partition 0.
 //!
-//! Invariant: [`Service::schema`] of such a service has the methods and refusals of all modules that
-//! the process has loaded, and the id of a method never changes. Code that writes rows must use
-//! [`active_schema`] instead, because the loaded modules differ between nodes.
+//! Invariant: [`Service::schema`] of such a service has the methods and refusals of all modules
+//! that the process has loaded, and the id of a method never changes. Code that writes rows must
+//! use [`active_schema`] instead, because the loaded modules differ between nodes.
 
 use std::sync::Arc;
 

@@ -25,12 +25,16 @@ pub(super) fn push(
         .post(PATH, json!({ "action": "store", "name": name, "code": STANDARD.encode(code) }))?;
     let (version, tenants) = (text(&stored["version"]), tenants.join(","));
     let revisions = &await_nodes(admin, Some(version))?["revisions"];
-    admin.post(PATH, json!({ "action": "activate", "version": version, "revisions": revisions, "tenants": tenants }))?;
+    let activation = json!({
+        "action": "activate", "version": version, "revisions": revisions, "tenants": tenants,
+    });
+    admin.post(PATH, activation)?;
     await_nodes(admin, None)?;
     print_line(&match &tenants[..] {
         "" => format!("version {version} is active"),
         _ => format!(
-            "version {version} is active for {tenants}; `onebox push` extends it to all, and `onebox rollback` ends the trial"
+            "version {version} is active for {tenants}; `onebox push` extends it to all, and \
+             `onebox rollback` ends the trial"
         ),
     })
 }
@@ -114,7 +118,8 @@ fn await_nodes(admin: &Admin, loaded: Option<&str>) -> Result<Value, String> {
             None => return Ok(list),
             Some(address) if began.elapsed() > LOAD_TIME_MAX => {
                 return Err(format!(
-                    "{address} has not loaded version {version}; see its log, and repeat the command"
+                    "{address} has not loaded version {version}; see its log, and repeat the \
+                     command"
                 ));
             }
             Some(_) => thread::sleep(POLL_INTERVAL),

@@ -1,4 +1,5 @@
-//! The operations of a feature that record events: its own, and those of timers, messages and calls.
+//! The operations of a feature that record events: its own, and those of timers, messages and
+//! calls.
 //!
 //! The checks here replace the bounds that the traits of these requests have in Rust.
 

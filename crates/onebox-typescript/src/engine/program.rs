@@ -1,7 +1,7 @@
 //! The compiled script of a bundle, and its idle engines.
 //!
-//! Invariant: an idle engine is in the state after the top level of the script. There are at most as
-//! many engines as threads that have run requests at the same time.
+//! Invariant: an idle engine is in the state after the top level of the script. There are at most
+//! as many engines as threads that have run requests at the same time.
 
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -74,7 +74,8 @@ impl Program {
         match idle.image_bytes() {
             ..=IMAGE_BYTES_MAX => Ok(idle),
             bytes => Err(format!(
-                "the top level of the script keeps {bytes} bytes, and the limit is {IMAGE_BYTES_MAX}; store large data in a table"
+                "the top level of the script keeps {bytes} bytes, and the limit is \
+                 {IMAGE_BYTES_MAX}; store large data in a table"
             )),
         }
     }

@@ -1,7 +1,7 @@
 //! Converts messages to the objects of a script, and back.
 //!
-//! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A value
-//! that does not fit its field stops the script.
+//! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A
+//! value that does not fit its field stops the script.
 
 use onebox::{Struct, Timestamp};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};

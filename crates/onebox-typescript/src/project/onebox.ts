@@ -294,7 +294,7 @@ interface Api {
   /** Ends the request, and undoes its events. */
   refuse<T>(type: Refusal<T>, fields: Input<T>): never;
   refuse(code: Code, message: string): never;
-  /** Describes a `refuse()` or a `FlowError`, and throws other errors again. Earlier events stay. */
+  /** Describes a `refuse()` or a `FlowError`, and throws other errors. Earlier events stay. */
   asRefusal(error: unknown): Refused;
   isFlowError(error: unknown): error is FlowError;
   specs<T, R>(method: Method<T, R>, list: (spec: (name: string) => Given<T, R>) => Spec[]): void;

@@ -1,5 +1,6 @@
-//! Generates `schema.ts`: the types of a schema's messages and tables, and a constant for each of its
-//! messages and methods. The constants are names, so a bundle depends on no layout of the server.
+//! Generates `schema.ts`: the types of a schema's messages and tables, and a constant for each of
+//! its messages and methods. The constants are names, so a bundle depends on no layout of the
+//! server.
 
 use std::fmt::Write;
 
@@ -23,7 +24,8 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
         ));
     }
     let mut text = format!(
-        "// Generated from {} by onebox. Do not edit.\n\nimport type * as onebox from \"./onebox.ts\";\n",
+        "// Generated from {} by onebox. Do not edit.\n\n\
+         import type * as onebox from \"./onebox.ts\";\n",
         model.package
     );
     let names = Names(model);
@@ -92,7 +94,8 @@ impl Names<'_> {
             None => format!("Message<{name}>"),
         };
         format!(
-            "\n{}export interface {name} {{\n{fields}}}\nexport const {name} = {:?} as onebox.{constant};\n",
+            "\n{}export interface {name} {{\n{fields}}}\n\
+             export const {name} = {:?} as onebox.{constant};\n",
             comment(&file, message.path()),
             message.full_name()
         )

@@ -14,7 +14,8 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         [was, now].map(|it| format!("{} draft {}", it.info.service, it.info.draft));
     if running != pushed {
         return Err(format!(
-            "the schema cannot replace the running one: it is {pushed}, and the data is of {running}"
+            "the schema cannot replace the running one: it is {pushed}, and the data is of \
+             {running}"
         ));
     }
     if (&old.main, &old.files) == (&new.main, &new.files) {

@@ -184,7 +184,8 @@ impl Registry {
                     (next.modules.remove(position), command.module.caller.clone());
                 next.end_trial();
                 let service = command.module.service.clone();
-                // An added partition copies the times, because they order the versions of a service.
+                // An added partition copies the times, because they order the versions of a
+                // service.
                 let copied = command.module.activated_at.filter(|_| service.is_some());
                 next.modules.push(Module {
                     activated_at: copied.or(Some(now.0)),

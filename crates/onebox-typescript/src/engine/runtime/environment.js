@@ -1,6 +1,6 @@
 // @ts-check
-// Replaces the built-in objects whose results depend on the machine: the clock is log time, the time
-// zone is UTC, and random numbers come from the seed of the request.
+// Replaces the built-in objects whose results depend on the machine: the clock is log time, the
+// time zone is UTC, and random numbers come from the seed of the request.
 
 /** @type {Foreign} */
 const SystemDate = Date;

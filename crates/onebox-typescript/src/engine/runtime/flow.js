@@ -1,5 +1,6 @@
 // @ts-check
-// The steps of a workflow. Like a future in Rust, a step consumes a signal only while it is awaited.
+// The steps of a workflow. Like a future in Rust, a step consumes a signal only while it is
+// awaited.
 
 /** @type {Wait[]} */
 let waits = [];

@@ -38,7 +38,10 @@ function register(role, type, code) {
   return position;
 }
 
-/** Passes a refusal to the host. @param {Code} code @param {Foreign} first @param {Foreign} [second] */
+/**
+ * Passes a refusal to the host.
+ * @param {Code} code @param {Foreign} first @param {Foreign} [second]
+ */
 function refusing(code, first, second) {
   try {
     return code(first, second);
