@@ -12,6 +12,7 @@ use std::ptr;
 
 /// The address space of a machine. The system provides a page at its first use.
 const REGION_BYTES: usize = 256 << 20;
+const PAGE_BYTES: usize = 4_096;
 const HEADER_BYTES: usize = size_of::<Header>();
 /// Four size classes for each power of two.
 const CLASSES: usize = 4 * (REGION_BYTES.ilog2() as usize + 1);
@@ -134,13 +135,14 @@ impl Heap {
             offset = end;
         }
         // Blocks have uninitialized bytes, so the image uses only the capacity of the vector.
-        self.image = Vec::with_capacity(self.top);
+        self.image = Vec::with_capacity(self.top + PAGE_BYTES);
+        let image = self.image_start();
         for part in &self.saved {
             // SAFETY: Both allocations have at least `top` bytes.
             unsafe {
                 self.region
                     .add(part.start)
-                    .copy_to_nonoverlapping(self.image.as_mut_ptr().add(part.start), part.len())
+                    .copy_to_nonoverlapping(image.add(part.start), part.len())
             };
         }
         (self.saved_top, self.free) = (self.top, [NONE; CLASSES]);
@@ -148,15 +150,23 @@ impl Heap {
 
     /// Returns to the image. All later blocks become invalid.
     pub(crate) fn restore(&mut self) {
+        let image = self.image_start();
         for part in &self.saved {
             // SAFETY: `save` has copied the same part.
             unsafe {
                 self.region
                     .add(part.start)
-                    .copy_from_nonoverlapping(self.image.as_ptr().add(part.start), part.len())
+                    .copy_from_nonoverlapping(image.add(part.start), part.len())
             };
         }
         (self.top, self.free) = (self.saved_top, [NONE; CLASSES]);
+    }
+
+    /// The image has the region's offset in a page. With some other offsets, AMD processors copy
+    /// fourteen times slower.
+    fn image_start(&mut self) -> *mut u8 {
+        let start = self.image.as_mut_ptr();
+        start.wrapping_add(self.region.addr().wrapping_sub(start.addr()) % PAGE_BYTES)
     }
 
     fn header(&self, offset: usize) -> *mut Header {
