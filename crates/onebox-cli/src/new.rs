@@ -39,7 +39,7 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("web/page.js", include_str!("../template/typescript/page.js")),
     ("schema.lock", include_str!("../template/schema.lock")),
     ("starter.proto", include_str!("../template/starter.proto")),
-    (".gitignore", "/cluster-data\n/data\n/generated\n/node_modules\n"),
+    (".gitignore", "/cluster-data\n/data\n/generated\n/mirror-data\n/node_modules\n"),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -136,7 +136,14 @@ fn run(verb: Verb) -> Result<(), String> {
 }
 
 fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
-    let version = Project::open()?.version;
+    let advice =
+        "To work without the project, run `onebox pull --out FILE` and set ONEBOX_SERVICE=FILE.";
+    let opened = Project::open().map_err(|error| match name {
+        "spec" | "simulate" => error,
+        _ if Path::new("Cargo.toml").exists() => error,
+        _ => format!("{}\n{advice}", error.trim_end()),
+    });
+    let version = opened?.version;
     version.checked_specs()?;
     if VERBS_OF_STORED_CODE.contains(&name) {
         return generic_server::run_verb(Arc::new(PushedService::new(version)), None, matches);

@@ -68,8 +68,15 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     write(&folder.join("generated/schema.ts"), &types)?;
     write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
     let is_code = |path: &String| path.ends_with(".ts") && !path.ends_with(".d.ts");
-    let (script, source_map) =
-        tools::bundle(folder, files_in(&folder.join("src"))?.into_keys().filter(is_code))?;
+    let sources = files_in(&folder.join("src"))?;
+    // esbuild would replace the bytes of another encoding without an error.
+    let is_text = |path: &&PathBuf| {
+        path.extension().is_some_and(|it| ["ts", "js", "json", "txt"].iter().any(|end| it == *end))
+    };
+    for path in sources.values().filter(is_text) {
+        onebox_input::text::read(path).map_err(unreadable(path))?;
+    }
+    let (script, source_map) = tools::bundle(folder, sources.into_keys().filter(is_code))?;
     let read =
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =

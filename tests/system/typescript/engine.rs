@@ -95,3 +95,10 @@ fn faulty_scripts_are_refused_and_disturb_nothing_else() {
     let items = connection.succeed(&Request::get("/v1/items"));
     assert_eq!(items["items"][3], json!({ "item": "4", "name": "d" }));
 }
+
+#[test]
+fn a_source_in_another_encoding_is_rejected() {
+    let Some(project) = Project::of("services/starter", "latin") else { return };
+    std::fs::write(project.path("src/cafe.ts"), b"export const name = 'caf\xe9';").unwrap();
+    super::check_error(project.run("build"), "cannot read ./src/cafe.ts");
+}

@@ -88,5 +88,6 @@ fn a_push_follows_further_events_and_keeps_open_runs() {
 
     project.run_at(server, "call Stamp {}").unwrap();
     project.edit("src/workflows.ts", wait, "const stored");
-    check_error(project.run_at(server, "push"), "cannot continue 1 of 1 unfinished runs");
+    let push = format!("push --at {}", server.address());
+    check_error(project.run(&push), "cannot continue 1 of 1 unfinished runs");
 }

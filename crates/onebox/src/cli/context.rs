@@ -50,6 +50,11 @@ impl Context<'_> {
     }
 }
 
+/// Returns the command that has the verbs of a service.
+pub(crate) fn command_name(service: &dyn Service) -> &'static str {
+    if service.logs_rows() { "onebox" } else { service.schema().name }
+}
+
 /// Reads the settings of the process from a file and the environment variables. The default file is
 /// `ONEBOX_SETTINGS`.
 pub(crate) fn read_settings(file: Option<&Path>) -> Result<Settings, String> {

@@ -37,7 +37,8 @@ impl Cluster {
     }
 
     pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
-        super::operate::workflows::check(&context(service, None), &self.node)
+        let context = context(service, None);
+        super::operate::workflows::check(&context, &self.node.as_url(context.settings()?))
     }
 }
 

@@ -113,6 +113,14 @@ impl Target {
         }
     }
 
+    /// Returns the node of [`Self::client`] as a URL, which the admin client accepts, too.
+    pub(crate) fn as_url(&self, settings: &Settings) -> Target {
+        let at = self.client_addresses(settings).remove(0);
+        let url =
+            if at.contains("://") { at } else { format!("{}://{at}", default_scheme(settings)) };
+        Target { at: vec![url], token: self.token.clone() }
+    }
+
     /// Returns a client for the HTTP API of the node.
     pub(crate) fn client(&self, context: &Context<'_>) -> Result<HttpClient, String> {
         let settings = context.settings()?;
@@ -130,11 +138,14 @@ impl Target {
     }
 }
 
+fn default_scheme(settings: &Settings) -> &'static str {
+    if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" }
+}
+
 /// Returns a client for the node with this address or URL.
 pub(crate) fn client_at(settings: &Settings, at: &str) -> Result<HttpClient, String> {
-    let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
     let at = at.trim_end_matches('/');
-    let (scheme, host) = at.split_once("://").unwrap_or((default, at));
+    let (scheme, host) = at.split_once("://").unwrap_or((default_scheme(settings), at));
     // A URL can omit the port, and have the path under which a proxy serves the node.
     let authority = host.split_once('/').map_or(host, |(authority, _)| authority);
     let name = authority.trim_matches(['[', ']']);

@@ -12,7 +12,8 @@ fn the_page_of_verbs_is_current() {
     let shared = Vec::from_iter(pause.get_arguments().map(describe));
     let mut page = wrapped(
         "",
-        "The binary of every service has these commands. The exit code is 0 for success, 1 for a \
+        "The binary of every service has these commands. A TypeScript service runs them with \
+         `onebox`, and has [further ones](../operate/pushes.md). The exit code is 0 for success, 1 for a \
          failure that standard error explains, and 2 for a wrong command line. A flag that several \
          subcommands share is described at the first one. `--at`, `--token` and `--tenant` of a \
          command also apply to its subcommands. `[CLUSTER]` stands for these flags:",

@@ -225,6 +225,7 @@ impl LocalReplica {
             Err(StopReason::CannotApply { what, .. }) => format!("{what}; use the cluster's build"),
             Err(stop @ (StopReason::SnapshotReceived | StopReason::Reopen)) => stop.to_string(),
         };
+        let what = what + if self.service.logs_rows() { " (see `onebox pull`)" } else { "" };
         let object = format!("entry {} of partition {}", entry.index, self.partition);
         Err(Fault::new(FaultKind::Version, "apply", object, what))
     }

@@ -9,7 +9,7 @@ use onebox_node::backup::{self, FileRestore, Inconsistency, RestoreProgress, Res
 
 use super::archive;
 use super::backup::describe;
-use crate::cli::context::Context;
+use crate::cli::context::{Context, command_name};
 use crate::cli::terminal::{ProgressBar, Step, grouped, print};
 use crate::cli::values;
 
@@ -56,7 +56,7 @@ impl Consistency {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, settings) = (&context.service, context.settings()?.clone());
-    let (name, url) = (service.schema().name, &arguments.from);
+    let (name, url) = (command_name(service.as_ref()), &arguments.from);
     if !is_url(url) {
         let (from, data) = (url.into(), arguments.data.clone().unwrap_or_default());
         return restore_files(

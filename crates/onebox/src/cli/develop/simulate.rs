@@ -24,7 +24,7 @@ use onebox_simulator::{
 use onebox_spec::{Catalogue, catalogue, text};
 
 use self::summary::Summary;
-use crate::cli::context::Context;
+use crate::cli::context::{Context, command_name};
 use crate::cli::terminal::print;
 use crate::cli::values::duration;
 
@@ -171,7 +171,7 @@ impl Job {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, workload) = (&context.service, context.workload);
-    let name = if service.logs_rows() { "onebox" } else { service.schema().name };
+    let name = command_name(service.as_ref());
     let mut job = parse(arguments)?;
     let source = job.source;
     let registers = |options: &Options| -> Box<dyn Workload> {

@@ -7,7 +7,7 @@ use onebox_node::Settings;
 use onebox_node::second_site::{self, DataLoss};
 
 use super::node::SettingsFile;
-use crate::cli::context::Context;
+use crate::cli::context::{Context, command_name};
 use crate::cli::data::restore::Consistency;
 use crate::cli::target::url_access;
 use crate::cli::terminal::print;
@@ -44,7 +44,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let access = url_access(context, arguments.token.as_deref())?;
     let report = second_site::promote(service, settings, (&arguments.primary, &access), choices);
     let report = report.map_err(|error| error.to_string())?;
-    let (name, data) = (service.schema().name, settings.data.display());
+    let (name, data) = (command_name(service.as_ref()), settings.data.display());
     print(&format!(
         "promoted {data}\n{report}Start the node without --follow\nOutgoing work is paused until: \
          {name} resume --at {data}\n"

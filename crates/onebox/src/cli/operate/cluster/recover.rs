@@ -10,7 +10,7 @@ use onebox_node::admin::Address;
 use onebox_node::backup::{Inconsistency, PartitionPlan, RecoveryPlan, RecoveryReason};
 
 use super::print;
-use crate::cli::context::Context;
+use crate::cli::context::{Context, command_name};
 use crate::cli::target::url_access;
 use crate::cli::values;
 
@@ -60,7 +60,7 @@ pub(super) fn run(
         return Ok(ExitCode::FAILURE);
     }
     plan.run(service, settings, to, &mut |_, _| {})?;
-    let (name, to) = (service.schema().name, to.display());
+    let (name, to) = (command_name(service.as_ref()), to.display());
     print(&format!(
         "recovered {to}\nStart the new node with --data {to}, then the others with an empty --data \
          and its address in --peers. Never start the old data directories again.\nOutgoing work is \
