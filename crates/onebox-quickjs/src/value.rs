@@ -192,9 +192,8 @@ impl<'m> Value<'m> {
     ) -> Result<impl ExactSizeIterator<Item = Result<Value<'m>, Stopped>>, Stopped> {
         let mut length = 0;
         // SAFETY: The value belongs to the context.
-        self.machine.check(
-            unsafe { js::JS_GetLength(self.machine.context, self.raw, &raw mut length) } == 0,
-        )?;
+        let status = unsafe { js::JS_GetLength(self.machine.context, self.raw, &raw mut length) };
+        self.machine.check(status == 0)?;
         Ok((0..u32::try_from(length).unwrap_or(u32::MAX)).map(|position| self.item(position)))
     }
 
