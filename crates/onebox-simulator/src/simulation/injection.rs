@@ -203,6 +203,13 @@ impl Simulation {
             && self.machines[injection.machine].process.is_some()
         {
             self.power_loss(injection.machine);
+            // This can happen after the phase of faults. The recovery then begins again.
+            if let Phase::Degraded { since }
+            | Phase::Recovering { since }
+            | Phase::CatchingUp { since } = &mut self.phase
+            {
+                *since = self.now;
+            }
         }
         let machine = &mut self.machines[injection.machine];
         if injection.fault == Fault::FullDisk && self.phase == Phase::Faults {
