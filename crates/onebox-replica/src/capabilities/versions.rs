@@ -62,7 +62,10 @@ impl Command for ActivateVersion {
         leader
             .check_version_support(newest)
             .or_else(|why| refuse(Code::FailedPrecondition, why))?;
-        leader.begin_entry()?.log(TenantId::PLATFORM, &Version(newest))?;
+        let mut entry = leader.begin_entry()?;
+        // The first entry of a partition activates a version by itself, which can be a later one.
+        let newest = newest.max(version::active(&entry.writer.state)?);
+        entry.log(TenantId::PLATFORM, &Version(newest))?;
         Ok(Response::bytes(newest.to_be_bytes().to_vec()))
     }
 }
