@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, TenantReplay, Verb};
+use onebox_replica::capabilities::versions::ActivateVersion;
 use onebox_replica::{Input, Limits, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::function::registry::{self, FunctionCommand};
@@ -17,7 +18,7 @@ use onebox_service::{
 };
 use prost::Message;
 
-use crate::harness::{Harness, START, assert_refused, response_of, set};
+use crate::harness::{Harness, Member, START, assert_refused, response_of, set};
 use crate::service::{Request, Response, SCHEMA};
 
 /// `convert` and version 2 of a rebuild panic at this value.
@@ -135,17 +136,28 @@ static REBUILDING: Schema = Schema {
     tables: &[table::<Cell<SHARED>>(), table::<Cell<REBUILT>>(), table::<Cell<RETIRED>>()],
     ..SCHEMA
 };
+static REBUILDING_IN_3: Schema = Schema {
+    tables: &[TableInfo {
+        lifetime: Lifetime { origin: Origin::Rebuilt(3), ..Lifetime::UNLIMITED },
+        ..table::<Cell<REBUILT>>()
+    }],
+    ..SCHEMA
+};
 
 /// The next build of `Cells`. Its only feature writes a cell, and returns the previous value.
-struct Next<const REBUILDS: bool>;
+struct Next<const REBUILDS: bool, const NEWEST: u32 = 2>;
 
-impl<const REBUILDS: bool> Service for Next<REBUILDS> {
+impl<const REBUILDS: bool, const NEWEST: u32> Service for Next<REBUILDS, NEWEST> {
     fn schema(&self) -> &'static Schema {
-        if REBUILDS { &REBUILDING } else { &CONVERTING }
+        match (REBUILDS, NEWEST) {
+            (false, _) => &CONVERTING,
+            (true, 2) => &REBUILDING,
+            (true, _) => &REBUILDING_IN_3,
+        }
     }
 
     fn versions(&self) -> RangeInclusive<u32> {
-        1..=2
+        1..=NEWEST
     }
 
     fn execute(&self, _: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
@@ -382,4 +394,26 @@ fn a_rebuild_switches_beside_an_active_function_only_with_force() {
     migrating.check(Phase::Ready, "none");
     migrating.run(MigrationCommand { accepts_functions: true, ..Verb::Switch.into() });
     migrating.check(Phase::Switched, "none");
+}
+
+#[test]
+fn an_activation_does_not_lower_the_first_version_of_an_empty_partition() {
+    // With a later format, the first leader would log its activation.
+    let empty = Harness::member(
+        Limits::default(),
+        4 << 20,
+        4 << 20,
+        Member::single(onebox_service::Format::V3),
+    );
+    let mut harness = empty.reopened_with(Limits::default(), Arc::new(Next::<true, 3>));
+    harness.run_until_idle();
+    let token = harness.token();
+    harness.inputs.push(Input::command(token, PartitionCommand::ActivateVersion(ActivateVersion)));
+    harness.run_until_idle();
+    let reply = harness.reply(token);
+    assert!(
+        matches!(reply, Some(Reply::Done { response, .. }) if *response == [0, 0, 0, 3]),
+        "{reply:?}"
+    );
+    assert_eq!(onebox_service::version::active(harness.replica.view()).unwrap(), 3);
 }
