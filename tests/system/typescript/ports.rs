@@ -72,7 +72,7 @@ fn trade(addresses: &Addresses, tenant: &str, rounds: &AtomicUsize, is_done: &At
 }
 
 #[test]
-fn the_rust_inventory_takes_over_under_load() {
+fn the_rust_inventory_takes_over_and_hands_back_under_load() {
     let (_turn, addresses) = (turn(), &Addresses::default());
     let Some(project) = &Project::of("services/inventory", "takeover") else { return };
     let mut nodes = Nodes::start(project, addresses);
@@ -103,6 +103,13 @@ fn the_rust_inventory_takes_over_under_load() {
                 check_error(project.run_at(nodes.server(1), "push --unchecked"), "Rust");
             }
         }
+        for number in 0..3 {
+            nodes.take(number).stop();
+            nodes.start_node(number, nodes.generic_server());
+            await_load();
+        }
+        project.run_at(nodes.server(0), "push --unchecked").unwrap();
+        await_load();
     });
     nodes.await_equal_digests();
     replay(&nodes);
