@@ -79,7 +79,7 @@ enum SchemaAction {
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
 fn main() -> ExitCode {
-    let result = match Verb::parse() {
+    let result = match parse_verb() {
         Verb::New { name, language, dir, git } => create(&name, language, dir, git.as_deref()),
         Verb::Dev { preset } => dev::run(Path::new("."), preset.as_ref()),
         Verb::Other(arguments) => Err(server::run(arguments.into_iter())),
@@ -101,6 +101,16 @@ fn main() -> ExitCode {
             eprintln!("onebox: {message}");
             ExitCode::FAILURE
         }
+    }
+}
+
+/// The generic server prints the help for its own verbs.
+fn parse_verb() -> Verb {
+    let words = Vec::from_iter(std::env::args_os().skip(1));
+    let is_own = |verb| verb == "help" || Verb::command().find_subcommand(verb).is_some();
+    match &words[..] {
+        [first, verb, ..] if first == "help" && !is_own(verb) => Verb::Other(words),
+        _ => Verb::parse(),
     }
 }
 
