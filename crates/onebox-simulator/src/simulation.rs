@@ -61,6 +61,7 @@ use crate::world::cluster_archive::ClusterArchive;
 use crate::world::gateway::Gateway;
 use crate::world::machine::{Machine, ReplicaId};
 use crate::world::network::Network;
+use crate::world::own_refusals::OwnRefusals;
 use crate::world::turn_effects::TurnEffects;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,6 +116,7 @@ pub(crate) struct Simulation {
     pub(crate) options: Options,
     pub(crate) service: Arc<dyn Service>,
     pub(crate) previous_service: Option<Arc<dyn Service>>,
+    pub(crate) own_refusals: OwnRefusals,
     /// True once the operator has requested the newest version of apply while all machines run the
     /// next build. Afterwards no machine returns to the previous build.
     pub(crate) activating: bool,

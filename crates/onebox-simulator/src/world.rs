@@ -13,6 +13,7 @@ pub(crate) mod lone_replica;
 pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod object_store;
+pub(crate) mod own_refusals;
 pub(crate) mod prepared_calls;
 pub(crate) mod promises_are_kept;
 pub(crate) mod provider;

@@ -25,6 +25,23 @@ fn the_simulator_finds_a_planted_bug_in_the_ledger() {
     );
 }
 
+#[test]
+fn a_feature_can_refuse_with_a_code_that_the_platform_also_uses() {
+    let _turn = turn();
+    for code in ["NOT_FOUND", "ABORTED"] {
+        let Some(project) = Project::of("services/starter", "codes") else { return };
+        let refusal = format!("refuse({code:?}, name)");
+        project.edit("src/add_item.ts", "refuse(NameTaken, { name })", &refusal);
+        project.edit(
+            "src/add_item.ts",
+            "refused(NameTaken, { name: \"Apple\" })",
+            &format!("refused({code:?})"),
+        );
+        std::fs::remove_file(project.path("src/workload.ts")).unwrap();
+        project.run("simulate --seed 1 --seeds 2 --duration 5s --jobs 1").unwrap();
+    }
+}
+
 /// The second version writes a second table, and the third one adds an index to the first.
 static VERSIONS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
     let table = |id, index| {

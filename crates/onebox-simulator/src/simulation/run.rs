@@ -41,6 +41,7 @@ use crate::world::gateway::Gateway;
 use crate::world::keyring::Keyring;
 use crate::world::machine::{Build, Machine};
 use crate::world::network::Network;
+use crate::world::own_refusals::OwnRefusals;
 
 /// Executes the run of a seed. `workload` returns the workload of each tenant.
 pub fn run(options: &Options, workload: &mut dyn FnMut() -> Box<dyn Workload>) -> Report {
@@ -86,8 +87,8 @@ const EVENTS_MAX: u64 = 200_000_000;
 
 impl Simulation {
     fn new(options: &Options, workload: &mut NewWorkload<'_>) -> Simulation {
-        let first = workload();
-        let (service, previous_service) = (first.service(), previous_build(&*first));
+        let (first, own_refusals) = (workload(), OwnRefusals::default());
+        let service = own_refusals.observe(first.service());
         let (plan, seed) = (Plan::draw(options, &*first), options.seed);
         let (migrates, tenants) = (plan.has(Capability::Migration), Tenants::new(&plan, workload));
         let mut random = Random::stream(options.seed, "world", 0);
@@ -152,7 +153,8 @@ impl Simulation {
             erasures: Erasures::new(seed, keyring),
             trace: Trace::new(options.trace),
             service: Arc::clone(&service),
-            previous_service,
+            previous_service: previous_build(&*first).map(|it| own_refusals.observe(it)),
+            own_refusals,
             activating: false,
             release_upgrade: ReleaseUpgrade::new(options.seed),
             migrates,

@@ -282,7 +282,12 @@ impl Simulation {
                 tenant.history.keys.check_skipped_row(key, sent.began)
             }
             CallResult::Refused(refusal) if !tenant.is_doomed => {
-                requests_take_effect_once::check_refusal(refusal)?;
+                if self.own_refusals.contains(refusal) {
+                    state.has_recovered |=
+                        began_in_recovery && tenant.workload.may_refuse_everything();
+                } else {
+                    requests_take_effect_once::check_refusal(refusal)?;
+                }
                 state.checker.refused.add(id, &state.checker.committed)
             }
             CallResult::Refused(_) | CallResult::Unknown => Ok(()),
