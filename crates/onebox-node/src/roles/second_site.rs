@@ -83,6 +83,7 @@ struct Site {
 }
 
 /// Follows a cluster and serves reads until `stop` completes.
+/// The first poll of `stop` comes after the copies are opened, and before the port is.
 ///
 /// # Errors
 /// The second site could not start.
@@ -91,7 +92,7 @@ pub fn follow(
     settings: &Settings,
     source: Source,
     pages: Vec<Page>,
-    stop: Pending<()>,
+    mut stop: Pending<()>,
 ) -> Result<Exit, StartError> {
     settings.check()?;
     let (gateway, authentication) = client_access(settings, &**service)?;
@@ -126,7 +127,11 @@ pub fn follow(
             ended.send(keep_following(followers, leaders, (senders, list), &own_settings, grow));
     });
     let exit = runtime.block_on(async {
-        let (listener, address) = listen(settings.listen).await?;
+        let (listener, address) = tokio::select! {
+            biased;
+            () = &mut stop => return Ok(Exit::Stopped),
+            listening = listen(settings.listen) => listening?,
+        };
         let (close, serving) =
             ClientPort::Own(listener).serve_backend(Arc::new(backend), gateway, tls)?;
         tracing::info!(%address, %timeline, "serving {} as a second site", service.schema().name);

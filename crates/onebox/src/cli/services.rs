@@ -119,6 +119,7 @@ impl Services {
         functions::configure(&settings, Compilation::Background);
         let schemas: Vec<&Schema> =
             self.services.iter().map(|binary| binary.service.schema()).collect();
+        let stop_requested = signals::stop_requested(flags.stop_at_end_of_input);
         let port = SharedPort::new(schemas);
         let runtime = tokio::runtime::Runtime::new()
             .map_err(|error| format!("cannot start the network threads: {error}"))?;
@@ -152,7 +153,7 @@ impl Services {
         drop((stopping, ended));
         let end = runtime.block_on(async {
             let first = tokio::select! {
-                () = signals::stop_requested(flags.stop_at_end_of_input) => None,
+                () = stop_requested => None,
                 end = ends.recv() => end,
             };
             // The services stop together.

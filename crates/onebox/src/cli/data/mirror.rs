@@ -49,6 +49,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let data = arguments.data.clone();
     let (service, settings) = (Arc::clone(service), Settings { data, ..settings.clone() });
     logging::start(&settings)?;
+    let stop = stop_signal();
     let (ended, end) = tokio::sync::oneshot::channel();
     // The thread ends with the process, and the database then abandons the open transaction.
     std::thread::spawn(move || {
@@ -61,7 +62,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     });
     runtime()?.block_on(async {
         tokio::select! {
-            () = stop_signal() => Ok(ExitCode::SUCCESS),
+            () = stop => Ok(ExitCode::SUCCESS),
             error = end => Err(error.unwrap_or_else(|_| "the mirror panicked".to_owned())),
         }
     })

@@ -93,10 +93,12 @@ fn run_until_second_signal<T>(
         Runtime::new().map_err(|error| format!("cannot start the demo's threads: {error}"))?;
     let outcome = runtime.block_on(async {
         tokio::select! {
-            outcome = demo => outcome,
+            // Signals are handled before the first node starts.
+            biased;
             () = second_signal(is_stopped) => {
                 Err("interrupted before the checks were complete".to_owned())
             }
+            outcome = demo => outcome,
         }
     });
     // A request of the load may still wait for its response.

@@ -15,7 +15,7 @@ use super::spec_service::SpecService;
 use crate::api::functions::{self, Compilation};
 use crate::cli::context::{Context, read_settings};
 use crate::cli::process::logging;
-use crate::cli::process::signals::stop_requested;
+use crate::cli::process::signals::{ignore_reload_signals, stop_requested};
 use crate::cli::target::url_access;
 use crate::cli::terminal::wrapped;
 use crate::cli::{legacy, values};
@@ -111,17 +111,21 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Err(fault) => return Ok(failed(fault.to_string())),
     };
     let (pages, formats) = (web::pages(service, context.web), web::formats_of(service));
-    let stop = Box::pin(stop_requested(node.stop_at_end_of_input));
+    // A download or a conversion can take long and survives a kill, so a stop signal ends it at once.
+    ignore_reload_signals();
+    let at_end_of_input = node.stop_at_end_of_input;
     if let Some(archive) = follow.clone() {
         let access = url_access(context, std::env::var("ONEBOX_TOKEN").ok().as_deref())?;
         let source = Source { archive, timeline: *timeline, primary: primary.clone(), access };
         functions::configure(settings, Compilation::FirstQuery);
+        let stop = Box::pin(async move { stop_requested(at_end_of_input).await });
         return Ok(end(second_site::follow(service, settings, source, pages, stop)));
     }
     if let Err(error) = legacy::convert_at_start(service, settings) {
         return Ok(failed(format!("cannot start: {error}")));
     }
     functions::configure(settings, Compilation::Background);
+    let stop = Box::pin(stop_requested(at_end_of_input));
     Ok(end(onebox_node::serve(Arc::clone(service), settings, specs, pages, formats, None, stop)))
 }
 

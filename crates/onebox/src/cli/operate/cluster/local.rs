@@ -205,8 +205,9 @@ fn stop(running: &mut Vec<RunningNode>) {
 fn set_at_signal(is_stopped: &Arc<AtomicBool>) -> Result<(), String> {
     let is_stopped = Arc::clone(is_stopped);
     let runtime = crate::cli::process::runtime()?;
+    let stop = crate::cli::process::signals::stop_signal();
     thread::spawn(move || {
-        runtime.block_on(crate::cli::process::signals::stop_signal());
+        runtime.block_on(stop);
         is_stopped.store(true, Ordering::Release);
     });
     Ok(())
