@@ -9,8 +9,8 @@ use std::{fs, io};
 /// Folders that hold no source files.
 const SKIPPED_FOLDERS: [&str; 3] = [".git", "target", "data"];
 
-/// Has a folder for each release. Its subfolder [`FROZEN`] never changes, so the text rules do not
-/// apply there. The file [`CHECKSUMS`] beside that subfolder lists its files.
+/// Has a folder for each release, named after its commit. Its subfolder [`FROZEN`] never changes,
+/// so the text rules do not apply there. The file [`CHECKSUMS`] beside it lists its files.
 const RELEASES: &str = "tests/released";
 const FROZEN: &str = "frozen";
 /// The output of `find frozen ! -type d | LC_ALL=C sort | xargs sha256sum`.
@@ -55,7 +55,7 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
             {
                 continue;
             }
-            if folder == RELEASES {
+            if folder == RELEASES && is_commit(&entry.file_name().to_string_lossy()) {
                 let found = check_release(&entry.path())?.into_iter();
                 findings.extend(found.map(|finding| format!("{path}/{finding}")));
             }
@@ -81,6 +81,10 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
         }
     }
     Ok(())
+}
+
+fn is_commit(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// Compares the frozen files of a release with their checksums.

@@ -5,15 +5,12 @@
 
 mod answers;
 mod commands;
-mod copies;
-mod data_directories;
-mod format_3;
 mod http;
-mod imports;
+mod inventory;
 mod library;
 mod machine;
 mod metrics;
-mod programs;
 mod real_release;
 mod routes;
 mod stored_bytes;
+mod strict_reader;

@@ -1,7 +1,7 @@
 //! Decodes the bytes of the release with this build, and encodes them again. The result must be the
 //! same bytes.
 //!
-//! The tests that continue a fixture check the other direction, with [`crate::format_3`].
+//! The tests that continue a fixture check the other direction, with [`crate::strict_reader`].
 
 use std::fs;
 
@@ -14,8 +14,8 @@ use onebox_service::execute::RecordedEvents;
 use onebox_store::objects;
 use prost::Message;
 
-use crate::format_3::{self, Fields};
 use crate::library;
+use crate::strict_reader::{self, Fields};
 
 #[track_caller]
 fn assert_same(what: &str, released: &[u8], encoded: &[u8]) {
@@ -68,10 +68,10 @@ fn encode_again(bytes: &[u8]) -> Result<Vec<u8>, String> {
 #[test]
 fn the_entries_and_rows_of_a_backup_keep_their_encoding() {
     let machine = library::unpack("partitions");
-    format_3::check_backup(&machine.path("backup"));
+    strict_reader::check_backup(&machine.path("backup"));
     let file = fs::read(machine.path("backup")).expect("the fixture has a backup");
     let mut compared = 0;
-    for record in format_3::backup_records(&file).expect("the backup is valid") {
+    for record in strict_reader::backup_records(&file).expect("the backup is valid") {
         let record = Fields::decode(&record).expect("a record is a message");
         round_trip::<SnapshotChunk>("the rows of a backup", record.bytes(2));
         let chunk = round_trip::<EntriesChunk>("the entries of a backup", record.bytes(3));
@@ -90,12 +90,12 @@ fn the_entries_and_rows_of_a_backup_keep_their_encoding() {
 fn the_objects_of_an_archive_keep_their_encoding() {
     let machine = library::unpack("partitions");
     let archive = machine.path("archive");
-    format_3::check_archive(&archive);
-    for name in format_3::object_names(&archive) {
+    strict_reader::check_archive(&archive);
+    for name in strict_reader::object_names(&archive) {
         let bytes = fs::read(archive.join(&name)).expect("the object exists");
         let content = objects::decode(&name, &bytes).unwrap_or_else(|fault| panic!("{fault}"));
         // Another version of the compressor may find other matches, so the envelope may differ.
-        let envelope = format_3::object(&objects::encode(&name, &content, Format::V3));
+        let envelope = strict_reader::object(&objects::encode(&name, &content, Format::V3));
         assert_eq!(envelope.as_ref(), Ok(&content), "e124071 cannot read the envelope of {name}");
         let fields = Fields::decode(&content).expect("an object is a message");
         match name.split('/').nth(2) {
@@ -114,6 +114,6 @@ fn the_objects_of_an_archive_keep_their_encoding() {
 #[test]
 fn the_strict_reader_accepts_the_data_directories_of_the_release() {
     for (fixture, folder) in [("plain", "data"), ("encrypted", "data"), ("partitions", "mirror")] {
-        format_3::check_folder(&library::unpack(fixture).path(folder));
+        strict_reader::check_folder(&library::unpack(fixture).path(folder));
     }
 }

@@ -11,7 +11,7 @@ use crate::answers::{Origin, compare_answers, compare_digests, compare_logs};
 use crate::http::read_head;
 use crate::library::{self, Format};
 use crate::machine::{Machine, Process, eventually, free_address};
-use crate::{format_3, real_release};
+use crate::{real_release, strict_reader};
 
 /// The fixture `plain` stores this address of its webhook. Tests take turns to listen at it.
 const WEBHOOK: &str = "127.0.0.1:24071";
@@ -151,12 +151,12 @@ fn continue_cluster(format: Format) {
     client.call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     library::complete_work(&machine, &client, &billing.client(), at);
     if format == Format::Kept {
-        format_3::check_node(&machine, "", at);
+        strict_reader::check_node(&machine, "", at);
     }
     nodes.into_iter().for_each(Process::stop);
     for node in 0..3 {
         if format == Format::Kept {
-            format_3::check_folder(&machine.path(&format!("node-{node}")));
+            strict_reader::check_folder(&machine.path(&format!("node-{node}")));
         }
     }
     real_release::open_cluster_again(&mut machine, &[0, 1, 2].map(line), format);
@@ -204,7 +204,7 @@ fn continue_town(format: Format) {
     machine.run("billing migrate finish --wipe-after 1s");
     billing.await_value("/v1/debts/ann", "/changes", 4);
     if format == Format::Kept {
-        format_3::check_node(&machine, "billing", "data/billing");
+        strict_reader::check_node(&machine, "billing", "data/billing");
     }
     node.stop();
     real_release::open_again(&mut machine, "serve", format, |node| {

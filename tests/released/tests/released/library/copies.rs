@@ -8,9 +8,9 @@ use rusqlite::types::ValueRef;
 use serde_json::{Map, Value, json};
 
 use crate::answers::{Origin, compare, compare_answers, compare_digests};
-use crate::format_3;
 use crate::library::{self, Format};
 use crate::machine::{Machine, eventually};
+use crate::strict_reader;
 
 /// Replaces the data directory of a fixture by a restored one.
 fn restore(fixture: &str, source: &str) -> Machine {
@@ -105,9 +105,9 @@ fn continue_partitions(format: Format) {
 
     machine.run("archive verify");
     if format == Format::Kept {
-        format_3::check_folder(&machine.path("mirror"));
-        format_3::check_folder(&machine.path("site"));
-        format_3::check_archive(&machine.path("archive"));
+        strict_reader::check_folder(&machine.path("mirror"));
+        strict_reader::check_folder(&machine.path("site"));
+        strict_reader::check_archive(&machine.path("archive"));
     } else {
         // A later build needs this file to refuse a directory before it writes anything.
         machine.run("restore --from ARCHIVE --data restored");
@@ -130,7 +130,7 @@ fn an_archive_without_its_oldest_entries_is_restored_and_compacted() {
     machine.run(&format!("archive compact --timeline {timeline}"));
     machine.run(&format!("archive drop-originals --yes --timeline {timeline}"));
     node.stop();
-    format_3::check_archive(&machine.path("archive"));
+    strict_reader::check_archive(&machine.path("archive"));
 }
 
 /// Waits until `select * from SOURCE` returns rows with at least the expected columns.

@@ -1,7 +1,7 @@
 //! Files of calls and imports, before and after the activation of format 4.
 
-use crate::format_3;
 use crate::library::{Format, select_format, unpack};
+use crate::strict_reader;
 
 #[test]
 fn a_file_of_calls_keeps_its_lines_through_the_activation() {
@@ -23,7 +23,7 @@ fn a_file_of_calls_keeps_its_lines_through_the_activation() {
     );
     send("call --file", "other", "GiveBack {\"book\": 2}").unwrap();
     let responses = send("call --file", "calls", &calls).unwrap();
-    format_3::check_node(&machine, "", "data");
+    strict_reader::check_node(&machine, "", "data");
 
     select_format(&machine, "data", Format::Activated);
     assert_eq!(send("call --file", "calls", &calls).unwrap(), responses);

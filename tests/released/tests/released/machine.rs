@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Returns the path of a frozen file.
 pub(crate) fn frozen(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("frozen").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("e124071/frozen").join(name)
 }
 
 /// Returns the lines of a frozen list, without its comments.

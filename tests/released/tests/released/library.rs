@@ -1,12 +1,17 @@
 //! The checks that all fixtures of the service `library` share: their keys, their waiting work, and
 //! the activation of the newest format.
 
+mod copies;
+mod data_directories;
+mod imports;
+mod programs;
+
 use serde_json::json;
 
 use crate::answers::{Origin, compare_answers, compare_logs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually};
-use crate::{format_3, real_release};
+use crate::{real_release, strict_reader};
 
 /// The tenants that have rows, timers, waiting messages and a subscription.
 const TENANTS: [&str; 2] = ["acme", "moved"];
@@ -68,12 +73,12 @@ pub(crate) fn select_format(machine: &Machine, at: &str, format: Format) {
 /// Stops a node that serves `./data`, and checks which builds can read the data.
 pub(crate) fn finish(machine: &mut Machine, node: Process, format: Format) {
     if format == Format::Kept {
-        format_3::check_node(machine, "", "data");
+        strict_reader::check_node(machine, "", "data");
     }
     let summary = node.client().of("acme").call("GET /v1/summary", "");
     node.stop();
     if format == Format::Kept {
-        format_3::check_folder(&machine.path("data"));
+        strict_reader::check_folder(&machine.path("data"));
     }
     real_release::open_again(machine, "serve", format, |node| {
         assert_eq!(node.client().of("acme").call("GET /v1/summary", ""), summary);

@@ -1,0 +1,35 @@
+//! The specs and the workload of the inventory of 9932910 pass.
+
+use std::process::Command;
+
+use crate::machine::{Machine, output_of};
+
+fn machine(program: &str) -> Machine {
+    let mut machine = Machine::new();
+    machine.binary = env!("CARGO_BIN_EXE_released-services").into();
+    machine.set("PROGRAM", program);
+    machine
+}
+
+#[test]
+fn the_specs_hold() {
+    let mut machine = machine("check-inventory");
+    machine.set("CARGO_MANIFEST_DIR", ".");
+    machine.set("CI", "true");
+    machine.run("");
+}
+
+#[test]
+fn the_pages_of_the_release_are_current() {
+    let machine = machine("check-inventory-pages");
+    let pages = concat!(env!("CARGO_MANIFEST_DIR"), "/9932910/frozen/pages.tar.gz");
+    output_of(Command::new("tar").args(["-xzf", pages]).current_dir(machine.path(""))).unwrap();
+    machine.run("");
+}
+
+#[test]
+fn the_simulator_takes_the_former_workload_flags_and_faults() {
+    for flags in ["", "--toy", "--faults doubled,rot-in-log"] {
+        machine("inventory").run(&format!("simulate --seed 1 --seeds 1 --duration 10s {flags}"));
+    }
+}
