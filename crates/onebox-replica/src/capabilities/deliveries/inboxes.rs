@@ -12,9 +12,17 @@ use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 
 use crate::capabilities::seam::{CommandError, refuse};
 
-/// The end of the error that allows a reset of the outbox.
-pub(super) const RESTORED: &str =
-    "one side was restored (see docs/build/messages.md#after-a-restore)";
+/// The end of the error that allows a reset of the outbox. It is part of the protocol between
+/// services: senders of release 0.2.0 compare it, path included, so it never changes.
+const RESTORED: &str = "one side was restored (see docs/build/messages.md#after-a-restore)";
+/// The same report from a destination of release 0.1.0, or in an outbox that this release stored.
+const RESTORED_IN_V3: &str = "one side was restored (see docs/messages.md#after-a-restore)";
+
+/// Returns true if the error of an outbox is the report of a restore, from any release. The code
+/// `DATA_LOSS` alone is no proof, because a disputed response has it, too.
+pub(super) fn reports_restore(error: &str) -> bool {
+    [RESTORED, RESTORED_IN_V3].iter().any(|report| error.ends_with(report))
+}
 
 /// An inbox while it receives a batch.
 pub(crate) struct OpenInbox {

@@ -10,7 +10,7 @@ use onebox_service::message::{MessageSent, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal};
 
-use super::inboxes::RESTORED;
+use super::inboxes::reports_restore;
 use super::{Scope, shortened};
 use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::RETURNED_MESSAGES_MAX;
@@ -139,7 +139,7 @@ pub(crate) fn reset(
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find(space, scope)?;
-    if !outbox.error.ends_with(RESTORED) {
+    if !reports_restore(&outbox.error) {
         let message = format!(
             "cannot reset the outbox {}: its destination has not reported a restore, and a reset \
              can execute messages twice",

@@ -5,8 +5,8 @@ use onebox_replica::Limits;
 use onebox_replica::limits::SUBSCRIPTIONS_MAX;
 use onebox_service::attempt::{Attempt, Command, Reply};
 use onebox_service::delivery::{
-    Acquire, BATCH_MAX, BatchedMessage, COMMAND_BYTES_MAX, DeliveryCommand, DeliveryResponse,
-    MessageBatch, Operation, Subscription, SubscriptionAction,
+    Acquire, BATCH_MAX, BatchedMessage, COMMAND_BYTES_MAX, Delivered, DeliveryCommand,
+    DeliveryResponse, MessageBatch, Operation, ProgressAction, Subscription, SubscriptionAction,
 };
 use onebox_service::message::Outbox;
 use onebox_service::timer::AnyRequest;
@@ -118,6 +118,30 @@ fn after_a_restore_messages_wait_for_a_new_epoch() {
     assert_eq!(deliver(harness, reset, &["x"]), Ok(vec![true]));
     assert_eq!(deliver(harness, after(2), &["c"]), Err(Code::DataLoss), "the old epoch has ended");
     assert_eq!(events(harness), 3);
+}
+
+/// Stores the error of a delivery in an outbox, and resets the outbox.
+fn reset_after(error: &str) -> Result<(), Code> {
+    let harness = &mut Harness::new(Limits::default());
+    send(harness, "sink", "a");
+    let listed = execute(harness, &DeliveryCommand::new("", Operation::List(())));
+    let outbox = Outbox { error: error.to_owned(), ..listed.unwrap().outboxes.remove(0) };
+    let name = outbox.to.to_string();
+    let failed = ProgressAction::Delivered(Delivered { outbox, receipts: Vec::new() });
+    execute(harness, &DeliveryCommand::progress(&name, failed)).unwrap();
+    execute(harness, &DeliveryCommand::progress(&name, ProgressAction::Reset(()))).map(drop)
+}
+
+#[test]
+fn a_reset_accepts_the_report_of_a_restore_from_each_release() {
+    for page in ["docs/messages.md", "docs/build/messages.md"] {
+        let error = format!(
+            "DATA_LOSS: message 1 does not continue the 5 messages that the destination has \
+             executed: one side was restored (see {page}#after-a-restore)"
+        );
+        assert_eq!(reset_after(&error), Ok(()), "{page}");
+    }
+    assert_eq!(reset_after("DATA_LOSS: the replicas disagree"), Err(Code::FailedPrecondition));
 }
 
 #[test]
