@@ -10,8 +10,8 @@ use inventory::{
 use onebox_replica::replica::Opened;
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Durability, Input, Job, Limits, Notice, PeerMessage, PersistBatch,
-    Query, Replica, ReplicaConfig, StopReason, Token,
+    AckPolicy, Bootstrap, Clock, Durability, Input, Job, Limits, Notice, Origin, PeerMessage,
+    PersistBatch, Query, Replica, ReplicaConfig, StopReason, Token,
 };
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
@@ -122,6 +122,7 @@ impl LocalReplica {
             flush_bytes_target: flush_bytes,
             election_ticks: 10,
             bootstrap: Bootstrap::Single,
+            origin: Origin::WithCluster,
             ack_policy: AckPolicy::Committed,
             durability: Durability::Disk,
             format_max: onebox_service::Format::NEWEST,

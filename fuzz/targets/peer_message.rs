@@ -9,8 +9,8 @@ use libfuzzer_sys::fuzz_target;
 use onebox_replica::replica::{Opened, ReplicaConfig};
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Durability, Input, Job, Limits, Notice, PeerId, PeerMessage,
-    PersistBatch, Query, Replica, StopReason, Token,
+    AckPolicy, Bootstrap, Clock, Durability, Input, Job, Limits, Notice, Origin, PeerId,
+    PeerMessage, PersistBatch, Query, Replica, StopReason, Token,
 };
 use onebox_service::Time;
 use onebox_service::attempt::{Reply, RequestStatus};
@@ -50,6 +50,7 @@ fuzz_target!(|data: &[u8]| {
         flush_bytes_target: 1 << 20,
         election_ticks: 10,
         bootstrap: Bootstrap::Voters(voters),
+        origin: Origin::WithCluster,
         ack_policy: AckPolicy::Committed,
         durability: Durability::Disk,
         format_max: onebox_service::Format::NEWEST,

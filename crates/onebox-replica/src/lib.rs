@@ -61,7 +61,7 @@ pub use replica::effect::{AppliedEntry, Query};
 pub use replica::execution_observer::ExecutionObserver;
 pub use replica::input::Input;
 pub use replica::job::{Job, JobDone};
-pub use replica::{Bootstrap, Readiness, Replica, ReplicaConfig, Status};
+pub use replica::{Bootstrap, Origin, Readiness, Replica, ReplicaConfig, Status};
 pub use replica::{effect, input, reader_queue, turn};
 pub use requests::request_ids;
 pub use tenants::directory::{absent_tenant, erased_refusal, tenant};

@@ -47,7 +47,7 @@ use self::effect::Effects;
 use self::execution_observer::ExecutionObserver;
 use self::input::Input;
 use self::leader::Leader;
-pub use self::open::{Bootstrap, Opened, ReplicaConfig};
+pub use self::open::{Bootstrap, Opened, Origin, ReplicaConfig};
 pub use self::readiness::Readiness;
 use self::reads::PositionReads;
 pub use self::write::LEADER_MEMORY_FAILS;

@@ -8,6 +8,7 @@ pub mod faults;
 
 use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
+use onebox_service::Format;
 use onebox_store::NodeId;
 use onebox_store::log::LogOptions;
 
@@ -133,8 +134,8 @@ pub(crate) struct Plan {
     pub(crate) encodes_messages: bool,
     /// True if the machines begin with the previous build of the service.
     pub(crate) upgrades: bool,
-    /// True if the machines begin with the previous release of onebox, which lacks the newest format.
-    pub(crate) upgrades_format: bool,
+    /// The newest format of the release with which the machines begin.
+    pub(crate) first_format: Format,
     pub(crate) ack_policy: AckPolicy,
     pub(crate) durability: Durability,
     /// True if faults should leave a majority that can vote, with a quorum in memory.
@@ -142,6 +143,12 @@ pub(crate) struct Plan {
     /// The timeout of a client's request, in microseconds.
     pub(crate) request_timeout: u64,
     pub(crate) injections: Vec<Injection>,
+}
+
+/// Draws the format of a release from which a cluster can upgrade without downtime.
+fn released_format(seed: u64) -> Format {
+    let count = (Format::NEWEST.0 - Format::OLDEST.0) as usize;
+    Format(Format::OLDEST.0 + Random::stream(seed, "first format", 0).index(count) as u32)
 }
 
 impl Plan {
@@ -217,7 +224,10 @@ impl Plan {
             link_delay: random.choose(&[(50, 50), (200, 300), (500, 2_000)]),
             encodes_messages: random.one_in(4),
             upgrades: mix.has(Capability::Upgrade),
-            upgrades_format: mix.has(Capability::FormatUpgrade),
+            first_format: match mix.has(Capability::FormatUpgrade) {
+                true => released_format(options.seed),
+                false => Format::NEWEST,
+            },
             ack_policy: match mix.has(Capability::Confirmation) {
                 // Each machine sets the id of its own build.
                 true => AckPolicy::Executed { build: 0 },

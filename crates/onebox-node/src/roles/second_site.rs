@@ -21,8 +21,8 @@ pub use onebox_replica::copies::second_site::promotion::DataLoss;
 use onebox_replica::copies::second_site::promotion::{Takeover, take_over};
 use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
 use onebox_replica::{
-    Bootstrap, EndedTimeline, Input, PartitionCommand, PeerId, Replica, ReplicaConfig, StopReason,
-    TimelineId,
+    Bootstrap, EndedTimeline, Input, Origin, PartitionCommand, PeerId, Replica, ReplicaConfig,
+    StopReason, TimelineId,
 };
 use onebox_service::{Fault, Service};
 use onebox_store::log::LogOptions;
@@ -237,10 +237,8 @@ pub fn promote(
     let (mut ties, mut mentioned) = (Vec::new(), Mentioned::default());
     let open = |partition| -> Result<_, StartError> {
         let (disk, config) = site.partition(settings, &keyring, partition)?;
-        let mut opened = Replica::open(&disk, Arc::clone(service), config)?;
-        if partition >= site.partitions {
-            opened.replica.set_added();
-        }
+        let config = ReplicaConfig { origin: Origin::of(partition, site.partitions), ..config };
+        let opened = Replica::open(&disk, Arc::clone(service), config)?;
         Ok(OfflineReplica::start(opened, disk)?)
     };
     for (partition, last) in (0..).zip(&site.promoted_after) {

@@ -12,7 +12,9 @@ use onebox_replica::archive::{ArchiveConfig, Descriptor};
 use onebox_replica::capabilities::placement::vacancy;
 use onebox_replica::copies::{Progress, fetch_missing_state};
 use onebox_replica::replica::Opened;
-use onebox_replica::{Bootstrap, Input, PeerId, Replica, ReplicaConfig, Status, StopReason};
+use onebox_replica::{
+    Bootstrap, Input, Origin, PeerId, Replica, ReplicaConfig, Status, StopReason,
+};
 use onebox_service::{Fault, FaultKind, Format, Service};
 use onebox_store::names::NodeId;
 use onebox_store::objects::ObjectStore;
@@ -219,6 +221,7 @@ impl PartitionOpener {
             Bootstrap::Single
         };
         let config = replica_config(&self.settings, self.node, bootstrap, seed, partitions)?;
+        let config = ReplicaConfig { origin: Origin::of(partition, homes), ..config };
         let service = self.service.schema().service;
         let mut descriptor = Descriptor::new(service, client_ids.timeline, partition, homes);
         descriptor.added = partitions - homes;
@@ -230,9 +233,6 @@ impl PartitionOpener {
         let mut opened =
             if self.cluster.is_some() { open_or_rebuild(data, &disk, open)? } else { open()? };
 
-        if partition >= homes {
-            opened.replica.set_added();
-        }
         opened.replica.set_observer(handle.measurements.observer(self.clocks));
         handle.set_published(opened.replica.view().position().index);
         let clock = self.clocks.read();
@@ -326,6 +326,7 @@ pub(crate) fn replica_config(
         flush_bytes_target: settings.flush_bytes.max(1),
         election_ticks: ELECTION_TICKS,
         bootstrap,
+        origin: Origin::WithCluster,
         ack_policy: settings.ack_policy.try_into()?,
         durability: settings.durability.into(),
         format_max: Format::NEWEST,

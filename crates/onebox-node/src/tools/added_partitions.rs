@@ -4,10 +4,9 @@
 
 use std::path::Path;
 
-use onebox_replica::capabilities::growth::{Growth, GrowthCommand, last_destination};
+use onebox_replica::capabilities::growth::{FORMAT_MIN, Growth, GrowthCommand, last_destination};
 use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::{Input, PartitionCommand};
-use onebox_service::Format;
 
 use crate::directory::partition_count::{PartitionCount, own_folder};
 use crate::tools::offline_replica::OfflineReplica;
@@ -51,7 +50,7 @@ pub(crate) fn reconcile(
     if all > listed.max(homes) {
         let mut first = open(0)?;
         for command in [
-            PartitionCommand::ActivateFormat(ActivateFormat(Format::NEWEST)),
+            PartitionCommand::ActivateFormat(ActivateFormat(FORMAT_MIN)),
             PartitionCommand::Growth(GrowthCommand::add(homes, all)),
         ] {
             first.execute(|token| Input::command(token, command))?;

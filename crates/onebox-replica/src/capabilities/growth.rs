@@ -30,6 +30,8 @@ use crate::tenants::directory;
 
 /// The largest number of partitions of a cluster.
 pub const PARTITIONS_MAX: u32 = 64;
+/// The oldest format in which a cluster can have added partitions.
+pub const FORMAT_MIN: Format = Format::V4;
 
 /// The added partitions, as partition 0 stores them. All fields are empty before the first addition.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -193,9 +195,8 @@ impl Command for GrowthCommand {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            // The folder of a new replica gets the newest format.
             needs_format: matches!(step, Step::Add(_))
-                .then_some((Format::NEWEST, "`cluster add-partitions`")),
+                .then_some((FORMAT_MIN, "`cluster add-partitions`")),
             needs_disk_space: true,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

@@ -12,7 +12,8 @@ use onebox_service::{Fault, FaultKind, Format, Time, format};
 use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE};
 use onebox_store::{Disk, format_file};
 
-use super::{Bootstrap, Replica};
+use super::{Bootstrap, Origin, Replica};
+use crate::capabilities::growth;
 use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::StopReason;
 
@@ -28,18 +29,23 @@ pub(super) struct Formats {
 
 impl Formats {
     /// Checks that this build supports the data on a disk, before anything is written. Gives a new
-    /// partition the newest format.
+    /// partition the newest format, unless it inherits the format of its cluster.
     pub(super) fn open(
         disk: &Arc<dyn Disk>,
         bootstrap: &Bootstrap,
+        origin: Origin,
         format_max: Format,
     ) -> Result<Formats, Fault> {
         let mut first = format_file::check(&**disk, format_max)?;
         let is_state = |name: &String| name == CHECKPOINT_FILE || name == SNAPSHOT_FILE;
         let is_new = !disk.list("")?.iter().any(is_state) && disk.list("log")?.is_empty();
         if is_new && *bootstrap != Bootstrap::Join {
-            format_file::raise(&**disk, format_max)?;
-            first = format_max;
+            first = match origin {
+                Origin::WithCluster => format_max,
+                // The previous release must open the folder until the cluster activates more.
+                Origin::Added => format_max.min(growth::FORMAT_MIN),
+            };
+            format_file::raise(&**disk, first)?;
         }
         Ok(Formats { active: Format::V3, first, has_begun: false })
     }
@@ -61,11 +67,6 @@ impl Formats {
 }
 
 impl Replica {
-    /// Marks the partition as [added](crate::capabilities::growth). Call it before the first turn.
-    pub fn set_added(&mut self) {
-        self.executor.memory.growth.is_added = true;
-    }
-
     pub(super) fn check_format_support(&self, format: Format) -> Result<(), String> {
         let (members, own) = (self.consensus.membership(), self.consensus.id());
         let own = (own, self.executor.format_max);

@@ -59,12 +59,31 @@ pub struct ReplicaConfig {
     pub election_ticks: usize,
     /// The membership with which the replica begins if its disk has no data.
     pub bootstrap: Bootstrap,
+    /// The way in which the partition was created.
+    pub origin: Origin,
     /// The condition for sending the response to a write.
     pub ack_policy: AckPolicy,
     /// The condition for acknowledging an entry.
     pub durability: Durability,
     /// [`Format::NEWEST`], unless a simulation runs the replica as an older build.
     pub format_max: Format,
+}
+
+/// The way in which a partition was created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// The partition is as old as its cluster.
+    WithCluster,
+    /// The partition was [added](crate::capabilities::growth), and inherits its format and version.
+    Added,
+}
+
+impl Origin {
+    /// Returns the origin of a partition in a cluster that was created with `homes` partitions.
+    #[must_use]
+    pub fn of(partition: u32, homes: u32) -> Origin {
+        if partition < homes { Origin::WithCluster } else { Origin::Added }
+    }
 }
 
 /// The membership with which a replica without data begins.
@@ -109,6 +128,7 @@ impl Replica {
             flush_bytes_target,
             election_ticks,
             bootstrap,
+            origin,
             ack_policy,
             durability,
             format_max,
@@ -116,7 +136,7 @@ impl Replica {
         let floor = vacancy::floor(&**disk)?;
         // The node that has created the cluster must not create the partition again.
         let bootstrap = if floor.is_some() { Bootstrap::Join } else { bootstrap };
-        let formats = Formats::open(disk, &bootstrap, format_max)?;
+        let formats = Formats::open(disk, &bootstrap, origin, format_max)?;
         let log_options = LogOptions { segment_bytes, node };
         install_snapshot(disk, log_options)?;
         let options = StateOptions { cache_bytes, hash_seed: seed, flush_bytes_target, node };
@@ -195,6 +215,7 @@ impl Replica {
             comparison.applied(checkpoint.applied.index, checkpoint.digest);
         }
         executor.format_max = format_max;
+        executor.memory.growth.is_added = origin == Origin::Added;
         executor.writer.reexecution = Reexecution::new(ack_policy.build());
         if floor.is_some() {
             vacancy::occupy(&**disk)?;

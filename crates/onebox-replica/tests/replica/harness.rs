@@ -9,8 +9,8 @@ use onebox_replica::entry::Entry;
 use onebox_replica::replica::{Opened, ReplicaConfig, TICK_MICROS};
 use onebox_replica::turn::{Host, take_turn};
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Consistency, Durability, Input, Job, Limits, Notice, PeerMessage,
-    PersistBatch, Query, Read, Replica, StopReason, Token,
+    AckPolicy, Bootstrap, Clock, Consistency, Durability, Input, Job, Limits, Notice, Origin,
+    PeerMessage, PersistBatch, Query, Read, Replica, StopReason, Token,
 };
 use onebox_service::attempt::{
     Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
@@ -128,6 +128,7 @@ impl Host for RecordingHost {
 pub(crate) struct Member {
     pub(crate) node: NodeId,
     pub(crate) bootstrap: Bootstrap,
+    pub(crate) origin: Origin,
     pub(crate) ack_policy: AckPolicy,
     pub(crate) durability: Durability,
     pub(crate) format_max: onebox_service::Format,
@@ -159,6 +160,7 @@ impl Member {
         Member {
             node: NodeId(7),
             bootstrap: Bootstrap::Single,
+            origin: Origin::WithCluster,
             ack_policy: AckPolicy::Committed,
             durability: Durability::Disk,
             format_max,
@@ -223,6 +225,7 @@ impl Harness {
             flush_bytes_target: flush_bytes,
             election_ticks: 10,
             bootstrap: member.bootstrap.clone(),
+            origin: member.origin,
             ack_policy: member.ack_policy,
             durability: member.durability,
             format_max: member.format_max,

@@ -69,6 +69,7 @@ impl Cluster {
         let member = |node| Member {
             node,
             bootstrap: Bootstrap::Voters(ids.clone()),
+            origin: onebox_replica::Origin::WithCluster,
             ack_policy,
             durability,
             format_max: onebox_service::Format::NEWEST,

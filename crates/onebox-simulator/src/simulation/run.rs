@@ -8,7 +8,7 @@ use std::sync::Arc;
 use onebox_replica::limits::MEMBERS_MAX;
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Bootstrap, Membership, PeerId};
-use onebox_service::{Format, buggify};
+use onebox_service::buggify;
 use onebox_store::NodeId;
 
 use crate::invariants::partition::Partition;
@@ -111,7 +111,7 @@ impl Simulation {
         let keyring = Keyring::create(plan.is_encrypted);
         let machine = |(number, node): (usize, &NodeId)| Machine {
             build,
-            format_max: if plan.upgrades_format { Format::OLDEST } else { Format::NEWEST },
+            format_max: plan.first_format,
             archive: archive.clone(),
             keyring: keyring.original(),
             ..Machine::new(options.seed, number, *node, bootstrap(*node))
@@ -129,7 +129,7 @@ impl Simulation {
                     let has_default = number == tenants.home_of(TENANTS[0]);
                     let mut partition =
                         Partition::new(number, has_default, members, keyring.keys(number));
-                    partition.checker.formats.allow_activation(!plan.upgrades_format);
+                    partition.checker.formats.allow(plan.first_format);
                     partition
                 })
                 .collect(),

@@ -10,7 +10,7 @@ use onebox_replica::copies::fetch_missing_state;
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
 use onebox_replica::{
-    AckPolicy, Bootstrap, Clock, Input, Job, JobDone, PeerId, PersistBatch, Replica, Token,
+    AckPolicy, Bootstrap, Clock, Input, Job, JobDone, Origin, PeerId, PersistBatch, Replica, Token,
 };
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, Format, Service, Time};
@@ -169,11 +169,10 @@ impl RunningReplica {
         config: replica::ReplicaConfig,
         (plan, partition): (&Plan, usize),
     ) -> Result<RunningReplica, Fault> {
-        let Opened { mut replica, writer, torn_write: _ } =
+        let origin = Origin::of(partition as u32, plan.homes as u32);
+        let config = replica::ReplicaConfig { origin, ..config };
+        let Opened { replica, writer, torn_write: _ } =
             Replica::open(disk, Arc::clone(service), config)?;
-        if partition >= plan.homes {
-            replica.set_added();
-        }
         let has_default = home_partition(TENANTS[0], plan.homes as u32) as usize == partition;
         Ok(RunningReplica {
             mover_due: 0,
@@ -370,6 +369,7 @@ impl Machine {
             bootstrap: self.bootstrap.clone(),
             durability: plan.durability,
             format_max: self.format_max,
+            origin: Origin::WithCluster,
             ack_policy: match plan.ack_policy {
                 AckPolicy::Executed { .. } => AckPolicy::Executed { build: self.build as u64 },
                 AckPolicy::Committed | AckPolicy::Applied => plan.ack_policy,

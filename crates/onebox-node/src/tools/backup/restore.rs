@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use onebox_replica::copies::Progress;
 use onebox_replica::copies::restore::RestoredPartition;
-use onebox_replica::{Bootstrap, EndedTimeline, Input, PartitionCommand, Replica};
+use onebox_replica::{
+    Bootstrap, EndedTimeline, Input, Origin, PartitionCommand, Replica, ReplicaConfig,
+};
 use onebox_service::{Schema, Service};
 use onebox_store::Disk;
 use onebox_store::log::LogOptions;
@@ -221,11 +223,10 @@ impl NewData<'_> {
         let seed = u64::from_le_bytes(identity::entropy()?);
         let config =
             replica_config(self.settings, self.node, Bootstrap::Single, seed, self.partitions.all)?;
-        let mut opened =
+        let config =
+            ReplicaConfig { origin: Origin::of(partition, self.partitions.homes), ..config };
+        let opened =
             Replica::open(&disk, Arc::clone(service), config).map_err(|fault| fault.to_string())?;
-        if partition >= self.partitions.homes {
-            opened.replica.set_added();
-        }
         let failed = |error| format!("cannot restore partition {partition}: {error}");
         OfflineReplica::start(opened, disk).map_err(failed)
     }

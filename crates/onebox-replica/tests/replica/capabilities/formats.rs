@@ -1,8 +1,9 @@
 //! Tests of the activation of a format, and of `pause`, which needs format 4.
 
+use onebox_replica::capabilities::growth::GrowthCommand;
 use onebox_replica::capabilities::timelines::{PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::{Input, Limits, PartitionCommand, Token};
+use onebox_replica::{Input, Limits, Origin, PartitionCommand, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::delivery::{Subscription, SubscriptionAction, WebhookUpdate};
 use onebox_service::{Code, FaultKind, Format};
@@ -99,4 +100,23 @@ fn the_new_options_of_webhooks_need_format_4() {
     ] {
         assert_eq!(act(&mut harness, name, action), Err(Code::FailedPrecondition));
     }
+}
+
+#[test]
+fn a_cluster_of_format_4_can_add_partitions_before_the_next_activation() {
+    let mut harness = with_build(upgraded(), Format::NEWEST);
+    activate(&mut harness, Format::V4);
+    let add = PartitionCommand::Growth(GrowthCommand::add(1, 2));
+    assert_eq!(was_repeated(&command(&mut harness, |token| Input::command(token, add))), Ok(false));
+    assert_eq!(with_build(harness, Format::V4).replica.status().format, Format::V4);
+}
+
+#[test]
+fn a_build_of_format_4_opens_an_added_partition_until_the_next_activation() {
+    let member = Member { origin: Origin::Added, ..Member::single(Format::NEWEST) };
+    let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
+    harness.run_until_idle();
+    assert_eq!(format_file::check(&harness.disk, Format::V4), Ok(Format::V4));
+    activate(&mut harness, Format::NEWEST);
+    assert_eq!(format_file::check(&harness.disk, Format::NEWEST), Ok(Format::NEWEST));
 }

@@ -10,8 +10,8 @@ use onebox_replica::copies::second_site::promotion::{DataLoss, PAUSES_MAX, Takeo
 use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
 use onebox_replica::copies::verify;
 use onebox_replica::{
-    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, PartitionCommand, PeerId,
-    ReplicaConfig, TimelineId,
+    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, Origin, PartitionCommand,
+    PeerId, ReplicaConfig, TimelineId,
 };
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::enable_mutant;
@@ -265,6 +265,7 @@ pub(crate) fn config() -> ReplicaConfig {
         flush_bytes_target: 8 << 10,
         election_ticks: 10,
         bootstrap: Bootstrap::Single,
+        origin: Origin::WithCluster,
         ack_policy: AckPolicy::Committed,
         durability: Durability::Disk,
         format_max: onebox_service::Format::NEWEST,

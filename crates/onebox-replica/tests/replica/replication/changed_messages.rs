@@ -32,6 +32,7 @@ fn a_changed_message_causes_no_panic() {
             let member = Member {
                 node: NodeId(1),
                 bootstrap: Bootstrap::Voters(cluster.ids.clone()),
+                origin: onebox_replica::Origin::WithCluster,
                 ack_policy,
                 durability: Durability::Disk,
                 format_max: Format::NEWEST,

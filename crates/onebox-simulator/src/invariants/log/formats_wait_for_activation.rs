@@ -1,7 +1,7 @@
 //! The log stays readable for the previous release until the operator activates the next format,
 //! and an activation succeeds only if all machines run a release with that format.
 //!
-//! The checker has its own list of the records of format 3.
+//! The checker has its own list of the records of each released format.
 
 use onebox_replica::entry::{Entry, RecordKind};
 use onebox_service::Format;
@@ -10,20 +10,33 @@ use onebox_store::LogIndex;
 use crate::report::verdict::Violation;
 
 const NAME: &str = "formats wait for their activation";
-/// The highest kind of record that the builds of format 3 apply.
-const LAST_KIND_OF_V3: u8 = 23;
-/// The highest id of an event that they apply.
-const LAST_EVENT_OF_V3: u32 = (1 << 27) + 14;
+
+/// The records and events that the builds of a released format apply.
+struct Released {
+    format: Format,
+    kind_max: u8,
+    event_max: u32,
+}
+
+const RELEASED: [Released; (Format::NEWEST.0 - Format::OLDEST.0) as usize] = [
+    Released { format: Format::V3, kind_max: 23, event_max: (1 << 27) + 14 },
+    Released { format: Format::V4, kind_max: 29, event_max: (1 << 27) + 17 },
+];
 
 #[derive(Default)]
 pub(crate) struct Formats {
     active: Format,
-    is_activation_allowed: bool,
+    /// The newest format that an entry may activate.
+    allowed: Format,
 }
 
 impl Formats {
-    pub(crate) fn allow_activation(&mut self, is_allowed: bool) {
-        self.is_activation_allowed = is_allowed;
+    pub(crate) fn allow(&mut self, format: Format) {
+        self.allowed = format;
+    }
+
+    pub(crate) fn allowed(&self) -> Format {
+        self.allowed
     }
 
     /// Adds a committed entry.
@@ -31,17 +44,20 @@ impl Formats {
         let violated = |what: String| Err((NAME, format!("entry {index} {what}")));
         for record in entry.records().map_while(Result::ok) {
             if record.kind == RecordKind::ActivateFormat {
-                if !self.is_activation_allowed {
-                    return violated("activates a format during the upgrade".to_owned());
+                match record.private().ok().and_then(|it| Format::decode(it.request)) {
+                    Some(format) if format <= self.allowed => self.active = format,
+                    format => return violated(format!("activates {format:?} during the upgrade")),
                 }
-                self.active = Format::NEWEST;
-            } else if self.active == Format::V3 && record.kind as u8 > LAST_KIND_OF_V3 {
-                return violated(format!("has a record {:?} in format 3", record.kind));
-            } else if self.active == Format::V3
-                && let Ok(private) = record.private()
-                && let Some(event) = private.events().find(|it| it.id.0 > LAST_EVENT_OF_V3)
-            {
-                return violated(format!("has the event {} in format 3", event.id.0));
+            } else if let Some(released) = RELEASED.iter().find(|it| it.format == self.active) {
+                let Released { format, kind_max, event_max } = released;
+                if record.kind as u8 > *kind_max {
+                    return violated(format!("has a record {:?} in format {format}", record.kind));
+                }
+                if let Ok(private) = record.private()
+                    && let Some(event) = private.events().find(|it| it.id.0 > *event_max)
+                {
+                    return violated(format!("has the event {} in format {format}", event.id.0));
+                }
             }
         }
         let (format, active) = (entry.header.format, self.active);

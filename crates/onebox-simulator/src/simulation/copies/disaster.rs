@@ -6,7 +6,7 @@
 mod copies;
 mod rewind;
 
-use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
+use onebox_replica::capabilities::growth::{FORMAT_MIN, Growth, GrowthCommand};
 use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
@@ -14,7 +14,7 @@ use onebox_replica::{
     AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Membership, PartitionCommand,
     TimelineId,
 };
-use onebox_service::{Fault, Format, buggify};
+use onebox_service::{Fault, buggify};
 use onebox_store::LogIndex;
 
 use self::copies::Copy;
@@ -262,7 +262,7 @@ fn reconcile(first: &mut LoneReplica, plan: &Plan) -> Result<usize, String> {
     let listed = Growth::read(view).map_err(|fault| fault.to_string())?.partitions() as usize;
     if plan.partitions > listed.max(plan.homes) {
         for command in [
-            PartitionCommand::ActivateFormat(ActivateFormat(Format::NEWEST)),
+            PartitionCommand::ActivateFormat(ActivateFormat(FORMAT_MIN)),
             PartitionCommand::Growth(GrowthCommand::add(plan.homes as u32, plan.partitions as u32)),
         ] {
             first.send(|token| Input::command(token, command))?;

@@ -71,7 +71,8 @@ impl Simulation {
         let (members, keys) =
             (Membership::of_voters(voters.clone()), self.erasures.keyring.keys(number));
         self.partitions.push(Partition::new(number, false, members, keys));
-        self.partitions[number].checker.formats.allow_activation(true);
+        let allowed = self.partitions[0].checker.formats.allowed();
+        self.partitions[number].checker.formats.allow(allowed);
         self.plan.partitions += 1;
         self.additions.unaware.extend(voters.iter().map(|voter| (*voter, number)));
         for machine in &mut self.machines {

@@ -1,5 +1,5 @@
 //! The operator's part in an upgrade of onebox: moves machines to the new release and back,
-//! activates the format, and pauses outgoing work, which needs that format.
+//! activates the format, and pauses outgoing work, which needs format 4.
 //!
 //! The previous release is this code with an older `format_max`. The system tests run the real one.
 
@@ -31,14 +31,14 @@ impl ReleaseUpgrade {
 impl Simulation {
     /// Sometimes restarts a machine with the other release: mostly with the new one.
     pub(crate) fn upgrade_release(&mut self) {
-        if !self.plan.upgrades_format || !self.injects(Fault::Restart) {
+        if self.plan.first_format == Format::NEWEST || !self.injects(Fault::Restart) {
             return;
         }
         let ReleaseUpgrade { random, is_final } = &mut self.release_upgrade;
         let machine = random.index(self.machines.len());
         let Some(process) = &self.machines[machine].process else { return };
         let next = match process.format_max == Format::NEWEST {
-            true => random.one_in(48).then_some(Format::OLDEST),
+            true => random.one_in(48).then_some(self.plan.first_format),
             false => random.one_in(6).then_some(Format::NEWEST),
         };
         if let Some(format_max) = next.filter(|_| !*is_final) {
@@ -60,7 +60,7 @@ impl Simulation {
                 Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing))
             });
         } else if may_pause && random.one_in(if is_current { 64 } else { 8 }) {
-            // Before the activation, the leader must refuse this.
+            // In format 3, the leader must refuse this.
             self.admin_request(leader, |token| {
                 Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing))
             });
@@ -78,14 +78,14 @@ impl Simulation {
         };
         let voters = &self.partitions[leader.partition].members.1.voters;
         let is_known_as_old = |machine: &Machine| {
-            runs(machine, Format::OLDEST)
+            runs(machine, self.plan.first_format)
                 && voters.contains(&machine.id().0)
                 && machine.process.as_ref().is_some_and(|it| self.now - it.started > BUILD_KNOWN)
         };
         if self.machines.iter().all(|machine| runs(machine, Format::NEWEST)) {
             self.release_upgrade.is_final = true;
             for partition in &mut self.partitions {
-                partition.checker.formats.allow_activation(true);
+                partition.checker.formats.allow(Format::NEWEST);
             }
         } else if !self.machines.iter().any(is_known_as_old) {
             return;

@@ -78,7 +78,7 @@ impl Simulation {
             let Partition { mut checker, archived, .. } = std::mem::replace(partition, new);
             (partition.members.0, partition.archived) = (last, archived);
             partition.archived.end_timeline(last);
-            partition.checker.formats.allow_activation(true);
+            partition.checker.formats.allow(onebox_service::Format::NEWEST);
             let restores = &mut partition.checker.erased.restores;
             *restores = std::mem::take(&mut checker.erased.restores);
             restores.retain(|end, _| *end < last);
