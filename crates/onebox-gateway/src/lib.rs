@@ -17,7 +17,8 @@
 //!
 //! The folders are layers. A folder imports only the folders before it:
 //!
-//! 1. `bounds`: the settings, the limits, and the counters that enforce them.
+//! 1. `bounds`: the settings, the limits, and the counters that enforce them. [`erased`] starts
+//!    tasks.
 //! 2. `backend`: the interface that the node implements.
 //! 3. `request`: routes, headers, bodies, permissions and errors.
 //! 4. `state`: the state that all requests share, and the metrics.
@@ -34,6 +35,7 @@ mod bounds;
 mod calls;
 mod connections;
 mod dispatch;
+pub mod erased;
 mod platform_routes;
 mod protocols;
 mod request;

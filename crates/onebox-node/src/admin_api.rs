@@ -29,7 +29,7 @@ mod workflows;
 
 use std::sync::{Arc, Mutex};
 
-use onebox_gateway::AdminRequest;
+use onebox_gateway::{AdminRequest, erased};
 use onebox_service::journal::{Entry, Run};
 use onebox_service::{Code, Fault, Refusal, Schema, TenantId, version};
 use onebox_store::state::View;
@@ -166,7 +166,7 @@ impl AdminApi {
             }
             (true, "cluster" | "timers") => {
                 // The task keeps its permit even if the caller disconnects.
-                tokio::spawn(self.command(request)).await.map_err(internal)??;
+                erased::spawn(self.command(request)).await.map_err(internal)??;
                 json!({})
             }
             (true, "faults") if self.settings.chaos => {
@@ -243,7 +243,7 @@ impl AdminApi {
         let task = if request.name == "timers" {
             let command = timer_command(&request)?;
             tracing::info!(caller = request.caller, ?command, "executing an admin command");
-            tokio::task::spawn_blocking(move || {
+            erased::spawn_blocking(move || {
                 admin::command_tenant(
                     schema,
                     &settings,
@@ -259,9 +259,8 @@ impl AdminApi {
             tracing::info!(caller = request.caller, command = shown, "executing an admin command");
             let stops_this_node =
                 matches!(command, Command::Drain(node) if node == self.peers.local_node());
-            let task = tokio::task::spawn_blocking(move || {
-                admin::command(schema, &settings, &at, command)
-            });
+            let task =
+                erased::spawn_blocking(move || admin::command(schema, &settings, &at, command));
             if stops_this_node {
                 // The shutdown waits for this request.
                 return Ok(());
@@ -306,7 +305,7 @@ impl AdminApi {
     ) -> Result<T, Refusal> {
         let result = tokio::time::timeout(READ_TIME_MAX, async {
             let permit = Arc::clone(&self.reads).acquire_owned().await;
-            tokio::task::spawn_blocking(move || (read(), permit).0).await.map_err(internal)?
+            erased::spawn_blocking(move || (read(), permit).0).await.map_err(internal)?
         });
         let message = "this node reads its rows too slowly; retry, or use another node";
         result.await.map_err(|_| Refusal::platform(Code::Unavailable, message))?

@@ -16,6 +16,7 @@ mod writer;
 
 use std::sync::Arc;
 
+use onebox_gateway::erased;
 use onebox_replica::capabilities::deliveries::dispatcher::{Completion, Fetch, Produce};
 use onebox_service::delivery::{Operation, SubscriptionAction};
 use onebox_service::kafka::{ConsumerAction, FetchedRecords};
@@ -66,7 +67,7 @@ impl Kafka {
             let error = if cfg!(feature = "kafka") { NO_BROKERS } else { NO_FEATURE };
             return Completion::Failed(error.to_owned());
         };
-        let result = tokio::task::spawn_blocking(move || work(&*brokers)).await;
+        let result = erased::spawn_blocking(move || work(&*brokers)).await;
         result.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(Completion::Failed)
     }
 }

@@ -58,7 +58,7 @@ mod tools;
 pub use machine::per_schema::PerSchema;
 pub use onebox_gateway::{
     CONSOLE_POLICY, GITHUB_EVENT, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner,
-    WebhookSettings, refusal_to_json, sign_webhook, webhook_headers,
+    WebhookSettings, erased, refusal_to_json, sign_webhook, webhook_headers,
 };
 
 pub use admin_api::{Formats, MessageFormat};

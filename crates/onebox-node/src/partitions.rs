@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use onebox_client::home_partition;
-use onebox_gateway::Health;
+use onebox_gateway::{Health, erased};
 use onebox_replica::request_ids::RequestOwner;
 use onebox_service::attempt::{Reply, RequestId};
 use onebox_service::{Code, Format, Refusal, Service};
@@ -227,7 +227,7 @@ impl PeerHandler for Partitions {
         };
         if let Some(due) = placement.throttle.admit(tokio::time::Instant::now(), bytes) {
             let handle = Arc::clone(handle);
-            tokio::spawn(async move {
+            erased::spawn(async move {
                 tokio::time::sleep_until(due).await;
                 handle.handle_replica_message(message);
             });

@@ -27,6 +27,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Time};
 use onebox_store::LogIndex;
@@ -288,7 +289,11 @@ impl Peers {
                 && let Entry::Vacant(vacant) = connecting.entry(node)
             {
                 let reachable = Arc::clone(vacant.insert(Arc::default()));
-                self.runtime.spawn(connection::keep_connected(Arc::clone(self), node, reachable));
+                self.runtime.spawn(erased::task(connection::keep_connected(
+                    Arc::clone(self),
+                    node,
+                    reachable,
+                )));
             }
         }
     }

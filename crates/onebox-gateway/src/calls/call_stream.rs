@@ -31,6 +31,7 @@ use crate::bounds::limits::{
     WINDOW_SLOTS_MAX,
 };
 use crate::bounds::window::{self, Window};
+use crate::erased;
 use crate::protocols::streams::Messages;
 use crate::request::body::RequestBody;
 use crate::request::problem::Problem;
@@ -103,7 +104,7 @@ pub(crate) async fn open(
         unsent_bytes: Limiter::new(STREAM_UNSENT_BYTES_MAX),
         _head: head,
     };
-    tokio::spawn(stream.run(messages));
+    erased::spawn(stream.run(messages));
     Ok(response)
 }
 
@@ -183,7 +184,7 @@ impl CallStream {
         let mut unsent = self.unsent_bytes.empty_permit();
         let started = Instant::now();
         let answers = batch.start(&gateway);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let answers = answers.await;
             let took = started.elapsed();
             let responses = batch.encode(&gateway, answers, protocol);

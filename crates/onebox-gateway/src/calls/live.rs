@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use crate::backend::{Call, Consistency};
 use crate::bounds::limiter::Permit;
 use crate::calls::json_call::request_without_body;
+use crate::erased;
 use crate::protocols::json;
 use crate::protocols::streams::{KEEP_ALIVE, Messages};
 use crate::request::problem::Problem;
@@ -74,7 +75,7 @@ pub(crate) async fn stream(
         return Err(Problem::overloaded("response bytes"));
     }
     let gateway = Arc::clone(gateway);
-    tokio::spawn(run_stream(gateway, parts.clone(), method, hash, messages, results, head));
+    erased::spawn(run_stream(gateway, parts.clone(), method, hash, messages, results, head));
     Ok(response)
 }
 
@@ -172,8 +173,8 @@ fn subscribe(gateway: &Arc<Gateway>, query: Query) -> watch::Receiver<Latest> {
     let (sender, receiver) = watch::channel(None);
     queries.insert(query.clone(), sender);
     let gateway = Arc::clone(gateway);
-    tokio::spawn(async move {
-        let run = tokio::spawn(run(Arc::clone(&gateway), query.clone()));
+    erased::spawn(async move {
+        let run = erased::spawn(run(Arc::clone(&gateway), query.clone()));
         if run.await.is_err() {
             // A panic. The clients connect again.
             gateway.live_queries.lock().remove(&query);

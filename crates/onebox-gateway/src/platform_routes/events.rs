@@ -21,6 +21,7 @@ use crate::bounds::limits::{
     EVENTS_DEFAULT, EVENTS_MAX, EVENTS_PAGE_BYTES, EVENTS_STREAM_BYTES, EVENTS_WAIT_SECONDS_MAX,
     QUERY_PARAMETERS_MAX, REQUEST_ID_CHARS_MAX,
 };
+use crate::erased;
 use crate::platform_routes::tenant_request::check_position_length;
 use crate::protocols::grpc;
 use crate::protocols::json::{RoutedRequest, parse_query};
@@ -114,7 +115,7 @@ async fn start_stream(
     let first =
         read(gateway, &tenant, EventsQuery { wait: Duration::ZERO, ..query.clone() }).await?;
     let (gateway, parts) = (Arc::clone(gateway), parts.clone());
-    tokio::spawn(async move {
+    erased::spawn(async move {
         let _head = head;
         let Err(problem) =
             run_stream(&gateway, &parts, &tenant, query, first, protocol, &mut messages).await;

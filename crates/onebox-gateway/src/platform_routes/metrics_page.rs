@@ -9,6 +9,7 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::{Response, StatusCode};
 use prometheus_client::encoding::text;
 
+use crate::erased;
 use crate::request::permissions::check_admin;
 use crate::state::gateway::Gateway;
 use crate::state::metrics::Metrics;
@@ -35,7 +36,7 @@ pub(crate) fn mount(router: Router, gateway: &Arc<Gateway>, metrics: &Metrics) -
                 return response;
             }
             // The node reads file sizes.
-            let encoded = tokio::task::spawn_blocking(move || {
+            let encoded = erased::spawn_blocking(move || {
                 let mut text = String::new();
                 text::encode(&mut text, &registry).map(|()| text)
             });

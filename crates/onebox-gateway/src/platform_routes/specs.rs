@@ -10,6 +10,7 @@ use onebox_service::Code;
 use tokio::time::Instant;
 
 use crate::backend::spec_runner::{SERVICE, SpecEncoding, SpecMethod};
+use crate::erased;
 use crate::protocols::grpc::read_message;
 use crate::protocols::json::{self, RoutedRequest};
 use crate::request::body::RequestBody;
@@ -57,7 +58,7 @@ async fn call(
     // deadline keeps its permit until it ends.
     let permit =
         gateway.specs_running.try_acquire(1).ok_or_else(|| Problem::overloaded("specs"))?;
-    let task = tokio::task::spawn_blocking(move || (specs.call(method, encoding, &body), permit));
+    let task = erased::spawn_blocking(move || (specs.call(method, encoding, &body), permit));
     let (response, permit) = match tokio::time::timeout_at(deadline, task).await {
         Ok(Ok((response, permit))) => (response.map_err(Problem::bad_request)?, permit),
         Ok(Err(_panicked)) => {

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::bounds::limiter::{Limiter, Permit};
 use crate::bounds::limits::{DISCARD_TIME_MAX, DISCARDED_BYTES_MAX};
+use crate::erased;
 use crate::request::compression::{self, GUNZIP_BYTES, Gunzip};
 use crate::request::problem::Problem;
 
@@ -162,7 +163,7 @@ impl Drop for RequestBody {
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let body = std::mem::take(&mut self.body);
-            runtime.spawn(tokio::time::timeout(DISCARD_TIME_MAX, discard(body)));
+            runtime.spawn(erased::task(tokio::time::timeout(DISCARD_TIME_MAX, discard(body))));
         }
     }
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use http::{Request, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, PublicKeyUse};
-use onebox_gateway::{GatewaySettings, Page};
+use onebox_gateway::{GatewaySettings, Page, erased};
 use onebox_service::{Code, Refusal};
 use prost::bytes::Bytes;
 use serde::Deserialize;
@@ -47,7 +47,7 @@ impl Provider {
             let client = new_client();
             loop {
                 let began = Instant::now();
-                let keys = runtime.block_on(async {
+                let keys = erased::block_on(&runtime, async {
                     tokio::time::timeout(FETCH_TIME_MAX, fetch_keys(&client, &issuer)).await
                 });
                 match keys.unwrap_or_else(|_| Err("no response in time".to_owned())) {

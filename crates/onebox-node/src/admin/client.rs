@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_service::Schema;
 
 use crate::admin::address::{Address, Route};
@@ -131,5 +132,6 @@ impl AdminClient<'_> {
 /// Runs a future on this thread.
 pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?.block_on(work)
+    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    erased::block_on(&runtime, work)
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use onebox_gateway::erased;
 use onebox_replica::copies::second_site::Primary;
 use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
 use onebox_replica::{PeerId, TimelineId};
@@ -77,7 +78,8 @@ impl Leaders {
         let search = find_leader(candidates, async |at| {
             self.connections.status(at, partition).await.map_err(|error| format!("{at}: {error}"))
         });
-        let Leader { address, status } = self.runtime.block_on(search).map_err(|it| it.reasons)?;
+        let Leader { address, status } =
+            erased::block_on(&self.runtime, search).map_err(|it| it.reasons)?;
         self.leaders.insert(partition, address.clone());
         self.discovered = status.known.iter().map(|known| address.of_member(known)).collect();
         Ok((address, LogIndex(status.committed)))
@@ -118,7 +120,7 @@ impl Leaders {
         address: &Address,
         send: impl AsyncFnOnce(&mut ObserverConnection) -> Result<T, String>,
     ) -> Result<T, String> {
-        self.runtime.block_on(self.connections.request(address, send))
+        erased::block_on(&self.runtime, self.connections.request(address, send))
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use onebox_gateway::AdminRequest;
+use onebox_gateway::{AdminRequest, erased};
 use onebox_service::Refusal;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -52,7 +52,7 @@ pub(super) fn inject(
         }
     };
     set(true);
-    tokio::spawn(async move {
+    erased::spawn(async move {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         set(false);
         drop(permit);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_gateway::AdminRequest;
+use onebox_gateway::{AdminRequest, erased};
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
 use onebox_service::function::{self, ModuleId, Program};
 use onebox_service::{Code, Outcome, Refusal, Time, Timestamp};
@@ -43,7 +43,7 @@ impl AdminApi {
         let runtime = function::runtime(self.schema()).map_err(rejected)?;
         let code = code_of(request)?;
         let permit = Arc::clone(&self.compilations).acquire_owned().await;
-        let compiled = tokio::task::spawn_blocking(move || (runtime.compile(&code), code, permit));
+        let compiled = erased::spawn_blocking(move || (runtime.compile(&code), code, permit));
         let (compiled, code, _) = compiled.await.map_err(internal)?;
         Ok((code, compiled.map_err(unfit)?))
     }

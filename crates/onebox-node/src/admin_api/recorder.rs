@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use onebox_gateway::erased;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_replica::peer::RaftEntry;
@@ -57,7 +58,7 @@ impl Recorder {
             Some(recording) => recording.renewed = Instant::now(),
             off => {
                 *off = Some(Recording::new(view.position().time));
-                tokio::spawn(Arc::clone(self).run(Arc::clone(handle), view));
+                erased::spawn(Arc::clone(self).run(Arc::clone(handle), view));
             }
         }
         Ok(())
@@ -103,7 +104,7 @@ impl Recorder {
             next = LogIndex(entries.last()?.index).next();
             let apply =
                 move || entries.iter().try_for_each(|entry| step.apply(entry)).map(|()| step);
-            step = tokio::task::spawn_blocking(apply).await.ok()??;
+            step = erased::spawn_blocking(apply).await.ok()??;
         }
         Some(())
     }

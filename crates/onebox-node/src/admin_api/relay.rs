@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_gateway::AdminRequest;
+use onebox_gateway::{AdminRequest, erased};
 use onebox_replica::capabilities::migrations::Verb;
 use onebox_replica::capabilities::timers::TimerAction;
 use onebox_replica::peer::PeerBody;
@@ -109,7 +109,7 @@ impl Relay {
         for peer in self.peers.known() {
             let (relay, mut request) = (Arc::clone(self), request.clone());
             request.parameters.insert("node".to_owned(), format!("{:x}", peer.node));
-            tokio::spawn(async move { relay.forward(request).await });
+            erased::spawn(async move { relay.forward(request).await });
         }
     }
 

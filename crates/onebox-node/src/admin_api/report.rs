@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use onebox_gateway::erased;
 use serde::Serialize;
 
 use super::limits::REPORT_TIME_MAX;
@@ -45,7 +46,7 @@ impl Cluster {
             partitions.all().map(|handle| handle.overview().members).collect();
         let nodes = partitions.nodes().into_iter();
         let nodes: BTreeSet<u64> = nodes.chain([peers.local_node()]).collect();
-        let fetch = |node| tokio::spawn(Member::fetch(partitions.clone(), peers.clone(), node));
+        let fetch = |node| erased::spawn(Member::fetch(partitions.clone(), peers.clone(), node));
         let mut members = Vec::new();
         for task in nodes.into_iter().map(fetch).collect::<Vec<_>>() {
             members.extend(task.await);

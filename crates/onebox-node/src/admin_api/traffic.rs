@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use onebox_gateway::AdminRequest;
+use onebox_gateway::{AdminRequest, erased};
 use onebox_service::{Outcome, Time};
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ impl AdminApi {
             return Ok(json!(sum));
         }
         let others = self.partitions.nodes().into_iter().filter(|node| *node != own);
-        let start = |node| tokio::spawn(fetch(Arc::clone(&self.relay), request.clone(), node));
+        let start = |node| erased::spawn(fetch(Arc::clone(&self.relay), request.clone(), node));
         let tasks: Vec<_> = others.map(|node| (node, start(node))).collect();
         let mut missing = Vec::new();
         for (node, task) in tasks {

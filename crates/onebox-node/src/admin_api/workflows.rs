@@ -1,6 +1,6 @@
 //! The operation `workflows`: lists runs, shows one with its journal, and passes on decisions.
 
-use onebox_gateway::AdminRequest;
+use onebox_gateway::{AdminRequest, erased};
 use onebox_replica::capabilities::workflows::{
     Decision, Journal, RunFilter, RunOperation, WorkflowCommand, no_such_run,
 };
@@ -36,7 +36,7 @@ pub(super) async fn decide(api: &AdminApi, request: AdminRequest) -> Result<Valu
     tracing::info!(caller = request.caller, ?command, "executing an admin command");
     let (schema, settings, at) = (api.schema(), api.settings.clone(), Address::peer(api.address()));
     let send = move || admin::command_tenant(schema, &settings, &at, &request.tenant, command);
-    tokio::task::spawn_blocking(send).await.map_err(internal)?.map_err(rejected)?;
+    erased::spawn_blocking(send).await.map_err(internal)?.map_err(rejected)?;
     Ok(json!({}))
 }
 

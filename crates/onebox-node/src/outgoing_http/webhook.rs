@@ -9,6 +9,7 @@ use axum::body::Body;
 use base64::Engine;
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
+use onebox_gateway::erased;
 use onebox_replica::capabilities::deliveries::dispatcher::Completion;
 use onebox_service::Time;
 use onebox_service::delivery::CommittedEvent;
@@ -77,7 +78,7 @@ impl OutgoingHttp {
     async fn discard(&self, body: Body) {
         let Ok(permit) = Arc::clone(&self.unread_bodies).try_acquire_owned() else { return };
         let (mut body, time_max) = (Limited::new(body, BODY_BYTES_MAX), self.webhook_timeout);
-        let reading = tokio::spawn(timeout(time_max, async move {
+        let reading = erased::spawn(timeout(time_max, async move {
             while let Some(Ok(_)) = body.frame().await {}
             drop(permit);
         }));

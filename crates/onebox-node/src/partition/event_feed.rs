@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_replica::capabilities::events::{
     EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica,
 };
@@ -243,7 +244,7 @@ impl EventFeed {
         if search.is_far_behind(handle.published())
             && let Some(view) = handle.published_view()
         {
-            let skipped = tokio::task::spawn_blocking(move || search.skip(&view)).await;
+            let skipped = erased::spawn_blocking(move || search.skip(&view)).await;
             search = skipped.map_err(|_| stopping())?.map_err(unreadable)?;
         }
         loop {

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Mutex;
 
+use onebox_gateway::erased;
 use onebox_replica::capabilities::moves::{Residence, residences_version};
 use onebox_service::{Code, Outcome, Refusal, TenantId};
 use onebox_store::state::View;
@@ -53,7 +54,7 @@ pub(crate) async fn find(handle: &PartitionHandle, id: TenantId) -> Outcome<Name
         return Ok(found.clone());
     }
     let view = handle.published_view().ok_or_else(lagging)?;
-    let found = tokio::task::spawn_blocking(move || Residence::find(&view, id)).await;
+    let found = erased::spawn_blocking(move || Residence::find(&view, id)).await;
     let found = found.map_err(|_| stopping())?.map_err(unreadable)?.ok_or_else(lagging)?;
     let mut cached = lock(cached);
     if cached.len() >= TENANTS_CACHED_MAX {

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_service::Fault;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::Run;
@@ -69,7 +70,7 @@ pub(crate) async fn watch(handle: Arc<PartitionHandle>) {
             waiters.clear();
             continue;
         };
-        let pass = tokio::task::spawn_blocking(move || {
+        let pass = erased::spawn_blocking(move || {
             let began = Instant::now();
             // The caller's own query reports a row that cannot be read.
             waiters.retain(|waiter| waiter.must_wait(&view).unwrap_or(false));

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_replica::PartitionCommand;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
@@ -57,7 +58,7 @@ pub(crate) async fn with_loader<T: Send + 'static>(
     work: impl FnOnce(&dyn Pushed) -> Result<T, String> + Send + 'static,
 ) -> Outcome<T> {
     let service = Arc::clone(partitions.service());
-    let done = tokio::task::spawn_blocking(move || work(service.pushed().ok_or(RUST_BUILD)?)).await;
+    let done = erased::spawn_blocking(move || work(service.pushed().ok_or(RUST_BUILD)?)).await;
     let done = done.map_err(|error| Refusal::platform(Code::Internal, error.to_string()))?;
     done.map_err(|problem| Refusal::platform(Code::FailedPrecondition, problem))
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use onebox_gateway::erased;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::Stream;
@@ -42,7 +43,7 @@ impl Incoming {
     /// Accepts connections until the value is dropped. Must be called in a runtime.
     pub(crate) fn new(listener: TcpListener, handshakes: Handshakes) -> Incoming {
         let (sender, receiver) = mpsc::channel(1);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             tokio::select! {
                 () = accept(&listener, &sender, &handshakes) => {}
                 () = sender.closed() => {}

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
+use onebox_gateway::erased;
 use tokio::net::TcpListener;
 use tokio_stream::{Stream, StreamExt};
 use tonic::body::Body;
@@ -205,7 +206,7 @@ async fn accept(
     let mut packets: Vec<Packet> = packets.collect();
     let rejection = Arc::new(OnceLock::new());
     let last = Arc::clone(&rejection);
-    tokio::spawn(async move {
+    erased::spawn(async move {
         loop {
             for packet in packets {
                 if let Err(status) = acceptor.check_format(&sender, Some(&packet)) {

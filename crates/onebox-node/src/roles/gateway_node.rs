@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_gateway::{Page, Pending, Tls};
+use onebox_gateway::{Page, Pending, Tls, erased};
 use onebox_replica::PeerId;
 use onebox_service::Service;
 use tokio::task::JoinSet;
@@ -54,7 +54,7 @@ pub fn serve_gateway(
 ) -> Result<Exit, StartError> {
     settings.check_gateway_node()?;
     let runtime = network_runtime(settings)?;
-    let exit = runtime.block_on(run(service, settings, pages, stop));
+    let exit = erased::block_on(&runtime, run(service, settings, pages, stop));
     runtime.shutdown_timeout(Duration::from_secs(1));
     exit
 }
@@ -92,7 +92,7 @@ async fn run(
         replicas: Replicas::Remote { admin: Relay::new(&partitions, &peers, settings) },
         authentication,
     });
-    runtime.spawn(crate::tasks::module_loader::run(Arc::clone(&partitions)));
+    runtime.spawn(erased::task(crate::tasks::module_loader::run(Arc::clone(&partitions))));
     let (close, serving) = clients.serve_backend(backend, gateway, tls)?;
     drop(clients);
     let exit = tokio::select! {
@@ -176,11 +176,11 @@ impl ClusterSearch<'_> {
         let start = move |handle: &Arc<PartitionHandle>| {
             handle.set_log_time_estimate(clocks.read().wall, clocks.uptime());
             handle.set_remote_nodes(first_node);
-            tokio::spawn(Arc::clone(handle).run_request_ticks());
-            tokio::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&watched)));
+            erased::spawn(Arc::clone(handle).run_request_ticks());
+            erased::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&watched)));
         };
         partitions.all().for_each(&start);
-        tokio::spawn(async move {
+        erased::spawn(async move {
             let mut growth = all.first().growth.subscribe();
             while growth.wait_for(|it| it.partitions() > all.count()).await.is_ok() {
                 let added = handle(all.count());

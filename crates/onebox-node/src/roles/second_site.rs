@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onebox_gateway::{Page, Pending, Tls};
+use onebox_gateway::{Page, Pending, Tls, erased};
 use onebox_replica::archive::Descriptor;
 use onebox_replica::capabilities::placement::vacancy;
 use onebox_replica::copies::restore::RestoredPartition;
@@ -116,7 +116,7 @@ pub fn follow(
         pages,
     );
     let leaders = Leaders::new(service.schema(), "second site", settings, timeline, primary)?;
-    runtime.spawn(backend.follow_pushes());
+    runtime.spawn(erased::task(backend.follow_pushes()));
     let (ended, end) = oneshot::channel();
     let (own_service, own_settings) = (Arc::clone(service), settings.clone());
     // The thread ends with the process. Its entries are durable, so a stop does not wait for it.
@@ -126,7 +126,7 @@ pub fn follow(
         let _ =
             ended.send(keep_following(followers, leaders, (senders, list), &own_settings, grow));
     });
-    let exit = runtime.block_on(async {
+    let exit = erased::block_on(&runtime, async {
         let (listener, address) = tokio::select! {
             biased;
             () = &mut stop => return Ok(Exit::Stopped),

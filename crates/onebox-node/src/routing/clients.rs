@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use axum::Router;
-use onebox_gateway::{Backend, GatewaySettings, Metrics, Pending, SharedPort, Tls};
+use onebox_gateway::{Backend, GatewaySettings, Metrics, Pending, SharedPort, Tls, erased};
 use onebox_service::{Schema, Service};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
@@ -46,7 +46,7 @@ impl ClientPort {
         let serving = self
             .serve(router, settings, tls, metrics, closed)
             .map_err(|error| format!("cannot duplicate a listening socket: {error}"))?;
-        Ok((close, tokio::spawn(serving)))
+        Ok((close, erased::spawn(serving)))
     }
 
     /// Returns the future that serves clients until `closed` completes.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use onebox_gateway::erased;
 use onebox_replica::PeerId;
 use onebox_service::Service;
 use onebox_store::names::NodeId;
@@ -98,13 +99,14 @@ impl ClusterEndpoint {
         let peers =
             Peers::start(identity, key, security.clone(), registry, handler, runtime_handle);
         partitions.set_peers(&peers);
-        runtime.spawn(peers::search_moved_nodes(Arc::clone(&peers), configured.clone()));
+        runtime
+            .spawn(erased::task(peers::search_moved_nodes(Arc::clone(&peers), configured.clone())));
         let acceptor = Arc::clone(&peers);
-        runtime.spawn(async move {
+        runtime.spawn(erased::task(async move {
             if let Err(error) = peers::serve(listener, security, configured, acceptor).await {
                 tracing::error!(error, "the port for other nodes failed");
             }
-        });
+        }));
         peers
     }
 }
@@ -150,9 +152,9 @@ pub(super) fn start_admin_socket(
             );
         }
     };
-    runtime.spawn(async move {
+    runtime.spawn(erased::task(async move {
         if let Err(error) = peers::serve_admin_socket(listener, peers).await {
             tracing::error!(error, "the admin socket failed");
         }
-    });
+    }));
 }

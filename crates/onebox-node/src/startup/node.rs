@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_gateway::{Backend, Page, SharedPort, SpecRunner, Tls};
+use onebox_gateway::{Backend, Page, SharedPort, SpecRunner, Tls, erased};
 use onebox_replica::PeerId;
 use onebox_replica::capabilities::placement::planner::PlannerConfig;
 use onebox_service::Service;
@@ -69,7 +69,7 @@ pub fn serve(
     crate::machine::held_abort::install();
     let runtime = network_runtime(settings)?;
     // The task starts now, so that it receives signals that arrive during the start.
-    let stop = runtime.spawn(stop);
+    let stop = runtime.spawn(erased::task(stop));
     let mut stop = Box::pin(async move {
         // The task fails only if it panicked. The node stops in this case, too.
         let _ = stop.await;
@@ -83,7 +83,7 @@ pub fn serve(
             (ClientPort::Shared(port, schema), address)
         }
         None => {
-            let (listener, address) = runtime.block_on(listen(settings.listen))?;
+            let (listener, address) = erased::block_on(&runtime, listen(settings.listen))?;
             (ClientPort::Own(listener), address)
         }
     };
@@ -94,7 +94,7 @@ pub fn serve(
     identity::check_schema(&settings.data, service.schema())?;
     let node = identity::node_id(&settings.data)?;
     let peer_id = PeerId::of(node);
-    let endpoint = runtime.block_on(async {
+    let endpoint = erased::block_on(&runtime, async {
         tokio::select! {
             endpoint = open_endpoint(settings, node, &service, &clients) => Some(endpoint),
             () = &mut stop => None,
@@ -125,7 +125,7 @@ pub fn serve(
     let in_cluster = endpoint.is_some();
     let peers = match endpoint {
         Some(endpoint) => {
-            runtime.spawn(Arc::clone(&partitions).balance_leaders(peer_id.0));
+            runtime.spawn(erased::task(Arc::clone(&partitions).balance_leaders(peer_id.0)));
             endpoint.start(&runtime, &partitions, peer_id, schema.service)
         }
         None => start_alone(&settings.data, &runtime, &partitions, node, schema.service)?,
@@ -161,15 +161,18 @@ pub fn serve(
         runtime: runtime.handle().clone(),
     };
     let replicas = LocalReplicas::start(opener, opened, tasks);
-    runtime.spawn(crate::tasks::compiler::run(Arc::clone(&partitions)));
-    runtime.spawn(crate::tasks::partition_opener::run(Arc::clone(&partitions)));
+    runtime.spawn(erased::task(crate::tasks::compiler::run(Arc::clone(&partitions))));
+    runtime.spawn(erased::task(crate::tasks::partition_opener::run(Arc::clone(&partitions))));
     let data = settings.data.display();
     // `onebox dev` waits for this line, and selects it by its target.
     tracing::info!(target: "onebox_node::node", %address, %data, "serving {}", schema.name);
-    let serving = runtime.block_on(async { clients.serve_backend(backend, gateway, tls) })?;
+    let serving =
+        erased::block_on(&runtime, async { clients.serve_backend(backend, gateway, tls) })?;
     drop(clients);
-    let (partition, exit) =
-        runtime.block_on(run(serving, stop, &partitions, replicas, &mut events, drain_timeout));
+    let (partition, exit) = erased::block_on(
+        &runtime,
+        run(serving, stop, &partitions, replicas, &mut events, drain_timeout),
+    );
     runtime.shutdown_timeout(Duration::from_secs(1));
     if !matches!(exit, Exit::Stopped) {
         // Some threads may still write, so the directory stays locked until the process ends.
@@ -192,5 +195,5 @@ fn start_planner(
         stall_max: STALL_MAX,
     };
     let (partitions, peers) = (Arc::clone(partitions), Arc::clone(peers));
-    runtime.spawn(PlannerHost { partitions, peers, placement, config }.run());
+    runtime.spawn(erased::task(PlannerHost { partitions, peers, placement, config }.run()));
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_replica::PeerId;
 use onebox_replica::capabilities::placement::vacancy;
 use tokio::runtime::Handle;
@@ -56,17 +57,19 @@ impl Joining {
 impl PartitionTasks {
     pub(super) fn start(&self, handle: &Arc<PartitionHandle>) {
         let PartitionTasks { partitions, peers, runtime, .. } = self;
-        runtime.spawn(Arc::clone(handle).run_request_ticks());
-        runtime.spawn(run_ends::watch(Arc::clone(handle)));
-        runtime.spawn(mover::run(Arc::clone(partitions), Arc::clone(handle)));
+        runtime.spawn(erased::task(Arc::clone(handle).run_request_ticks()));
+        runtime.spawn(erased::task(run_ends::watch(Arc::clone(handle))));
+        runtime.spawn(erased::task(mover::run(Arc::clone(partitions), Arc::clone(handle))));
         if handle.is_placed() {
-            runtime.spawn(Arc::clone(handle).watch_remote(Arc::clone(peers)));
+            runtime.spawn(erased::task(Arc::clone(handle).watch_remote(Arc::clone(peers))));
         } else if let Some(Joining { has_created_homes, vote, replaces }) = self.joining
             && (!has_created_homes || handle.partition >= handle.homes)
         {
             let node = PeerId(peers.local_node());
             let member = cluster::become_member(Arc::clone(handle), node, vote, replaces);
-            runtime.spawn(member.instrument(span_of(handle.partition, handle.partitions())));
+            runtime.spawn(erased::task(
+                member.instrument(span_of(handle.partition, handle.partitions())),
+            ));
         }
         self.start_dispatcher(Arc::clone(handle));
     }
@@ -77,7 +80,7 @@ impl PartitionTasks {
         // The receiver is gone once the node has stopped.
         let reports: Reports = Arc::new(move |report| drop(events.send((number, report))));
         let (destinations, runtime) = (Arc::clone(&self.destinations), self.runtime.clone());
-        self.runtime.spawn(async move {
+        self.runtime.spawn(erased::task(async move {
             while !handle.is_stopping() {
                 if !handle.is_vacant() {
                     let (handle, destinations, runtime) =
@@ -91,6 +94,6 @@ impl PartitionTasks {
                 }
                 beat::wait(VACANCY_CHECK_INTERVAL).await;
             }
-        });
+        }));
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onebox_gateway::erased;
 use onebox_service::function::registry::{self, Module, Registry};
 use onebox_service::function::{self, ModuleId, Runtime};
 use onebox_service::{Fault, Schema};
@@ -39,7 +40,7 @@ pub(crate) async fn run(partitions: Arc<Partitions>) {
             continue;
         }
         let partitions = Arc::clone(&partitions);
-        let pass = tokio::task::spawn_blocking(move || compile_next(&partitions));
+        let pass = erased::spawn_blocking(move || compile_next(&partitions));
         if !pass.await.unwrap_or(false) {
             searched = states;
             beat::wait(interval).await;

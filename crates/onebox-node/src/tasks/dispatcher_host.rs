@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onebox_gateway::{Backend, EventsQuery, SharedPort};
+use onebox_gateway::{Backend, EventsQuery, SharedPort, erased};
 use onebox_replica::capabilities::deliveries::dispatcher::{
     Action, Answer, Completion, Dispatcher, DispatcherConfig, TaskId,
 };
@@ -109,8 +109,9 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
         let polled = dispatcher.poll(handle.uptime(), &view, &mut |id, action| {
             let (destinations, sender) = (Arc::clone(destinations), sender.clone());
             // The receiver is gone once the node has stopped.
-            runtime
-                .spawn(async move { drop(sender.send((id, destinations.perform(action).await))) });
+            runtime.spawn(erased::task(async move {
+                drop(sender.send((id, destinations.perform(action).await)))
+            }));
         });
         if let Err(fault) = polled {
             handle.report_fault(fault);

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_replica::capabilities::moves::Move;
 use onebox_replica::capabilities::moves::mover::{self, MoverStep};
 use onebox_service::Outcome;
-use tokio::task::spawn_blocking;
 
 use crate::machine::beat;
 use crate::partition::handle::PartitionHandle;
@@ -38,14 +38,16 @@ pub(crate) async fn run(partitions: Arc<Partitions>, source: Arc<PartitionHandle
                 let view = source.view_of_leader().filter(|_| partitions.count() > 1);
                 match view.filter(|it| searched.replace(it.position().index) != searched) {
                     None => idle(),
-                    Some(view) => match spawn_blocking(move || MoverStep::search(&view)).await {
-                        Ok(Ok(step)) => step,
-                        Ok(Err(fault)) => {
-                            source.report_fault(fault);
-                            idle()
+                    Some(view) => {
+                        match erased::spawn_blocking(move || MoverStep::search(&view)).await {
+                            Ok(Ok(step)) => step,
+                            Ok(Err(fault)) => {
+                                source.report_fault(fault);
+                                idle()
+                            }
+                            Err(_) => idle(),
                         }
-                        Err(_) => idle(),
-                    },
+                    }
                 }
             }
         };

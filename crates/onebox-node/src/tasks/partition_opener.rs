@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
 use onebox_service::Outcome;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::partition::event_feed::unreadable;
@@ -34,7 +34,7 @@ pub(crate) async fn run(partitions: Arc<Partitions>) {
 
 async fn open_next(partitions: &Partitions) -> Outcome<()> {
     let Some(view) = partitions.first().view_of_leader() else { return Ok(()) };
-    let Ok(commands) = spawn_blocking(move || GrowthCommand::opening(&view)).await else {
+    let Ok(commands) = erased::spawn_blocking(move || GrowthCommand::opening(&view)).await else {
         return Ok(());
     };
     for (partition, command) in commands.map_err(unreadable)? {

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_gateway::erased;
 use onebox_replica::capabilities::placement::layout::{Condition, Layout, Node, Partition};
 use onebox_replica::capabilities::placement::planner::{Planner, PlannerConfig, progress_of};
 use onebox_replica::{PartitionCommand, PeerId};
 use onebox_service::Format;
 use onebox_service::attempt::Reply;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::machine::mutex::lock;
@@ -46,7 +47,7 @@ impl PlannerHost {
         let mut planner = None;
         loop {
             let placement = Arc::clone(&self.placement);
-            let _ = spawn_blocking(move || placement.check_disk()).await;
+            let _ = erased::spawn_blocking(move || placement.check_disk()).await;
             let plan = if self.partitions.first().status().is_some_and(|it| it.replica.is_leader) {
                 let (planner, agrees) =
                     planner.get_or_insert_with(|| (Planner::new(self.config), BTreeMap::new()));
@@ -87,7 +88,7 @@ impl PlannerHost {
                 obstacles.push(format!("partition {partition}: {}", refusal.message));
             }
         }
-        spawn_blocking(move || describe(&layout, &reports, obstacles)).await.ok()
+        erased::spawn_blocking(move || describe(&layout, &reports, obstacles)).await.ok()
     }
 
     async fn collect(&self) -> Reports {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::Method;
+use onebox_node::erased;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -76,7 +77,7 @@ impl AdminApi {
     ) -> Result<HttpResponse, HttpError> {
         let request =
             HttpRequest { tenant: self.tenant.clone(), token: self.token.clone(), ..request };
-        self.runtime.block_on(self.client.try_send(&request, key, &mut 0))
+        erased::block_on(&self.runtime, self.client.try_send(&request, key, &mut 0))
     }
 }
 

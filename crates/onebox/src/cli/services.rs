@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Command, FromArgMatches, Subcommand};
-use onebox_node::{Exit, SharedPort, StartError};
+use onebox_node::{Exit, SharedPort, StartError, erased};
 use onebox_service::Schema;
 use tokio::sync::{mpsc, watch};
 
@@ -125,10 +125,11 @@ impl Services {
             .map_err(|error| format!("cannot start the network threads: {error}"))?;
         let (close, closing) = watch::channel(());
         let closed = Box::pin(until_dropped(closing));
-        let serving = runtime.block_on(onebox_node::serve_shared_port(&port, &settings, closed));
+        let serving =
+            erased::block_on(&runtime, onebox_node::serve_shared_port(&port, &settings, closed));
         let (address, serving) = serving.map_err(|error| error.to_string())?;
         settings.listen = address;
-        let serving = runtime.spawn(serving);
+        let serving = runtime.spawn(erased::task(serving));
 
         let (stop, stopping) = watch::channel(());
         let (ended, mut ends) = mpsc::unbounded_channel();
@@ -151,7 +152,7 @@ impl Services {
             threads.push(thread.map_err(|error| format!("cannot start a thread: {error}"))?);
         }
         drop((stopping, ended));
-        let end = runtime.block_on(async {
+        let end = erased::block_on(&runtime, async {
             let first = tokio::select! {
                 () = stop_requested => None,
                 end = ends.recv() => end,

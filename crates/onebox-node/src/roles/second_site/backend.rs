@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use onebox_gateway::{
     Access, Answer, Backend, Call, Consistency, EventsQuery, Health, Page, Pending, RequestOutcome,
+    erased,
 };
 use onebox_replica::capabilities::api_keys::{self, ApiKey};
 use onebox_replica::capabilities::timelines;
@@ -177,7 +178,7 @@ impl Reads {
         };
         let permit = Arc::clone(&self.threads).acquire_owned().await;
         let reads = self.clone();
-        let query = tokio::task::spawn_blocking(move || {
+        let query = erased::spawn_blocking(move || {
             let _permit = permit;
             let partition = reads.partition_of(&tenant, at_least).map_err(unavailable)?;
             if at_least.is_some_and(|named| named != partition) {

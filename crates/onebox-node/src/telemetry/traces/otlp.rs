@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Request, Uri, header};
+use onebox_gateway::erased;
 use prost::bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -70,7 +71,7 @@ pub(super) fn start(
     let resource = attributes(&[("service.name", service), ("host.name", &settings.host)], &[]);
     let exporter = Exporter { http: OutgoingHttp::new(settings)?, url, headers, resource };
     let (queue, receiver) = ExportQueue::new();
-    runtime.spawn(exporter.run(receiver, Arc::clone(&queue.dropped)));
+    runtime.spawn(erased::task(exporter.run(receiver, Arc::clone(&queue.dropped))));
     Ok(Some(queue))
 }
 

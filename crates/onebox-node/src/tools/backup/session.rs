@@ -4,6 +4,7 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::{Duration, Instant};
 
+use onebox_gateway::erased;
 use onebox_replica::copies::backup::{self, BackupFetch, Part};
 use onebox_replica::peer::EntriesChunk;
 use onebox_service::{Format, Schema};
@@ -48,12 +49,12 @@ impl<'a> Session<'a> {
         let count = admin::status(schema, settings, at, 0)?.count();
         for partition in 0..count.all {
             let (holder, _) =
-                runtime.block_on(AdminClient { settings, schema, partition }.holder(at))?;
+                erased::block_on(&runtime, AdminClient { settings, schema, partition }.holder(at))?;
             if let Entry::Vacant(new) = connections.entry(holder.clone()) {
-                new.insert(
-                    runtime
-                        .block_on(ObserverConnection::open(schema, settings, &holder, purpose))?,
-                );
+                new.insert(erased::block_on(
+                    &runtime,
+                    ObserverConnection::open(schema, settings, &holder, purpose),
+                )?);
             }
             holders.push(holder);
         }
@@ -76,7 +77,7 @@ impl<'a> Session<'a> {
         let Some((partition, request)) = fetch.request() else { return Ok(None) };
         let (runtime, connection) = self.connection(partition);
         let part = connection.request(partition, request, |it| fetch.receive(partition, it));
-        Ok(Some((partition, runtime.block_on(part)?)))
+        Ok(Some((partition, erased::block_on(runtime, part)?)))
     }
 
     /// Reads committed entries from `from` on, at most up to `last`.
@@ -87,7 +88,7 @@ impl<'a> Session<'a> {
         last: LogIndex,
     ) -> Result<EntriesChunk, String> {
         let (runtime, connection) = self.connection(partition);
-        runtime.block_on(connection.entries(partition, from.0, last.0))
+        erased::block_on(runtime, connection.entries(partition, from.0, last.0))
     }
 
     /// Returns an entry of each partition that is not before any acknowledged write.
@@ -101,7 +102,7 @@ impl<'a> Session<'a> {
             }
         };
         let client = AdminClient { settings: self.settings, schema: self.schema, partition: 0 };
-        self.runtime.block_on(client.confirm_partitions(&self.at, self.count.all))?;
+        erased::block_on(&self.runtime, client.confirm_partitions(&self.at, self.count.all))?;
         Ok(confirmed)
     }
 
@@ -124,8 +125,9 @@ impl<'a> Session<'a> {
                 Some(_) | None => Err(no_leader()),
             }
         };
-        let confirmed =
-            self.runtime.block_on(async { tokio::time::timeout(LEADER_TIMEOUT, confirm).await });
+        let confirmed = erased::block_on(&self.runtime, async {
+            tokio::time::timeout(LEADER_TIMEOUT, confirm).await
+        });
         confirmed.map_err(|_| no_leader())?
     }
 }

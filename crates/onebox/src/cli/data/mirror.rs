@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use onebox_node::{Settings, mirror};
+use onebox_node::{Settings, erased, mirror};
 use onebox_spec::Catalogue;
 
 use crate::cli::context::Context;
@@ -60,7 +60,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         let Err(error) = mirror::run(&service, &settings, &addresses, &mut database);
         let _ = ended.send(error.to_string());
     });
-    runtime()?.block_on(async {
+    erased::block_on(&runtime()?, async {
         tokio::select! {
             () = stop => Ok(ExitCode::SUCCESS),
             error = end => Err(error.unwrap_or_else(|_| "the mirror panicked".to_owned())),

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use http::Method;
+use onebox_node::erased;
 use onebox_sql::limits::SQL_TIME_DEFAULT;
 use onebox_sql::{is_blank, split_statement};
 use serde::de::DeserializeOwned;
@@ -76,11 +77,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let mut session =
         Session { arguments, client: node.client(context)?, token: node.token()?, format };
     match &arguments.query {
-        Some(query) => runtime.block_on(session.run_script(query)),
+        Some(query) => erased::block_on(&runtime, session.run_script(query)),
         None if std::io::stdin().is_terminal() => {
-            runtime.block_on(prompt::run(&mut session, context.schema().name))
+            erased::block_on(&runtime, prompt::run(&mut session, context.schema().name))
         }
-        None => runtime.block_on(session.run_script(&read_script()?)),
+        None => erased::block_on(&runtime, session.run_script(&read_script()?)),
     }?;
     Ok(ExitCode::SUCCESS)
 }

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::value_parser;
+use onebox_node::erased;
 use onebox_service::Schema;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Mutex, Notify};
-use tokio::task::spawn_blocking;
 
 use self::clients::{Clients, Context};
 use self::nodes::{Cleanup, Nodes};
@@ -91,7 +91,7 @@ fn run_until_second_signal<T>(
 ) -> Result<T, String> {
     let runtime =
         Runtime::new().map_err(|error| format!("cannot start the demo's threads: {error}"))?;
-    let outcome = runtime.block_on(async {
+    let outcome = erased::block_on(&runtime, async {
         tokio::select! {
             // Signals are handled before the first node starts.
             biased;
@@ -153,7 +153,7 @@ async fn demo(
     let codec = Codec::new(schema);
     let service =
         ServiceClient { codec: codec.clone(), client: client.clone(), runtime: Handle::current() };
-    let prepared = spawn_blocking(move || {
+    let prepared = erased::spawn_blocking(move || {
         load.prepare(&service)?;
         // If the service cannot count the writes, the demo fails now and not after the load.
         match load.count_writes(&service)? {
@@ -193,7 +193,7 @@ async fn demo(
     print(&format!("\nChecking {} writes.\n\n", grouped(totals.acknowledged)))?;
     nodes.start_dead()?;
     nodes.await_ready().await?;
-    let counted = spawn_blocking(move || load.blocking_lock().count_writes(&service));
+    let counted = erased::spawn_blocking(move || load.blocking_lock().count_writes(&service));
     let held = counted.await.map_err(|panic| panic.to_string())??;
     // Do this last, because repeating a lost write makes it take effect.
     let unknown = clients::count_unknown(&client, writes).await?;
@@ -263,7 +263,7 @@ async fn count_while_watched(nodes: &Nodes, context: &Context) {
             let (client, load) = (client.beginning_at(leader), Arc::clone(load));
             let service =
                 ServiceClient { codec: codec.clone(), client, runtime: Handle::current() };
-            let held = spawn_blocking(move || load.blocking_lock().count_writes(&service));
+            let held = erased::spawn_blocking(move || load.blocking_lock().count_writes(&service));
             if let Ok(Ok(held)) = held.await {
                 timeline.set_count(Outcome::new(timeline.totals().acknowledged, 0, held, true));
             }

@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::builder::RangedU64ValueParser;
 use onebox_node::admin::{self, Address};
-use onebox_node::{Settings, backup};
+use onebox_node::{Settings, backup, erased};
 use onebox_service::Service;
 use onebox_simulator::Random;
 use onebox_spec::Catalogue;
@@ -91,7 +91,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     for tenant in &tenants {
-        runtime.block_on(connection.create_tenant(&urls[0], tenant.name()))?;
+        erased::block_on(&runtime, connection.create_tenant(&urls[0], tenant.name()))?;
     }
     let (first, last) = (tenants[0].name(), tenants[tenants.len() - 1].name());
     print(&format!("created the tenants {first} to {last}\n\n{HEADER}"))?;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
-use onebox_node::{GITHUB_EVENT, WebhookSettings, sign_webhook};
+use onebox_node::{GITHUB_EVENT, WebhookSettings, erased, sign_webhook};
 use onebox_service::webhook::Scheme;
 use serde_json::{Map, Value};
 
@@ -70,7 +70,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let request = HttpRequest::get(format!("{path}?tenant={}", percent_encoded(tenant)));
     let request = HttpRequest { method: http::Method::POST, body: body.into(), ..request };
     let client = target.node.client(context)?.with_signature(headers);
-    let response = runtime()?.block_on(client.send(&request, None, &mut 0))?;
+    let response = erased::block_on(&runtime()?, client.send(&request, None, &mut 0))?;
     if response.is_repeated {
         print_error("note: a webhook with this id took effect earlier; this is its response");
     }

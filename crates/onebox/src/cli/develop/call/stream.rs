@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use onebox_input::table::Identities;
+use onebox_node::erased;
 use onebox_service::Service;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -82,7 +83,7 @@ pub(super) fn run(
         std::thread::spawn(move || drop(sender.send(send_lines(&key, import, &progress, send))));
         ended.await.unwrap_or_else(|_| Err("the sending thread has failed".to_owned()))
     };
-    let ended = runtime()?.block_on(async {
+    let ended = erased::block_on(&runtime()?, async {
         tokio::select! {
             biased;
             () = signals::stop_signal() => None,

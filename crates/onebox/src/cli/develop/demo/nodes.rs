@@ -8,8 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use onebox_harness::{LocalNode, Process, Signal, free_addresses, remove_settings};
-use onebox_node::Settings;
 use onebox_node::admin::{self, Address, ClusterStatus};
+use onebox_node::{Settings, erased};
 use onebox_service::Schema;
 use serde::Serialize;
 
@@ -189,7 +189,7 @@ impl Nodes {
         loop {
             let node = LocalNode { peer_listen: peer_address(first, service), ..first.clone() };
             let create = move || node.create_cluster(schema, &Settings::default());
-            let created = tokio::task::spawn_blocking(create).await;
+            let created = erased::spawn_blocking(create).await;
             // The attempt to create the cluster fails while the nodes start.
             let Err(error) = created.map_err(|panic| panic.to_string())? else { return Ok(()) };
             self.check_processes()?;

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use onebox_node::erased;
 use onebox_service::Schema;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::nodes::{Cleanup, Nodes};
@@ -228,7 +228,7 @@ impl Demo {
         work: fn(&Demo) -> Result<T, String>,
     ) -> Result<T, String> {
         let demo = Arc::clone(self);
-        spawn_blocking(move || work(&demo)).await.map_err(|panic| panic.to_string())?
+        erased::spawn_blocking(move || work(&demo)).await.map_err(|panic| panic.to_string())?
     }
 
     fn seconds(&self) -> u64 {

@@ -8,6 +8,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use onebox_node::erased;
 use onebox_service::Spec;
 use onebox_spec::wire::v1::AboutResponse;
 use onebox_spec::wire::{Codec, Encoding};
@@ -31,7 +32,7 @@ pub(crate) fn run(
 ) -> Result<Vec<SpecResult>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
-    runtime.block_on(run_all(catalogue, specs, url.trim_end_matches('/')))
+    erased::block_on(&runtime, run_all(catalogue, specs, url.trim_end_matches('/')))
 }
 
 async fn run_all(

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use clap::value_parser;
 use onebox_harness::{LocalNode, Process, http};
-use onebox_node::{Settings, admin};
+use onebox_node::{Settings, admin, erased};
 use onebox_service::Schema;
 
 use self::problems::Problems;
@@ -207,7 +207,7 @@ fn set_at_signal(is_stopped: &Arc<AtomicBool>) -> Result<(), String> {
     let runtime = crate::cli::process::runtime()?;
     let stop = crate::cli::process::signals::stop_signal();
     thread::spawn(move || {
-        runtime.block_on(stop);
+        erased::block_on(&runtime, stop);
         is_stopped.store(true, Ordering::Release);
     });
     Ok(())
