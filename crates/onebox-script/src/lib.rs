@@ -17,9 +17,7 @@ use std::fmt;
 use onebox_service::script::{self, Hook, ScriptInstalled};
 use onebox_service::{Code, Refusal, Tx};
 
-pub use crate::interpreter::run;
-#[cfg(feature = "luau")]
-pub use crate::interpreter::run_untyped;
+pub use crate::interpreter::{run, run_untyped};
 
 /// The largest size of a script in bytes.
 pub const SCRIPT_BYTES_MAX: usize = 64 * 1024;

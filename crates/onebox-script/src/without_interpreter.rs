@@ -1,7 +1,9 @@
 //! Replaces `interpreter.rs` in a build without Luau. Scripts fail, so that no request passes a
 //! script that would have refused it.
 
+use onebox_service::Tx;
 use onebox_service::script::Hook;
+use prost_reflect::{DynamicMessage, MessageDescriptor};
 
 use crate::ScriptError;
 
@@ -12,6 +14,19 @@ const MISSING: &str = "this build has no interpreter; build it with the feature 
 /// # Errors
 /// Always.
 pub fn run<H: Hook>(_source: &str, _input: &H) -> Result<Option<H::Output>, ScriptError> {
+    Err(ScriptError::failed(MISSING))
+}
+
+/// Fails like [`run`].
+///
+/// # Errors
+/// Always.
+pub fn run_untyped(
+    _tx: &mut Tx<'_>,
+    _source: &str,
+    _input: &DynamicMessage,
+    _output: &MessageDescriptor,
+) -> Result<Option<DynamicMessage>, ScriptError> {
     Err(ScriptError::failed(MISSING))
 }
 
