@@ -1,9 +1,11 @@
 //! Finds free ports, and starts a new cluster on them.
 
-use std::net::{SocketAddr, TcpListener};
+use std::collections::VecDeque;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use onebox_node::Settings;
 use onebox_node::admin::{self, Address};
@@ -14,8 +16,11 @@ use crate::{LocalNode, Process, Signal, WAIT_MAX, http, retry};
 /// The ports of nodes. They are below the ephemeral range, so that no outgoing connection takes the
 /// port of a node that is down.
 const PORTS: Range<usize> = 10_000..20_000;
+/// The number of its latest ports that a process keeps claimed. Each takes a file descriptor.
+const CLAIMS_MAX: usize = 64;
 
-/// Returns free addresses with consecutive ports on this machine. Each call returns other ports.
+/// Returns free addresses with consecutive ports on this machine. Each call returns other ports,
+/// also in another process.
 pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
     static TRIED: AtomicUsize = AtomicUsize::new(0);
     let next_block = |_| -> Vec<SocketAddr> {
@@ -25,8 +30,24 @@ pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
         (first..first + count).map(|port| ([127, 0, 0, 1], port as u16).into()).collect()
     };
     let mut blocks = (0..PORTS.len() / count).map(next_block);
-    let free = blocks.find(|block| block.iter().all(|at| TcpListener::bind(at).is_ok()));
+    let free = blocks.find(|block| block.iter().all(claim));
     free.ok_or_else(|| format!("cannot find {count} free ports on 127.0.0.1"))
+}
+
+/// Returns true if a TCP port is free, and no other process has claimed it.
+///
+/// The port of a node looks free while the node starts or is down. The claim is therefore the UDP
+/// port of the same number, which does not hinder the node, and which ends with this process.
+fn claim(address: &SocketAddr) -> bool {
+    static CLAIMS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
+    let Ok(socket) = UdpSocket::bind(address) else { return false };
+    if TcpListener::bind(address).is_err() {
+        return false;
+    }
+    let mut claims = CLAIMS.lock().unwrap_or_else(PoisonError::into_inner);
+    claims.push_front(socket);
+    claims.truncate(CLAIMS_MAX);
+    true
 }
 
 /// A single node, or the nodes of a cluster. Dropping it kills them.
@@ -77,4 +98,16 @@ fn form(schema: &Schema, nodes: &[LocalNode]) -> Result<usize, String> {
             .is_ok_and(|it| it.leader == Some(it.node) && it.voters.len() == nodes.len())
     };
     nodes.iter().position(leads_all).ok_or_else(|| "some nodes do not become voters".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_ports_stay_claimed_while_no_node_listens() {
+        let address = free_addresses(1).unwrap()[0];
+        drop(TcpListener::bind(address).unwrap());
+        assert!(!claim(&address));
+    }
 }
