@@ -48,7 +48,13 @@ impl Log {
     /// Returns the first line that contains `words`. Returns `None` if the output ends before, or
     /// after the time limit.
     pub fn await_line(&self, words: &str) -> Option<String> {
-        let find = |written: &Written| written.lines.iter().find(|it| it.contains(words)).cloned();
+        self.await_any(&[words])
+    }
+
+    /// Like [`await_line`](Self::await_line), for the first line with one of several texts.
+    pub fn await_any(&self, texts: &[&str]) -> Option<String> {
+        let fits = |line: &&String| texts.iter().any(|words| line.contains(words));
+        let find = |written: &Written| written.lines.iter().find(fits).cloned();
         find(&self.wait_while(|written| find(written).is_none()))
     }
 

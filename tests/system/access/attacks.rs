@@ -52,7 +52,6 @@ fn silent_connections_to_the_peer_port_are_closed() {
     let folder = TestFolder::new("attack-peers");
     let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0")];
     let server = Server::spawn(&folder.join("data"), "127.0.0.1:0", &settings);
-    server.await_line("listening for other nodes");
     let peers = server.peer_address();
     let silent: Vec<TcpStream> =
         (0..400).map(|_| TcpStream::connect(peers).expect("the node accepts")).collect();

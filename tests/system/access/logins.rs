@@ -180,7 +180,6 @@ fn start_node(data: &Path, peer: Option<&Server>, setting: (&str, &str)) -> Serv
         auth(&[("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", &peers), setting]);
     command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data);
     let node = Server::run(command);
-    node.await_line("listening for other nodes");
     match peer {
         Some(_) => node.await_voter(),
         None => {

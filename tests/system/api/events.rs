@@ -132,7 +132,7 @@ fn a_node_without_a_leader_never_passes_for_a_quiet_one() {
     stream.next();
     let mut follow = command(&[]);
     follow.args(["log", "--follow", "--at", &cluster.server(0).peer_address().to_string()]);
-    let follow = Server::run(follow);
+    let follow = Server::launch(follow);
     (1..3).for_each(|number| cluster.take(number).kill());
     await_condition("the node is not ready", || !cluster.server(0).is_ready());
 

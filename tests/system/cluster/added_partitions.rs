@@ -15,7 +15,6 @@ use crate::turn;
 fn start(site: &Site) -> Server {
     let line = "serve --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 --data a";
     let node = Server::run(site.command("a", line));
-    node.await_line("listening for other nodes");
     node.create_cluster(&[]);
     await_condition("the node is ready", || node.is_ready());
     node
@@ -114,7 +113,7 @@ fn copies_from_before_and_after_an_addition_become_whole_clusters() {
     let at = a.peer_address();
     let second = site.serve("site", &format!("--data site --follow @archive --primary {at}"));
     let mirror =
-        Server::run(site.command("site", &format!("mirror --to db --data mirror --at {at}")));
+        Server::launch(site.command("site", &format!("mirror --to db --data mirror --at {at}")));
     mirror.await_line("lag of the mirror");
 
     run(&site, &a, "cluster add-partitions --yes --total 3");

@@ -31,9 +31,7 @@ pub(crate) fn await_reason(gateway: &Server, words: &str) {
 /// Starts a node that waits for `cluster init`.
 fn start_node(data: &std::path::Path, peer_listen: &str) -> Server {
     let settings = [("ONEBOX_PEER_LISTEN", peer_listen), ("ONEBOX_PARTITIONS", "2")];
-    let node = Server::spawn(data, "127.0.0.1:0", &settings);
-    node.await_line("listening for other nodes");
-    node
+    Server::spawn(data, "127.0.0.1:0", &settings)
 }
 
 #[test]

@@ -3,13 +3,15 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
 
 use serde_json::json;
 use tokio::net::TcpSocket;
 
 use crate::exclusive_turn;
 use crate::setup::client::{Connection, Reply, Request, number};
-use crate::setup::server::{Server, await_condition, command};
+use crate::setup::server::{Server, await_condition, command, delayed, serve_command};
 use crate::setup::test_folder::TestFolder;
 
 /// Three nodes with fixed addresses, and thus with fixed command lines.
@@ -51,9 +53,13 @@ impl Nodes {
     }
 
     fn start(&self, node: usize) -> Server {
+        Server::run(self.command(node))
+    }
+
+    fn command(&self, node: usize) -> Command {
         let peers = self.peers.join(",");
         let settings = [("ONEBOX_PEER_LISTEN", &self.peers[node][..]), ("ONEBOX_PEERS", &peers)];
-        Server::spawn(&self.data(node), &self.clients[node].to_string(), &settings)
+        serve_command(&self.data(node), &self.clients[node].to_string(), &settings)
     }
 
     fn send(&self, node: usize, request: &Request) -> Reply {
@@ -179,7 +185,9 @@ fn a_node_whose_data_is_lost_joins_its_cluster_and_creates_none() {
 fn a_cluster_is_created_once() {
     let _turn = exclusive_turn();
     let nodes = Nodes::new("create-once");
-    let mut servers = vec![nodes.start(0), nodes.start(1)];
+    // The harness must wait for a slow node. Otherwise `init` would report that node as missing.
+    let slow = delayed(&nodes.command(1), Duration::from_secs(1));
+    let mut servers = vec![nodes.start(0), Server::run(slow)];
     nodes.await_not_ready(0, "cannot reach all of its peers");
     let refused = nodes.init(0, &[]).expect_err("one of the nodes is not running");
     assert!(refused.contains(&nodes.peers[2]) && refused.contains("--force"), "{refused}");

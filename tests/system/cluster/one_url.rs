@@ -150,7 +150,7 @@ fn check_verbs(operator: &Operator<'_>, name: &str) {
     await_condition("the key is revoked", || operator.run(&format!("keys revoke {id}")).is_ok());
 
     let mirror = operator.command(&format!("mirror --to {name}.mirror --data {name}-mirror"));
-    Server::run(mirror).await_line("lag of the mirror");
+    Server::launch(mirror).await_line("lag of the mirror");
 }
 
 fn sku(number: usize) -> String {

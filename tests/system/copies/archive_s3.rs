@@ -145,7 +145,7 @@ fn start_s3(weed: &Path, data: &Path) -> (Server, SocketAddr) {
     let address = reserved[0].local_addr().unwrap();
     drop(reserved);
     command.current_dir(data);
-    let server = Server::run(command);
+    let server = Server::launch(command);
     await_condition("the server creates the bucket", || {
         thread::sleep(Duration::from_millis(200));
         let signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "tests:tests"];

@@ -28,7 +28,6 @@ impl Ledger {
     fn start(name: &str, has_archive: bool) -> Ledger {
         let mut ledger = Ledger { folder: TestFolder::new(name), nodes: Vec::new(), has_archive };
         let first = Server::run(ledger.serve_node(0));
-        first.await_line("listening for other nodes");
         ledger.run(&format!("cluster init --partitions 4 --at {}", first.peer_address()));
         first.await_line("serving ");
         ledger.nodes.push(first);

@@ -187,7 +187,7 @@ fn a_mirror_in_postgres_equals_the_service_after_kills() {
     let start = || {
         let mut command = command(&[]);
         command.args(["mirror", "--to", &url, "--at", &at, "--data"]).arg(folder.join("data"));
-        Server::run(command)
+        Server::launch(command)
     };
     let mut mirror = start();
     await_current(&postgres);
@@ -277,7 +277,7 @@ fn a_mirror_verifies_the_certificate_and_logs_no_password() {
         let mut command = command(&[("PGPASSWORD", "sesame")]);
         command.current_dir(folder.join("")).args(["mirror", "--to", &url, "--at", "node"]);
         command.args(["--schema", "bi"]);
-        let mirror = Server::run(command);
+        let mirror = Server::launch(command);
         mirror.await_line(expected);
         assert!(!mirror.log().contains("sesame"), "{}", mirror.log());
     }
@@ -303,7 +303,7 @@ fn a_mirror_connects_to_a_server_with_a_certificate_of_version_1() {
         let url = format!("postgres://mirror:sesame@127.0.0.1:{port}/postgres?{options}");
         let mut command = command(&[]);
         command.current_dir(folder.join("")).args(["mirror", "--to", &url, "--at", "node"]);
-        Server::run(command)
+        Server::launch(command)
     };
     let (code, log) = start("sslrootcert=pem").exit();
     assert!(code == Some(1) && log.contains("X.509 version 1"), "{log}");
@@ -342,7 +342,7 @@ fn a_mirror_in_sqlite_follows_an_erasure_and_a_restore_of_an_encrypted_node() {
     fs::create_dir(folder.join("own")).unwrap();
     fs::copy(folder.join("keys/inventory.keyring"), folder.join("own/inventory.keyring")).unwrap();
     let node = serve();
-    let first = Server::run(command("own", "mirror --to bi.sqlite"));
+    let first = Server::launch(command("own", "mirror --to bi.sqlite"));
     let connection = &mut node.connect();
     ["default", "acme", "gone"].iter().for_each(|tenant| fill(connection, tenant));
     first.await_line(HAS_COMMITTED);
@@ -366,7 +366,7 @@ fn a_mirror_in_sqlite_follows_an_erasure_and_a_restore_of_an_encrypted_node() {
     let _node = serve();
     assert_eq!(await_equal(&TENANTS), rows);
 
-    let second = Server::run(command("own", "mirror --to bi.sqlite --data second"));
+    let second = Server::launch(command("own", "mirror --to bi.sqlite --data second"));
     let (code, log) = first.exit();
     assert!(code == Some(1) && log.contains("another mirror has taken over"), "{log}");
     second.await_line(HAS_COMMITTED);
@@ -392,7 +392,7 @@ fn a_mirror_does_not_return_to_the_timeline_before_a_restore() {
     run("backup --at old --to backup");
     run("restore --from backup --data new");
     fill(&mut old.connect(), "default");
-    let mirror = Server::run(command("mirror --to bi.sqlite --at old,new"));
+    let mirror = Server::launch(command("mirror --to bi.sqlite --at old,new"));
     await_condition("the mirror has the rows of the old node", has_rows);
     old.kill();
     let new = start("new");

@@ -123,7 +123,6 @@ impl Machines {
             Machines { nodes, binaries, network, folder: TestFolder::new("drills"), rng };
         for machine in 1..=NODES {
             let server = Server::run(machines.node_command(machine));
-            server.await_line("listening for other nodes");
             machines.nodes[machine] = Some(server);
         }
         machines.admin(&["init"]);

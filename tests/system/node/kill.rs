@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use fastrand::Rng;
 
 use crate::setup::load::Load;
-use crate::setup::server::Server;
+use crate::setup::server::{Server, serve_command};
 use crate::setup::test_folder::TestFolder;
 use crate::setup::worker::Comparison;
 use crate::{number_from, turn};
@@ -50,7 +50,7 @@ fn acknowledged_writes_survive_kill_9_and_take_effect_once() {
         let settings: &[(&str, &str)] = if round % 2 == 0 { &FLUSHING } else { &[] };
         for _ in 0..rng.u64(..3) {
             // Sometimes also kill the server during its start.
-            let starting = Server::spawn(&data, "127.0.0.1:0", settings);
+            let starting = Server::launch(serve_command(&data, "127.0.0.1:0", settings));
             thread::sleep(Duration::from_micros(rng.u64(..40_000)));
             starting.kill();
             false_starts += 1;

@@ -2,7 +2,7 @@
 //! start has nothing to replay.
 
 use crate::setup::load::Load;
-use crate::setup::server::Server;
+use crate::setup::server::{Server, serve_command};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
 
@@ -50,7 +50,7 @@ fn a_shutdown_during_the_start_is_graceful() {
     let folder = TestFolder::new("terminate-start");
     let data = folder.join("data");
     for _ in 0..5 {
-        let server = Server::spawn(&data, "127.0.0.1:0", &[]);
+        let server = Server::launch(serve_command(&data, "127.0.0.1:0", &[]));
         server.await_line("\"to_apply\"");
         server.terminate();
         let (code, log) = server.exit();

@@ -288,7 +288,6 @@ fn the_next_leader_repeats_the_keys_and_each_call_has_one_reply() {
     let mut first = site.command(&[peer]);
     first.args("serve --listen 127.0.0.1:0 --data a".split(' '));
     let leader = Server::run(first);
-    leader.await_line("listening for other nodes");
     let peers = leader.peer_address().to_string();
     site.run(&format!("cluster init --at {peers}"));
     let others =

@@ -292,7 +292,6 @@ fn an_id_outlives_idempotency_keys_a_failover_and_a_move() {
         Server::run(command)
     };
     let first = node("first", "");
-    first.await_line("listening for other nodes");
     let peer = first.peer_address().to_string();
     let created = payments(&[]).args(["cluster", "init", "--at", &peer]).output().unwrap();
     assert!(created.status.success(), "{created:?}");

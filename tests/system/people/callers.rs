@@ -31,7 +31,6 @@ fn start_cluster(folder: &TestFolder) -> [Server; 3] {
     let mut first = node();
     first.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
     let leader = Server::run(first);
-    leader.await_line("listening for other nodes");
     let peer = leader.peer_address().to_string();
     output_of(lockers(&[]).args(["cluster", "init", "--at", &peer]));
     leader.await_line("serving ");

@@ -1,5 +1,8 @@
 //! Starts the server as a process, reads its log and sends signals. The process is killed at the
 //! end of the test, also if the test fails.
+//!
+//! Invariant: a test gets a node only after the node listens or has exited, so no test depends on
+//! how fast a process starts. The exception is [`Server::launch`].
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -12,6 +15,7 @@ use std::time::{Duration, Instant};
 use onebox_harness::{Log, Process, Signal, WAIT_MAX, memory_bytes, remove_settings, retry};
 use serde_json::Value;
 
+use crate::number_from;
 use crate::setup::client::{self, Connection};
 
 /// The binary of the inventory. The binaries of the other services are in the same directory.
@@ -37,11 +41,9 @@ impl Server {
         server
     }
 
-    /// Starts a server without waiting.
+    /// Starts the inventory, and waits like [`run`](Self::run).
     pub(crate) fn spawn(data: &Path, listen: &str, settings: &[(&str, &str)]) -> Server {
-        let mut command = command(settings);
-        command.arg("serve").arg("--data").arg(data).args(["--listen", listen]);
-        Server::run(command)
+        Server::run(serve_command(data, listen, settings))
     }
 
     /// Starts a binary as a server on a free port, and waits until it listens.
@@ -50,7 +52,7 @@ impl Server {
         Server::run_until_it_listens(binary)
     }
 
-    /// Starts a server with this command line and waits until it listens.
+    /// Starts a server with this command line, and waits until it serves clients.
     pub(crate) fn run_until_it_listens(command: Command) -> Server {
         let server = Server::run(command);
         assert!(
@@ -61,8 +63,25 @@ impl Server {
         server
     }
 
-    /// Starts a server with this command line, without waiting.
-    pub(crate) fn run(mut command: Command) -> Server {
+    /// Starts a node with this command line. Waits until its ports are open, or until it exits. A
+    /// new node of a cluster then still waits for that cluster.
+    pub(crate) fn run(command: Command) -> Server {
+        let mut server = Server::launch(command);
+        if server.log.await_any(&["listening for other nodes", "serving "]).is_none() {
+            await_condition("the node listens or exits", || {
+                server.child.try_wait().is_ok_and(|status| status.is_some())
+            });
+        }
+        server
+    }
+
+    /// Starts a process without waiting: a program that is no node, or a node whose start the test
+    /// interrupts.
+    pub(crate) fn launch(mut command: Command) -> Server {
+        let delay_ms_max = number_from("ONEBOX_TEST_START_DELAY_MS", 0);
+        if delay_ms_max > 0 {
+            command = delayed(&command, Duration::from_millis(fastrand::u64(..=delay_ms_max)));
+        }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = Process::start(&mut command, Signal::KILL).expect("the binary exists");
         let log = Log::follow(child.stderr.take().expect("standard error is piped"));
@@ -89,7 +108,6 @@ impl Server {
     /// Creates a cluster on this new node, and waits until the node serves. `settings` are those of
     /// the admin client.
     pub(crate) fn create_cluster(&self, settings: &[(&str, &str)]) {
-        self.await_line("listening for other nodes");
         let ran = command(settings)
             .args(["cluster", "init", "--at", &self.peer_address().to_string()])
             .output()
@@ -190,6 +208,28 @@ impl Drop for Server {
             eprintln!("log of the failed test's server:\n{}", self.log());
         }
     }
+}
+
+/// Returns a command whose process sleeps before it becomes the program, as on a busy machine.
+pub(crate) fn delayed(command: &Command, delay: Duration) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"sleep "$0" && exec "$@""#, &delay.as_secs_f64().to_string()]);
+    shell.arg(command.get_program()).args(command.get_args());
+    shell.current_dir(command.get_current_dir().unwrap_or(Path::new(".")));
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => shell.env(name, value),
+            None => shell.env_remove(name),
+        };
+    }
+    shell
+}
+
+/// Returns the command that runs the inventory as a node.
+pub(crate) fn serve_command(data: &Path, listen: &str, settings: &[(&str, &str)]) -> Command {
+    let mut command = command(settings);
+    command.arg("serve").arg("--data").arg(data).args(["--listen", listen]);
+    command
 }
 
 /// Returns the command of the binary with exactly these settings. Removes settings in the

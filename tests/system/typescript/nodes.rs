@@ -68,7 +68,6 @@ impl<'n> Nodes<'n> {
     pub(super) fn start_node(&mut self, number: usize, command: Command) {
         let server = Server::run(self.command_of(number, command));
         if self.servers.iter().all(Option::is_none) {
-            server.await_line("listening for other nodes");
             self.project.run(&format!("cluster init --at {}", server.peer_address())).unwrap();
         }
         self.addresses.0.lock().unwrap()[number] = server.await_address();

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use self::comparison::check_everything;
 use self::writer::{Writer, run};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition, command};
+use crate::setup::server::{Server, await_condition, command, serve_command};
 use crate::setup::test_folder::{TestFolder, file_names};
 use crate::upgrades::released;
 use crate::{number_from, turn};
@@ -31,7 +31,7 @@ fn a_start_converts_a_data_directory_however_often_it_is_killed() {
     let (data, original) = (folder.join("data"), files(&folder.join("data")));
     // Each attempt lives a little longer, so that the kills hit all steps.
     for attempt in 1.. {
-        let node = Server::spawn(&data, "127.0.0.1:0", &[RETENTION]);
+        let node = Server::launch(serve_command(&data, "127.0.0.1:0", &[RETENTION]));
         await_condition("the node logs", || !node.log().is_empty());
         std::thread::sleep(Duration::from_millis(attempt * attempt * 2));
         if node.log().contains("serving ") {
@@ -157,7 +157,7 @@ fn a_large_log_and_a_cluster_are_converted() {
     let segments = original.iter().filter(|(name, _)| name.ends_with(".seg"));
     eprintln!("the log has {} MB", segments.map(|(_, it)| it.0).sum::<u64>() / 1_000_000);
     for reports in [1, 1, 2, 2, 2] {
-        let node = Server::spawn(&data, "127.0.0.1:0", &[RETENTION]);
+        let node = Server::launch(serve_command(&data, "127.0.0.1:0", &[RETENTION]));
         let step = "converting entries";
         await_condition("the node converts", || node.log().matches(step).count() >= reports);
         let log = node.log();

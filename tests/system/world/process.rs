@@ -44,7 +44,6 @@ fn a_cluster_serves_after_all_nodes_have_moved() {
                 [("ONEBOX_PEER_LISTEN", &peers[node][..]), ("ONEBOX_PEERS", &peers.join(","))];
             Server::spawn(&folder.join(&node.to_string()), "127.0.0.1:0", &settings)
         });
-        nodes.iter().for_each(|node| drop(node.await_line("listening for other nodes")));
         if round == 0 {
             nodes[0].create_cluster(&[]);
             nodes[1..].iter().for_each(Server::await_voter);

@@ -19,7 +19,6 @@ fn a_gateway_node_shows_a_run_only_to_its_caller_and_verifies_webhooks() {
         payments(&[("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PARTITIONS", "2")]);
     command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
     let node = Server::run(command);
-    node.await_line("listening for other nodes");
     let peer = node.peer_address().to_string();
     let admin =
         |line: &str| output(payments(&[]).args(line.split(' ')).args(["--at", &peer])).unwrap();

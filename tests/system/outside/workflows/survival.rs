@@ -18,7 +18,6 @@ fn runs_and_waiting_callers_survive_the_loss_of_the_leader() {
     let mut command = payments(&[listen]);
     command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("a"));
     let mut nodes = vec![Server::run(command)];
-    nodes[0].await_line("listening for other nodes");
     let peer = nodes[0].peer_address().to_string();
     exits_with(0, payments(&[]).args(["cluster", "init", "--at", &peer]));
     nodes[0].await_line("serving ");
