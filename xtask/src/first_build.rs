@@ -1,4 +1,4 @@
-//! Checks that the README's first command stays cheap, and that the tests reuse its libraries.
+//! Checks that the commands of the README stay cheap, and that all tests reuse their libraries.
 
 use std::collections::BTreeSet;
 
@@ -7,27 +7,40 @@ use crate::dist::output;
 
 /// The libraries that take longest to compile.
 const LARGE: [&str; 6] =
-    ["libsqlite3-sys", "mlua-sys", "object_store", "parquet", "tokio-postgres", "wasmtime"];
+    ["mlua-sys", "object_store", "parquet", "rdkafka-sys", "tokio-postgres", "wasmtime"];
+/// Large, too, but the generic server answers SQL queries with it.
+const SQLITE: &str = "libsqlite3-sys";
 
 /// Returns the problems.
 pub(crate) fn check() -> Result<Vec<String>, String> {
     let first = libraries(&["--package=inventory", "--no-default-features", "--edges=no-dev"])?;
+    let quick = libraries(&[])?;
+    let installed = libraries(&["--package=onebox-cli", "--edges=no-dev"])?;
     let tests = libraries(&["--workspace"])?;
-    let mut problems = Vec::new();
-    for library @ (package, features) in &first {
-        if LARGE.iter().any(|name| package.starts_with(&format!("{name} "))) {
-            problems.push(format!("the first command compiles {package}; make it optional"));
-        }
-        if !tests.contains(library) {
+    let mut problems = Vec::from_iter(compiled("`cargo install`", &installed, &LARGE));
+    for (command, own) in [("the first command", &first), ("`cargo test`", &quick)] {
+        problems.extend(compiled(command, own, &LARGE).chain(compiled(command, own, &[SQLITE])));
+        for (package, features) in own.difference(&tests) {
             let others = tests.iter().filter(|other| other.0 == *package).map(|other| &other.1);
             problems.push(format!(
-                "{package} has the features {features:?} in the first command, and {:?} in the \
-                 tests; add the missing ones to xtask/unify/Cargo.toml",
+                "{package} has the features {features:?} in {command}, and {:?} in the whole \
+                 workspace; add the missing ones to xtask/unify/Cargo.toml",
                 others.collect::<Vec<_>>()
             ));
         }
     }
     Ok(problems)
+}
+
+/// Returns a problem for each unwanted library that a command compiles.
+fn compiled(
+    command: &str,
+    libraries: &BTreeSet<(String, String)>,
+    unwanted: &[&str],
+) -> impl Iterator<Item = String> {
+    let names = libraries.iter().filter_map(|(package, _)| package.split(' ').next());
+    let found = names.filter(|name| unwanted.contains(name));
+    found.map(move |name| format!("{command} compiles {name}; make it optional"))
 }
 
 /// Returns the packages from outside the workspace, each with its features.
