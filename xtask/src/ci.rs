@@ -1,19 +1,19 @@
 //! The checks of `cargo xtask ci`. All of them run, even after a failure, so that one run reports
 //! all problems.
 
+use std::env;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 use crate::{cargo, first_build, tidy};
 
-/// Cargo subcommands: name, arguments, and whether the step is skipped if the subcommand is not
-/// installed.
-const STEPS: [(&str, &[&str], bool); 4] = [
-    ("fmt", &["--all", "--check"], false),
-    ("clippy", &["--workspace", "--all-targets", "--", "-D", "warnings"], false),
+/// Cargo subcommands, with their arguments.
+const STEPS: [(&str, &[&str]); 4] = [
+    ("fmt", &["--all", "--check"]),
+    ("clippy", &["--workspace", "--all-targets", "--", "-D", "warnings"]),
     // Not `advisories`, which need the network.
-    ("deny", &["check", "bans", "licenses", "sources"], true),
-    ("machete", &[], true),
+    ("deny", &["check", "bans", "licenses", "sources"]),
+    ("machete", &[]),
 ];
 
 /// Runs all checks, except for the subcommand `skipped`, and lists those that failed.
@@ -29,16 +29,15 @@ pub(crate) fn run(root: &Path, skipped: Option<&str>) -> ExitCode {
         println!("{}", problems.join("\n"));
         failed.push("first build");
     }
-    for (name, arguments, optional) in STEPS {
+    for (name, arguments) in STEPS {
         if skipped == Some(name) {
             continue;
         }
-        if optional && !is_installed(name) {
-            println!("== cargo {name}: skipped (install it with `cargo install cargo-{name}`)");
-            continue;
-        }
         println!("== cargo {name}");
-        if !succeeds(cargo().arg(name).args(arguments)) {
+        if !is_installed(root, name) {
+            println!("cargo-{name} is not installed; run tests/system/install/tools");
+            failed.push(name);
+        } else if !succeeds(subcommand(root, name).args(arguments)) {
             failed.push(name);
         }
     }
@@ -50,9 +49,19 @@ pub(crate) fn run(root: &Path, skipped: Option<&str>) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn is_installed(subcommand: &str) -> bool {
+/// Returns a subcommand of cargo. Prefers the programs of tests/system/install/tools.
+fn subcommand(root: &Path, name: &str) -> Command {
+    let mut path = root.join("target/tools/bin").into_os_string();
+    path.push(":");
+    path.push(env::var_os("PATH").unwrap_or_default());
     let mut command = cargo();
-    succeeds(command.args([subcommand, "--version"]).stdout(Stdio::null()).stderr(Stdio::null()))
+    // With the variable of `cargo run`, cargo-machete would take its own name for a folder.
+    command.arg(name).env("PATH", path).env_remove("CARGO_PKG_NAME");
+    command
+}
+
+fn is_installed(root: &Path, name: &str) -> bool {
+    succeeds(subcommand(root, name).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()))
 }
 
 fn succeeds(command: &mut Command) -> bool {

@@ -6,6 +6,7 @@
 
 mod ci;
 mod dist;
+mod features;
 mod first_build;
 mod simulate;
 mod tidy;
@@ -19,15 +20,18 @@ const HELP: &str = "\
 Usage: cargo xtask COMMAND [ARGUMENTS]
 
 Checks
-  ci          Run tidy, cargo fmt, cargo clippy, and if installed cargo-deny and cargo-machete.
-              Check that the tests reuse the libraries of the README's first command.
+  ci          Run tidy, cargo fmt, cargo clippy, cargo-deny and cargo-machete.
+              Check that the commands of the README share their libraries, and omit the large ones.
               --no-clippy omits clippy. The complete check, tests included, is .ci/run.
+  features    Check that each cargo feature, and the fuzz targets, compile.
   tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
 
 Releases
-  dist [--profile NAME]
-              Build target/dist/onebox-VERSION-TARGET.tar.gz: the binaries `onebox` and `inventory`
-              in this profile [dist], their shell completions, licences and checksums.
+  dist [--profile NAME | --binaries FOLDER] [--out FOLDER]
+              Build the archive and the npm packages for this platform (docs/start/install.md), in
+              a profile [dist], into a folder [target/dist]. Run deploy/install-dist-tools first.
+              --binaries packs existing binaries for a test, whichever libraries they need. Without
+              `inventory` among them, it omits the archive.
 
 Benchmarks
   bench [ledger | executor | replay | http | disk | scripts | subscribers] [ARGUMENTS]
@@ -42,6 +46,7 @@ Simulation (docs/build/simulation.md)
               Check that the simulator detects each mutant (a deliberate bug). --runs sets how often
               it must detect each mutant [20], --seeds the largest number of seeds per run [2000].
               MUTANT=NAME selects one mutant.
+  seeds       Run the simulator's tests of single faults with all their seeds, and its long tests.
   same-trace  Check that seeds produce the same trace in debug and release builds.
 
 Drills: real nodes on this machine, in a release build
@@ -50,6 +55,8 @@ Drills: real nodes on this machine, in a release build
               ONEBOX_DRILL_TRIALS sets the number of trials [30].
   drill join  Add a fourth node to a loaded cluster. ONEBOX_DRILL_ROWS sets the number of rows
               [5000000], ONEBOX_DRILL_RATE the requests per second [2000].
+  drill tenants
+              Measure quiet tenants beside a hot one, and the cost of DRILL_TENANTS tenants [10000].
   drill format-1
               Write a large log and a cluster with the release 9932910, and convert them.
               ONEBOX_DRILL_LOG_MB sets the size of the log [300].
@@ -61,10 +68,12 @@ Drills: real nodes on this machine, in a release build
               Names: kill, stop, pause, partition, partition-outbound, partition-inbound, latency,
               packet-loss, full-disk, rolling-restart, corrupt-log-stopped, corrupt-log-running,
               corrupt-checkpoint-stopped, corrupt-checkpoint-running, replace, membership.
-              After deploy/install-balancers also: haproxy, nginx, balancers (both).
+              Also haproxy, nginx and balancers (both), which need tests/system/install/balancers.
               Not part of `all`: upgrade (each node changes to a newer build and back), release (the
               same from the previous release of onebox), slow-request (a request never ends), and
               hang (the leader's disk hangs; needs root, mkfs.ext4 and fsfreeze).
+
+ONEBOX_LONG_PROFILE sets the cargo profile of mutants, seeds and drill [release].
 
 Exit codes: 0 success, 1 failure, 2 unknown command.";
 
@@ -75,14 +84,13 @@ fn main() -> ExitCode {
     match (command.to_str(), rest.as_slice()) {
         (Some("ci"), []) => ci::run(root(), None),
         (Some("ci"), [flag]) if flag == "--no-clippy" => ci::run(root(), Some("clippy")),
+        (Some("features"), []) => features::run(root()),
         (Some("tidy"), []) => tidy::run(root()),
-        (Some("dist"), []) => dist::run(root(), "dist"),
-        (Some("dist"), [flag, name]) if flag == "--profile" => {
-            dist::run(root(), &name.to_string_lossy())
-        }
+        (Some("dist"), rest) => dist::run(rest),
         (Some("bench"), rest) => bench(rest),
         (Some("simulate"), rest) => simulate::run(rest),
         (Some("mutants"), rest) => simulate::mutants(rest),
+        (Some("seeds"), []) => simulate::seeds(),
         (Some("drill"), []) => drill("all"),
         (Some("drill"), [name]) => drill(&name.to_string_lossy()),
         (Some("same-trace"), []) => simulate::same_trace(root()),
@@ -113,26 +121,30 @@ fn bench(arguments: &[OsString]) -> ExitCode {
 }
 
 fn drill(name: &str) -> ExitCode {
-    let mut command = cargo();
     let test = match name {
         "pauses" => "drills::pauses::pauses_of_a_writing_client",
         "join" => "drills::join::a_node_joins_a_loaded_cluster",
+        "tenants" => "capabilities::tenants::drill_a_hot_tenant_and_many_tenants",
         "format-1" => "upgrades::format_1::a_large_log_and_a_cluster_are_converted",
         _ => "drills::failures::drills_on_a_network",
     };
-    command.args([
-        "test",
-        "--quiet",
-        "--release",
-        "--package",
-        "system-tests",
-        "--test",
-        "system",
-        "--",
-    ]);
-    exit_code_of(
-        command.args(["--exact", test, "--ignored", "--nocapture"]).env("ONEBOX_DRILL", name),
-    )
+    let mut command = long_test("system-tests", "system");
+    command.args(["--features", "system-tests/long", "--", "--exact", test, "--nocapture"]);
+    exit_code_of(command.env("ONEBOX_DRILL", name))
+}
+
+/// Returns the command that runs a test target in the profile of the long checks.
+fn long_test(package: &str, target: &str) -> Command {
+    let profile = env::var("ONEBOX_LONG_PROFILE").unwrap_or_else(|_| "release".to_owned());
+    let mut command = cargo();
+    command.args(["test", "--quiet", "--profile", &profile, "--test", target]);
+    // With the features of the whole workspace, cargo reuses the build of the other tests.
+    if profile == "test" {
+        command.arg("--workspace");
+    } else {
+        command.args(["--package", package]);
+    }
+    command
 }
 
 /// Runs a command and converts its exit status.
