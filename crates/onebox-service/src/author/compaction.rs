@@ -28,7 +28,7 @@ const GROUPS_TABLE: u32 = u32::MAX;
 /// A rule is correct if the compacted events write the same rows as the original events. Later
 /// compactions pass the compacted events to the rules again, followed by the newer events.
 ///
-/// ```ignore
+/// ```text
 /// impl Compact for PriceSet {
 ///     fn compact(self, stream: &mut Compactor<'_>) {
 ///         stream.group(PRICES, &self.product).keep_only(&self);

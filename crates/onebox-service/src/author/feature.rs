@@ -34,7 +34,7 @@ pub trait Method: 'static {
 /// for the same request. For example, a first run can load the rows that the request needs into
 /// memory, and discard the result.
 ///
-/// ```ignore
+/// ```text
 /// impl Feature for UpdateStock {
 ///     fn run(tx: &mut Tx<'_>, request: UpdateStockRequest) -> Outcome<UpdateStockResponse> {
 ///         let UpdateStockRequest { location, product, change } = request;
@@ -72,7 +72,7 @@ pub trait Feature: Method {
 /// A query runs on a consistent snapshot of the tables, in parallel to features and other queries.
 /// It cannot record events.
 ///
-/// ```ignore
+/// ```text
 /// impl Query for GetStock {
 ///     fn run(reader: &Reader<'_>, request: GetStockRequest) -> Outcome<GetStockResponse> {
 ///         let balance = reader.balances().get((request.location, request.product));
@@ -122,7 +122,7 @@ pub trait Event: Message + Default + 'static {
 /// always write the same rows. `docs/build/changes.md` describes how to change an `apply` in a
 /// running cluster.
 ///
-/// ```ignore
+/// ```text
 /// impl Apply for StockUpdated {
 ///     fn apply(self, rows: &mut Rows<'_>) {
 ///         let StockUpdated { location, product, on_hand, .. } = self;

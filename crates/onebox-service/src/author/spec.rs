@@ -5,7 +5,7 @@
 //! documentation, and can run it on other implementations of the service. Each spec starts with
 //! empty tables.
 //!
-//! ```ignore
+//! ```text
 //! spec("new stock is added to the stock on hand")
 //!     .given(events![
 //!         LocationAdded { location: 2, name: "Shelf".into(), parent: 0 },
