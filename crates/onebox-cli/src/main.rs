@@ -1,6 +1,5 @@
-//! The command `onebox`, for authors of services. It has few dependencies, so that it installs in
-//! seconds. The commands that run a service belong to the service's own binary, or to the generic
-//! server.
+//! The command `onebox`, for authors of services. The commands that run a service belong to the
+//! service's own binary, or to the generic server.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -14,12 +13,14 @@ mod completions;
 mod dev;
 mod new;
 mod origin;
+mod pin;
+mod release;
 mod schema;
 mod server;
 
 /// A test compares the formats with those of the services that this command creates.
 const VERSION: &str =
-    concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 4)");
+    concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 5)");
 
 const OTHER_VERBS: &str = "A TypeScript service also has `onebox push`, `onebox serve` and many \
     more; `onebox verbs` lists them.";
@@ -79,7 +80,11 @@ enum SchemaAction {
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
 fn main() -> ExitCode {
-    let result = match parse_verb() {
+    let verb = parse_verb();
+    if matches!(verb, Verb::Dev { .. } | Verb::Other(_)) {
+        pin::warn_of_mismatch();
+    }
+    let result = match verb {
         Verb::New { name, language, dir, git } => create(&name, language, dir, git.as_deref()),
         Verb::Dev { preset } => dev::run(Path::new("."), preset.as_ref()),
         Verb::Other(arguments) => Err(server::run(arguments.into_iter())),

@@ -2,10 +2,11 @@
 //! `starter`, which this repository compiles and tests, with another name. Its folder `deploy`
 //! is a copy of the one for the inventory.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
 use crate::origin::{self, Origin};
+use crate::pin::Pin;
 
 /// The name in the template that the name of the new service replaces.
 const TEMPLATE_NAME: &str = "starter";
@@ -27,10 +28,9 @@ const FILES: &[(&str, &str)] = &[
     (".dockerignore", ".git\ncluster-data\ndata\ntarget\n"),
 ];
 
-/// The files of a TypeScript project, by path.
+/// The files of a TypeScript project that do not depend on its [`Pin`], by path.
 const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("README.md", include_str!("../template/typescript/README.md")),
-    ("package.json", include_str!("../template/typescript/package.json")),
     ("tsconfig.json", include_str!("../template/typescript/tsconfig.json")),
     ("src/add_item.ts", include_str!("../template/typescript/add_item.ts")),
     ("src/list_items.ts", include_str!("../template/typescript/list_items.ts")),
@@ -40,6 +40,9 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("schema.lock", include_str!("../template/schema.lock")),
     ("starter.proto", include_str!("../template/starter.proto")),
     (".gitignore", "/cluster-data\n/data\n/generated\n/mirror-data\n/node_modules\n"),
+    (".dockerignore", ".git\ncluster-data\ndata\ngenerated\nmirror-data\nnode_modules\n"),
+    (".github/workflows/ci.yml", include_str!("../template/typescript/deploy/ci.yml")),
+    ("deploy/install-onebox", include_str!("../template/typescript/deploy/install-onebox")),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -93,26 +96,61 @@ pub(crate) fn create(
     if has_files(folder) || folder.is_file() {
         return Err(format!("{} exists already; choose another --dir", folder.display()));
     }
-    let copy =
-        |(path, text): &(&str, &str)| write(&folder.join(rename(path, name)), &rename(text, name));
-    match (language, git) {
-        (Language::Rust, _) => {}
-        (Language::Typescript, None) => return TYPESCRIPT_FILES.iter().try_for_each(copy),
-        (Language::Typescript, Some(_)) => return Err("--git is only for Rust; omit it".to_owned()),
+    match (language, Origin::find(git)) {
+        (Language::Rust, origin) => create_in_rust(name, folder, &origin?),
+        // Only the image and CI need the origin.
+        (Language::Typescript, Err(_)) if git.is_none() => create_in_typescript(name, folder, None),
+        (Language::Typescript, origin) => create_in_typescript(name, folder, Some(&origin?)),
     }
-    let origin = Origin::find(git)?;
-    FILES.iter().try_for_each(copy)?;
+}
+
+fn create_in_rust(name: &str, folder: &Path, origin: &Origin) -> Result<(), String> {
+    write_templates(name, folder, FILES)?;
+    write(&folder.join("Cargo.toml"), &manifest(name, origin, is_in_workspace(folder)))?;
+    let workspace = if let Origin::Release(release) = origin {
+        let vendor = folder.join("vendor");
+        release.copy_crates(&vendor).map_err(cannot_vendor(&vendor))?;
+        Some(vendor.join("onebox"))
+    } else {
+        origin::checkout()
+    };
+    if let Some(workspace) = workspace {
+        // The tested versions of all dependencies. Cargo removes those that the project does not
+        // use.
+        let lock = workspace.join("Cargo.lock");
+        fs::copy(&lock, folder.join("Cargo.lock"))
+            .map_err(|error| format!("cannot copy {}: {error}", lock.display()))?;
+    }
+    Ok(())
+}
+
+fn create_in_typescript(name: &str, folder: &Path, origin: Option<&Origin>) -> Result<(), String> {
+    write_templates(name, folder, TYPESCRIPT_FILES)?;
+    let pin = Pin::of(origin);
+    let manifest = rename(include_str!("../template/typescript/package.json"), name);
+    write(&folder.join("package.json"), &pin.add_to_manifest(&manifest))?;
+    let image = rename(include_str!("../template/typescript/deploy/Containerfile"), name);
+    write(&folder.join("deploy/Containerfile"), &pin.adapt_containerfile(&image))?;
+    if let Some(Origin::Release(release)) = origin {
+        let vendor = folder.join("vendor");
+        release.copy_npm_packages(&vendor).map_err(cannot_vendor(&vendor))?;
+    }
+    Ok(())
+}
+
+/// Writes the files of a language, and the folder `deploy`.
+fn write_templates(name: &str, folder: &Path, files: &[(&str, &str)]) -> Result<(), String> {
+    for (path, text) in files {
+        write(&folder.join(rename(path, name)), &rename(text, name))?;
+    }
     for (path, text) in DEPLOY_FILES {
         write(&folder.join("deploy").join(path), &text.replace(DEPLOY_NAME, name))?;
     }
-    write(&folder.join("Cargo.toml"), &manifest(name, &origin, is_in_workspace(folder)))?;
-    if let Some(checkout) = origin::checkout() {
-        // The tested versions of all dependencies. Cargo removes those that the project does not
-        // use.
-        let (from, to) = (checkout.join("Cargo.lock"), folder.join("Cargo.lock"));
-        fs::copy(&from, &to).map_err(|error| format!("cannot copy {}: {error}", from.display()))?;
-    }
     Ok(())
+}
+
+fn cannot_vendor(vendor: &Path) -> impl Fn(io::Error) -> String {
+    move |error| format!("cannot copy onebox to {}: {error}", vendor.display())
 }
 
 fn check_name(name: &str) -> Result<(), String> {
@@ -218,7 +256,9 @@ fn camel_case(name: &str) -> String {
 
 /// Returns the Cargo.toml of a service.
 fn manifest(name: &str, origin: &Origin, is_in_workspace: bool) -> String {
-    let workspace = if is_in_workspace {
+    let workspace = if matches!(origin, Origin::Release(_)) {
+        "\n# The copy of onebox is a workspace of its own.\n[workspace]\nexclude = [\"vendor\"]\n"
+    } else if is_in_workspace {
         "\n# This project does not belong to the workspace in the folders above it.\n[workspace]\n"
     } else {
         ""

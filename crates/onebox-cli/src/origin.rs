@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use crate::release::Release;
+
 /// The source of the crates of onebox.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -11,6 +13,8 @@ pub(crate) enum Origin {
     Checkout(PathBuf),
     /// A revision in a remote repository.
     Git { url: String, revision: String },
+    /// The files of a release, which the project gets a copy of.
+    Release(Release),
     /// The published packages.
     Registry,
 }
@@ -19,21 +23,24 @@ impl Origin {
     /// Returns the origin of this command, or its commit in the repository `url`.
     pub(crate) fn find(url: Option<&str>) -> Result<Origin, String> {
         if let Some(url) = url {
-            return match env!("ONEBOX_COMMIT") {
+            return match commit() {
                 "unknown" => Err("--git needs a commit, and this command was built without git; \
-                                  write the revision into Cargo.toml instead"
+                                  write the revision into the project instead"
                     .to_owned()),
-                commit => Ok(git(url, commit.trim_end_matches("-modified"))),
+                commit => Ok(git(url, commit)),
             };
         }
         // The list can describe another command that this one has replaced.
         let is_own = |origin: &Origin| match origin {
             Origin::Git { revision, .. } => [revision, "unknown"].contains(&env!("ONEBOX_COMMIT")),
-            Origin::Checkout(_) | Origin::Registry => false,
+            Origin::Checkout(_) | Origin::Release(_) | Origin::Registry => false,
         };
         let installed = installed_packages().as_deref().and_then(installed_from_git);
         if let Some(origin) = installed.filter(is_own) {
             return Ok(origin);
+        }
+        if let Some(release) = installation().and_then(Release::at) {
+            return Ok(Origin::Release(release));
         }
         let folder = env!("CARGO_MANIFEST_DIR");
         match checkout().filter(|_| !folder.contains("/git/checkouts/")) {
@@ -56,6 +63,7 @@ impl Origin {
             Origin::Git { url, revision } => {
                 format!("git = {}, rev = {}", quoted(url), quoted(revision))
             }
+            Origin::Release(_) => format!("path = \"vendor/onebox/crates/{name}\""),
             Origin::Registry => format!("version = {}", quoted(env!("CARGO_PKG_VERSION"))),
         }
     }
@@ -67,14 +75,24 @@ pub(crate) fn checkout() -> Option<PathBuf> {
     checkout.join("crates/onebox/Cargo.toml").exists().then(|| checkout.to_owned())
 }
 
+/// Returns the commit from which this command was built, or `unknown`.
+pub(crate) fn commit() -> &'static str {
+    env!("ONEBOX_COMMIT").trim_end_matches("-modified")
+}
+
+/// Returns the folder that has this command in its folder `bin`.
+fn installation() -> Option<PathBuf> {
+    let command = env::current_exe().and_then(fs::canonicalize).ok()?;
+    command.ancestors().nth(2).map(Path::to_owned)
+}
+
 fn git(url: &str, revision: &str) -> Origin {
     Origin::Git { url: url.to_owned(), revision: revision.to_owned() }
 }
 
 /// Reads the list that `cargo install` keeps beside the folder `bin`.
 fn installed_packages() -> Option<String> {
-    let command = env::current_exe().and_then(fs::canonicalize).ok()?;
-    fs::read_to_string(command.ancestors().nth(2)?.join(".crates.toml")).ok()
+    fs::read_to_string(installation()?.join(".crates.toml")).ok()
 }
 
 /// Parses a line such as `"onebox-cli 0.2.0 (git+URL?branch=main#COMMIT)" = ["onebox"]`.

@@ -21,9 +21,6 @@ fn a_new_project_resolves_with_the_tested_versions() {
     assert!(output.status.success(), "{output:?}");
     let project = folder.path().join("parcel_lockers");
     assert!(project.join("parcel_lockers.proto").exists());
-    if !env!("CARGO_MANIFEST_DIR").ends_with("/crates/onebox-cli") {
-        return eprintln!("skipped the resolution: outside the repository, it needs the registry");
-    }
     // Adds the project to the copied Cargo.lock, without other changes.
     let update = Command::new(env!("CARGO"))
         .args(["update", "--workspace", "--offline"])
@@ -47,6 +44,35 @@ fn a_new_project_has_an_image_and_the_whole_chart() {
         let count = |root: &Path| root.join(part).read_dir().expect("the folder exists").count();
         assert_eq!(count(&deploy), count(&template), "DEPLOY_FILES lacks a file of deploy/{part}");
     }
+}
+
+#[test]
+fn a_typescript_project_pins_the_commit_and_warns_of_another() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    assert!(new(&["lockers", "--language", "typescript"], folder.path()).status.success());
+    let project = folder.path().join("lockers");
+    let read = |file: &str| std::fs::read_to_string(project.join(file)).expect("the file exists");
+    for file in ["deploy/compose.yaml", "deploy/chart/values.yaml", ".github/workflows/ci.yml"] {
+        assert!(read(file).contains("lockers"), "{file}");
+    }
+    let image = read("deploy/Containerfile");
+    assert!(image.contains("/rust:") && image.contains("nodejs npm"), "{image}");
+    assert!(image.contains("/lockers.onebox") && !image.contains("vendor"), "{image}");
+
+    let mut manifest: serde_json::Value = serde_json::from_str(&read("package.json")).unwrap();
+    assert_eq!(manifest["onebox"]["rev"], env!("ONEBOX_COMMIT").trim_end_matches("-modified"));
+    let from_registry = manifest["devDependencies"].as_object().unwrap();
+    assert_eq!(Vec::from_iter(from_registry.keys()), ["esbuild", "typescript"]);
+
+    let warns = || {
+        let mut onebox = Command::new(env!("CARGO_BIN_EXE_onebox"));
+        let output = onebox.args(["push", "--help"]).current_dir(&project).output().unwrap();
+        String::from_utf8_lossy(&output.stderr).contains("package.json pins onebox to")
+    };
+    assert!(!warns());
+    manifest["onebox"]["rev"] = "0123456789ab".into();
+    std::fs::write(project.join("package.json"), manifest.to_string()).unwrap();
+    assert!(warns());
 }
 
 #[test]
