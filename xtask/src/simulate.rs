@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{self, Command, ExitCode};
 
-use crate::{cargo, exit_code_of};
+use crate::{cargo, exit_code_of, long_test};
 
 /// The number of seeds that `same-trace` compares for each workload.
 const SEEDS: usize = 12;
@@ -34,13 +34,19 @@ pub(crate) fn mutants(arguments: &[OsString]) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let mut command = cargo();
+    let mut command = long_test("onebox-simulator", "mutants");
     command
-        .args(["test", "--quiet", "--release", "--package", "onebox-simulator"])
-        .args(["--test", "mutants", "--", "--nocapture"])
+        .args(["--", "--nocapture"])
         .env("MUTANT_ALL", "1")
         .env("MUTANT_RUNS", effort.runs.to_string())
         .env("MUTANT_SEEDS", effort.seeds_max.to_string());
+    exit_code_of(&mut command)
+}
+
+/// Runs the simulator's tests of seeds, with the long ones and without early ends.
+pub(crate) fn seeds() -> ExitCode {
+    let mut command = long_test("onebox-simulator", "seeds");
+    command.args(["--features", "onebox-simulator/long"]).env("ONEBOX_TEST_ALL_SEEDS", "1");
     exit_code_of(&mut command)
 }
 

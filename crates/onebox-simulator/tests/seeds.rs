@@ -295,8 +295,8 @@ fn requests_are_repeated_and_their_status_is_queried() {
     );
 }
 
-#[test]
-#[ignore = "takes minutes"]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn faults_with_conditions_strike_in_short_runs() {
     const RUNS: usize = 300;
     let run = |seed| simulate(&Options { micros: 10_000_000, ..plain(seed as u64) });

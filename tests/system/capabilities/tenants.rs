@@ -105,8 +105,8 @@ const QUIET: u64 = 40;
 const SHARE: u32 = 25;
 
 /// Settings: `DRILL_BINARY`, `DRILL_SECONDS` of each measurement, and `DRILL_TENANTS`.
-#[test]
-#[ignore = "a drill of about one minute; see docs/internals/drills.md"]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn drill_a_hot_tenant_and_many_tenants() {
     let _turn = exclusive_turn();
     let folder = TestFolder::new("tenants");

@@ -19,8 +19,8 @@ const AROUND: Duration = Duration::from_secs(3);
 /// The duration of the same load without a joining node, for comparison.
 const WITHOUT: Duration = Duration::from_secs(10);
 
-#[test]
-#[ignore = "it measures: cargo xtask drill join"]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn a_node_joins_a_loaded_cluster() {
     let _turn = exclusive_turn();
     let (rows, per_second) =

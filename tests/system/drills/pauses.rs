@@ -47,8 +47,8 @@ fn table(what: &str, mut waits: Vec<Duration>, quiet: Duration) {
     eprintln!("| {what} | {trials} | {min:.1} | {median:.1} | {p99:.1} | {max:.1} | {quiet:.1} |");
 }
 
-#[test]
-#[ignore = "it measures: cargo xtask drill pauses"]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn pauses_of_a_writing_client() {
     let _turn = exclusive_turn();
     let trials = number_from("ONEBOX_DRILL_TRIALS", 30);

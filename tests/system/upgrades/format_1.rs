@@ -146,8 +146,8 @@ fn the_former_verbs_flags_and_settings_run_a_cluster() {
     }
 }
 
-#[test]
-#[ignore = "it needs the binary of the release: cargo xtask drill format-1"]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn a_large_log_and_a_cluster_are_converted() {
     let (binary, folder) = (released::binary("9932910"), TestFolder::new("format-1-large"));
     let writer = Writer { binary: &binary, folder: &folder.join(""), tag_bytes: 10, products: 200 };
@@ -177,8 +177,9 @@ fn a_large_log_and_a_cluster_are_converted() {
     check_cluster(&folder);
 }
 
-#[test]
-#[ignore = "it wrote the fixtures, and fails if they exist"]
+/// Fails if the fixtures exist.
+#[cfg_attr(feature = "write-fixtures", test)]
+#[cfg_attr(not(feature = "write-fixtures"), allow(dead_code))]
 fn write_the_fixtures() {
     let binary = released::binary("9932910");
     for name in ["single-node", "cluster"] {

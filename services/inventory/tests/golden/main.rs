@@ -49,6 +49,9 @@ const KINDS: [RecordKind; 6] = [
 
 #[test]
 fn a_log_of_an_older_build_replays_to_the_same_state() {
+    if std::env::var_os("ONEBOX_WRITE_GOLDEN").is_some() {
+        write_the_history();
+    }
     HISTORIES.into_iter().for_each(replay);
 }
 
@@ -208,9 +211,8 @@ const TENANT_AT: u64 = 150;
 const WITHDRAW_AT: u64 = 200;
 const TOUCH_AT: u64 = 250;
 
-/// Overwrites the last files of [`HISTORIES`]. First add a name for the new version.
-#[test]
-#[ignore = "writes the golden files: only for a new version of apply"]
+/// Overwrites the last files of [`HISTORIES`]. First add a name for the new version of `apply`.
+/// Then run the test of the replay with `ONEBOX_WRITE_GOLDEN=1`.
 fn write_the_history() {
     let mut writer = Writer::new();
     writer.begin_history();
