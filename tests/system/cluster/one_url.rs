@@ -7,6 +7,7 @@ use std::{fs, io, thread};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_service::Format;
 use serde_json::{Value, json};
 
 use crate::cluster::gateway_nodes::{await_reason, start_gateway};
@@ -243,8 +244,9 @@ fn the_verbs_are_refused_without_the_token_of_an_administrator() {
 
 /// Sends requests to the route that the command line never sends. The messages are in FORMAT.md.
 fn check_route(admin: &Operator<'_>, entrance: &Server) {
-    // Hello { protocol: 1, service: "inventory.v1.Inventory", format_max: 4 }
-    let hello = "CAESFmludmVudG9yeS52MS5JbnZlbnRvcnlIBA==";
+    // Hello { protocol: 1, service: "inventory.v1.Inventory", format_max: NEWEST }
+    let fields = b"\x08\x01\x12\x16inventory.v1.Inventory\x48";
+    let hello = STANDARD.encode([&fields[..], &[Format::NEWEST.0 as u8]].concat());
     let relay = |node: &str, packet: &str| {
         admin.post(RELAY, &json!({ "node": node, "hello": hello, "packet": packet }))
     };
