@@ -1,12 +1,11 @@
-//! Compiles the bindings and the starter sources with each installed toolchain, and runs a module
-//! in Node.js. The script `install-toolchains` installs the toolchains.
+//! Compiles the bindings and the starter sources with each toolchain, and runs a module in Node.js.
 #![cfg(unix)]
 
-use std::io::Write;
+mod programs;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
-use std::{env, fs, io};
+use std::{env, fs};
 
 use onebox_guest::{Entry, Language, files};
 use prost_reflect::prost::Message;
@@ -23,6 +22,7 @@ const REQUEST: &str = r#"
     extra { fields { key: "a" value { list_value { values { null_value: NULL_VALUE } } } } }"#;
 
 #[test]
+#[ignore = "needs clang and node; run tests/all"]
 fn c_builds_and_runs() {
     let echo = "Keyed row;
         Timestamp at = *request->at;
@@ -38,6 +38,7 @@ fn c_builds_and_runs() {
 }
 
 #[test]
+#[ignore = "needs AssemblyScript and node; run tests/all"]
 fn assemblyscript_builds_and_runs() {
     let echo = "const at = request.at!;
         schema.keyed.get(request.s64, request.u64, true, request.text, request.raw, at);
@@ -52,6 +53,7 @@ fn assemblyscript_builds_and_runs() {
 }
 
 #[test]
+#[ignore = "needs Rust for wasm32 and node; run tests/all"]
 fn rust_builds_and_runs() {
     let echo = "let at = request.at.as_ref().unwrap();
         keyed::get(request.s64, request.u64, true, &request.text, &request.raw, at);
@@ -90,16 +92,14 @@ fn check(language: Language, placeholder: &str, echo: &str, arguments: &[&str]) 
         }
     };
     write("inventory.v1.Inventory", Entry::Batch);
-    if run(directory, &["sh", "build", "dev"]).is_none() {
-        return skip(&format!("{language:?}"));
-    }
+    run(directory, &["sh", "build", "dev"]);
     // Unused imports would keep a module from the nodes of older releases. Names have a length.
     let module = fs::read(directory.join("test.wasm")).unwrap();
     let imports = |name| String::from_utf8_lossy(&module).contains(&format!("\x06onebox{name}"));
     let names = ["\x04take", "\x06caller", "\x08has_role", "\x0dscan_backward"];
     assert_eq!(names.map(imports), [true, false, false, false]);
     write("echo.v1.Echoes", Entry::Methods(vec!["Echo".to_owned(), "Delegate".to_owned()]));
-    run(directory, &[&["sh", "build", "dev"], arguments].concat()).unwrap();
+    run(directory, &[&["sh", "build", "dev"], arguments].concat());
 
     let pool = DescriptorPool::decode(&descriptors[..]).unwrap();
     let kinds = pool.get_message_by_name("echo.v1.Kinds").unwrap();
@@ -112,16 +112,14 @@ fn check(language: Language, placeholder: &str, echo: &str, arguments: &[&str]) 
         run(directory, &["node", &format!("{CRATE}/tests/host.mjs")])
     };
     // The request ends with an unknown field, and an element of `packed` that is not packed.
-    let Some(calls) = call(&[&encode(REQUEST)[..], b"\xf2\x01\x01x\x98\x01\x0e"].concat()) else {
-        return skip(&format!("running {language:?}"));
-    };
+    let calls = call(&[&encode(REQUEST)[..], b"\xf2\x01\x01x\x98\x01\x0e"].concat());
     let key = "12feff 1cffffffffffffffff 27 02c3a400ff00 0100ffff00 160100 14".replace(' ', "");
     let scan = "scan 9 1 02c3a400ff00 02c3a400ff00ff";
     assert_eq!(calls, format!("get 9 0 {key}\n{scan}\nbackward\n{scan}\npages 1\n"));
     let response = fs::read(directory.join("response")).unwrap();
     assert_eq!(response, encode(&REQUEST.replace("300]", "300, 7]")));
 
-    let calls = call(&encode(&REQUEST.replace("maybe: 0", "maybe: 1"))).unwrap();
+    let calls = call(&encode(&REQUEST.replace("maybe: 0", "maybe: 1")));
     assert!(calls.contains("\nfail ") && calls.contains("overflow"), "{calls}");
 }
 
@@ -131,23 +129,19 @@ fn descriptors() -> Vec<u8> {
     compiler.include_imports(true).open_file("echo.proto").unwrap().encode_file_descriptor_set()
 }
 
-/// Returns the output of a command, or `None` if a program is missing.
-fn run(directory: &Path, command: &[&str]) -> Option<String> {
+/// Returns the output of a command. The script `build` names a missing compiler.
+fn run(directory: &Path, command: &[&str]) -> String {
+    let toolchains = programs::installed("toolchains", "bin");
     let path = env::var("PATH").unwrap_or_default();
-    let output = Command::new(command[0])
+    let output = programs::command(command[0])
         .args(&command[1..])
         .current_dir(directory)
-        .env("PATH", format!("{path}:{CRATE}/../../target/assemblyscript/node_modules/.bin"))
+        .env("PATH", format!("{}:{path}", toolchains.display()))
         .env_remove("RUSTFLAGS")
+        // The gate names the clippy of another toolchain here.
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .output()
-        .ok()
-        .filter(|output| output.status.code() != Some(127))?;
+        .unwrap();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Some(String::from_utf8(output.stdout).unwrap())
-}
-
-/// Writes to the stream itself, because the test harness hides the output of `eprintln!`.
-fn skip(step: &str) {
-    let advice = "run crates/onebox-guest/tests/install-toolchains";
-    let _ = writeln!(io::stderr(), "skipped {step}: the toolchain is missing; {advice}");
+    String::from_utf8(output.stdout).unwrap()
 }

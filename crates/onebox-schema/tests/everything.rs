@@ -15,6 +15,8 @@ mod differential;
 mod features;
 #[path = "everything/json.rs"]
 mod json;
+#[path = "everything/programs.rs"]
+mod programs;
 #[path = "everything/properties.rs"]
 mod properties;
 #[path = "everything/property_checks.rs"]

@@ -11,24 +11,19 @@ use serde_json::Value;
 
 use crate::access::authentication::output_of;
 use crate::setup::client::{Request, text};
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition};
 use crate::setup::test_folder::TestFolder;
 
 #[test]
+#[ignore = "needs node and oidc-provider; run tests/all"]
 fn tokens_of_a_provider_are_accepted_through_outages_and_rotations() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let installed = root.join("../../target/oidc-provider");
-    if !installed.join("node_modules").exists() {
-        eprintln!(
-            "SKIPPED: no identity provider is installed; run \
-             tests/system/install/oidc-provider"
-        );
-        return;
-    }
     // Node searches modules in the folder of the script.
-    let script = installed.join("provider.mjs");
+    let script =
+        programs::installed("oidc-provider", "node_modules").with_file_name("provider.mjs");
     fs::copy(root.join("access/oidc_provider.mjs"), &script).expect("it can be copied");
-    let mut provider = Command::new("node")
+    let mut provider = programs::command("node")
         .arg(script)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -76,7 +71,7 @@ fn tokens_of_a_provider_are_accepted_through_outages_and_rotations() {
 
     let origin = format!("http://{}", server.address());
     let login = root.join("access/oidc_login.mjs");
-    assert_eq!(status_with(&output_of(Command::new("node").arg(login).arg(origin))), 200);
+    assert_eq!(status_with(&output_of(programs::command("node").arg(login).arg(origin))), 200);
 
     control("down");
     control("rotate");

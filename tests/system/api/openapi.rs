@@ -1,10 +1,10 @@
 //! Schemathesis sends thousands of valid and invalid requests, and compares each response with
 //! `/openapi.json`. `tests/system/install/schemathesis` installs it.
 
-use std::path::Path;
 use std::process::Command;
 
 use crate::number_from;
+use crate::setup::programs;
 use crate::setup::server::Server;
 use crate::setup::test_folder::TestFolder;
 
@@ -22,13 +22,9 @@ checks.not_a_server_error.expected-statuses = ["2xx", "4xx", 501]
 "#;
 
 #[test]
+#[ignore = "needs Schemathesis; run tests/all"]
 fn every_response_is_as_documented() {
-    let program =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/schemathesis/bin/schemathesis");
-    if !program.exists() {
-        eprintln!("SKIPPED: Schemathesis is not installed; run tests/system/install/schemathesis");
-        return;
-    }
+    let program = programs::installed("schemathesis", "bin/schemathesis");
     let folder = TestFolder::new("openapi");
     let server = Server::start(&folder.join("data"), &[]);
     std::fs::write(folder.join("schemathesis.toml"), CONFIGURATION).unwrap();

@@ -1,19 +1,21 @@
 //! The generated clients for JavaScript and Python, while the leader is killed.
 
 use std::fs;
-use std::io::{BufRead, BufReader, ErrorKind};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::api::headers::add_product_and_location;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::Request;
+use crate::setup::programs;
 use crate::setup::server::command;
 use crate::turn;
 
 const WRITES: i64 = 3_000;
 
 #[test]
+#[ignore = "needs node; run tests/all"]
 fn the_javascript_client_loses_and_doubles_nothing_when_the_leader_is_killed() {
     count_while_the_leader_is_killed("typescript", "node", "count.mjs");
 }
@@ -36,18 +38,12 @@ fn count_while_the_leader_is_killed(language: &str, interpreter: &str, script: &
 
     let (product, location) = add_product_and_location(&mut cluster.server(0).connect(), "counted");
     let urls = [0, 1, 2].map(|node| format!("http://{}", cluster.server(node).address()));
-    let child = Command::new(interpreter)
+    let mut child = programs::command(interpreter)
         .arg(folder.join(script))
         .args([urls.join(","), location.to_string(), product.to_string(), WRITES.to_string()])
         .stdout(Stdio::piped())
-        .spawn();
-    let mut child = match child {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("SKIPPED: {interpreter} is not installed, so its client was not tested");
-            return;
-        }
-        child => child.expect("the script can be started"),
-    };
+        .spawn()
+        .expect("the script can be started");
     let output = child.stdout.take().expect("standard output is piped");
     let mut lines = BufReader::new(output).lines().map_while(Result::ok);
     assert_eq!(lines.next().as_deref(), Some("a third is written"));

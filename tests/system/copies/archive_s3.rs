@@ -15,11 +15,13 @@ use fastrand::Rng;
 use serde_json::json;
 
 use crate::api::headers::{add_product_and_location, put};
+use crate::cluster::new_cluster::reserve_port;
 use crate::copies::backup::{shown, stock};
 use crate::setup::client::Request;
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition, command};
 use crate::setup::test_folder::TestFolder;
-use crate::{exclusive_turn, number_from};
+use crate::{number_from, turn};
 
 const URL: &str = "s3://tests/a/prefix";
 /// The proxy fails one of this number of requests, and loses one of this number of responses.
@@ -29,13 +31,10 @@ static REQUESTS: AtomicU64 = AtomicU64::new(0);
 static ERRORS: AtomicU64 = AtomicU64::new(0);
 
 #[test]
+#[ignore = "needs SeaweedFS; run tests/all"]
 fn the_archiver_and_the_restore_resume_after_kills_and_errors() {
-    let weed = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/s3-server/bin/weed");
-    if !weed.exists() {
-        eprintln!("SKIPPED: no S3 server is installed; run tests/system/install/s3-server");
-        return;
-    }
-    let (_turn, folder) = (exclusive_turn(), TestFolder::new("archive-s3"));
+    let weed = programs::installed("s3-server", "bin/weed");
+    let (_turn, folder) = (turn(), TestFolder::new("archive-s3"));
     let (kills, seed) = (number_from("ARCHIVE_KILLS", 3), u64::from(std::process::id()));
     let mut random = Rng::with_seed(seed);
     let (_s3, address) = start_s3(&weed, &folder.join("s3"));
@@ -137,13 +136,12 @@ fn start_s3(weed: &Path, data: &Path) -> (Server, SocketAddr) {
     let mut reserved = Vec::new();
     for part in ["s3", "master", "volume", "filer"] {
         for flag in ["port", "port.grpc"] {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            command.arg(format!("-{part}.{flag}={}", listener.local_addr().unwrap().port()));
-            reserved.push(listener);
+            let port = reserve_port();
+            command.arg(format!("-{part}.{flag}={}", port.local_addr().unwrap().port()));
+            reserved.push(port);
         }
     }
     let address = reserved[0].local_addr().unwrap();
-    drop(reserved);
     command.current_dir(data);
     let server = Server::launch(command);
     await_condition("the server creates the bucket", || {

@@ -20,6 +20,7 @@ use crate::capabilities::tenants::tenant_command;
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::copies::backup::shown;
 use crate::setup::client::{Connection, Request, number};
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition, command};
 use crate::setup::test_folder::{TestFolder, file_names};
 use crate::{number_from, turn};
@@ -177,9 +178,10 @@ fn print_durations(what: &str, mut durations: Vec<Duration>) {
 /// Each round kills the mirror and PostgreSQL. Every fifth round also kills a node and moves a
 /// tenant. Settings: `MIRROR_KILLS`, `MIRROR_RATE` in writes per second, and `DRILL_BINARY`.
 #[test]
+#[ignore = "needs PostgreSQL; run tests/all"]
 fn a_mirror_in_postgres_equals_the_service_after_kills() {
     let (_turn, folder) = (turn(), TestFolder::new("mirror-drill"));
-    let Some(mut postgres) = TestServer::start("drill", None) else { return };
+    let mut postgres = TestServer::start("drill", None);
     let (kills, rate) = (number_from("MIRROR_KILLS", 1), number_from("MIRROR_RATE", 200));
     let mut cluster = Cluster::start_partitioned("mirror-nodes", "2");
     TENANTS.iter().for_each(|tenant| fill(&mut cluster.server(0).connect(), tenant));
@@ -251,6 +253,7 @@ fn a_mirror_in_postgres_equals_the_service_after_kills() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL; run tests/all"]
 fn a_mirror_verifies_the_certificate_and_logs_no_password() {
     let (_turn, folder) = (turn(), TestFolder::new("mirror-tls"));
     let certify = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
@@ -259,7 +262,7 @@ fn a_mirror_verifies_the_certificate_and_logs_no_password() {
     fs::write(folder.join("other.pem"), other.cert.pem()).unwrap();
     let port = free_addresses(1).unwrap()[0].port();
     let tls = (port, &own.cert.pem()[..], &own.signing_key.serialize_pem()[..]);
-    let Some(postgres) = TestServer::start("tls", Some(tls)) else { return };
+    let postgres = TestServer::start("tls", Some(tls));
     let role = "CREATE ROLE mirror LOGIN PASSWORD 'sesame'; CREATE SCHEMA bi AUTHORIZATION mirror";
     postgres.query(role).unwrap();
     let node = Server::start(&folder.join("node"), &[]);
@@ -285,18 +288,19 @@ fn a_mirror_verifies_the_certificate_and_logs_no_password() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and openssl; run tests/all"]
 fn a_mirror_connects_to_a_server_with_a_certificate_of_version_1() {
     let (_turn, folder) = (turn(), TestFolder::new("mirror-v1"));
     let script = "openssl req -new -newkey rsa:2048 -nodes -keyout key -subj /CN=db -out request && \
                   openssl x509 -req -in request -signkey key -out pem && openssl x509 -in pem -text";
     let made =
         std::process::Command::new("sh").args(["-c", script]).current_dir(folder.join("")).output();
-    if !String::from_utf8_lossy(&made.unwrap().stdout).contains("Version: 1") {
-        return eprintln!("SKIPPED: this openssl writes no certificate of version 1");
-    }
+    let made = made.unwrap();
+    let is_version_1 = String::from_utf8_lossy(&made.stdout).contains("Version: 1");
+    assert!(is_version_1, "the test needs an openssl before 3.2, which writes version 1: {made:?}");
     let [pem, key] = ["pem", "key"].map(|name| fs::read_to_string(folder.join(name)).unwrap());
     let port = free_addresses(1).unwrap()[0].port();
-    let Some(postgres) = TestServer::start("v1", Some((port, &pem, &key))) else { return };
+    let postgres = TestServer::start("v1", Some((port, &pem, &key)));
     postgres.query("CREATE ROLE mirror SUPERUSER LOGIN PASSWORD 'sesame'").unwrap();
     let _node = Server::start(&folder.join("node"), &[]);
     let start = |options: &str| {

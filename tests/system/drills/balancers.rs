@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use onebox_harness::{Process, Signal};
 
 use crate::drills::network;
+use crate::setup::programs;
 use crate::setup::server::await_condition;
 use crate::setup::test_folder::TestFolder;
 
@@ -21,11 +22,10 @@ pub(crate) struct Balancer(Process);
 
 impl Balancer {
     /// Starts a load balancer for the nodes at port 8080 of the first three machines.
-    pub(crate) fn start(name: &str, folder: &TestFolder) -> Result<Balancer, String> {
+    pub(crate) fn start(name: &str, folder: &TestFolder) -> Balancer {
         let file = if name == "haproxy" { "haproxy.cfg" } else { "nginx.conf" };
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(file);
-        let mut text =
-            fs::read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+        let mut text = fs::read_to_string(&path).expect("the configuration exists");
         for machine in 1..=3 {
             text = text.replace(
                 &format!("127.0.0.1:808{machine}"),
@@ -34,15 +34,14 @@ impl Balancer {
         }
         let mut command = command(name, &text, folder);
         // SIGTERM also ends its worker processes. SIGKILL would not.
-        let child = Process::start(&mut command, Signal::TERM)
-            .map_err(|error| format!("{error}; deploy/install-balancers installs it"))?;
+        let child = Process::start(&mut command, Signal::TERM).expect("it can be started");
         let mut balancer = Balancer(child);
         await_condition("the load balancer accepts connections", || {
             let ended = balancer.0.try_wait().expect("the status of the process can be read");
             assert!(ended.is_none(), "{name} exited: {ended:?}; its output is above");
             TcpStream::connect(Balancer::address()).is_ok()
         });
-        Ok(balancer)
+        balancer
     }
 
     pub(crate) fn address() -> SocketAddr {
@@ -52,7 +51,8 @@ impl Balancer {
 
 /// Returns the command that runs a load balancer with the text of a configuration.
 pub(crate) fn command(name: &str, text: &str, folder: &TestFolder) -> Command {
-    let (mut command, written) = (Command::new(name), folder.join(&format!("{name}.conf")));
+    let mut command = Command::new(programs::installed("balancers", &format!("usr/sbin/{name}")));
+    let written = folder.join(&format!("{name}.conf"));
     // A user namespace has only the user root, and the default directories are not writable.
     let paths = "access_log off; client_body_temp_path body; proxy_temp_path proxy; \
                  fastcgi_temp_path f; uwsgi_temp_path u; scgi_temp_path s;";

@@ -745,8 +745,8 @@ fn check_longest_pause(summary: &Summary) {
     assert!(longest < PAUSE_MAX, "a request took {longest:?}");
 }
 
-#[test]
-#[ignore = "it loads the machine and needs namespaces: cargo xtask drill"]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn drills_on_a_network() {
     let wanted = std::env::var("ONEBOX_DRILL").unwrap_or_else(|_| "all".to_owned());
     if std::env::var_os(INSIDE).is_none() {
@@ -756,13 +756,12 @@ fn drills_on_a_network() {
             command.env(NEXT, next_version::build());
         }
         if wanted == "release" {
-            command.env(RELEASED, released::binary("e124071"));
+            command.env(RELEASED, released::binary("a8f1f152"));
         }
         // Only root outside of a user namespace can mount and freeze a disk.
         let namespaces = if wanted == "hang" { &NAMESPACES[2..] } else { &NAMESPACES[..] };
         command.args(namespaces).arg(this).args([
             "--exact",
-            "--ignored",
             "--nocapture",
             "drills::failures::drills_on_a_network",
         ]);
@@ -826,14 +825,7 @@ fn drills_on_a_network() {
         .into_iter()
         .filter(|name| wanted == "all" || wanted == "balancers" || wanted == *name)
     {
-        let _balancer = match Balancer::start(name, &machines.folder) {
-            Ok(balancer) => balancer,
-            Err(why) if wanted == "all" => {
-                eprintln!("NOT RUN: {why}");
-                continue;
-            }
-            Err(why) => panic!("{why}"),
-        };
+        let _balancer = Balancer::start(name, &machines.folder);
         for (_, what, failure) in
             DRILLS.into_iter().filter(|(drill, ..)| ["rolling-restart", "kill"].contains(drill))
         {

@@ -12,6 +12,7 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::setup::client::{Connection, Request};
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition};
 use crate::setup::test_folder::TestFolder;
 use crate::setup::worker::{Step, Worker};
@@ -29,35 +30,24 @@ const INSIDE: &str = "FULL_DISK_DRILL_INSIDE";
 const STEPS: u64 = 300;
 
 #[test]
+#[ignore = "needs unshare and user namespaces; run tests/all"]
 fn writes_are_refused_before_the_disk_is_full_and_resume_automatically() {
     if std::env::var_os(INSIDE).is_some() {
         return drill();
     }
     let _turn = turn();
-    let probe = Command::new("unshare")
-        .args(NAMESPACE)
-        .args(["sh", "-c", "mount -t tmpfs -o size=1m none /mnt"])
-        .output();
-    if !probe.as_ref().is_ok_and(|output| output.status.success()) {
-        let why = probe.map_or_else(
-            |error| error.to_string(),
-            |output| String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-        );
-        eprintln!(
-            "full disk: NOT RUN: it needs `unshare` and the right to mount a tmpfs (root, or user namespaces): {why}"
-        );
-        return;
-    }
     let this = std::env::current_exe().expect("the path of the test binary is known");
-    let mut command = Command::new("unshare");
+    let mut command = programs::command("unshare");
     command.args(NAMESPACE).arg(this).args([
         "--exact",
+        "--ignored",
         "--nocapture",
         "node::full_disk::writes_are_refused_before_the_disk_is_full_and_resume_automatically",
     ]);
     let output = command.env(INSIDE, "1").output().expect("unshare can be started");
     eprint!("{}", String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 1 passed"), "the run in a user namespace has failed: {report}");
 }
 
 /// The arguments of `unshare` that allow this process to mount.

@@ -1,68 +1,19 @@
-//! Subscriptions and consumers with the mock cluster of librdkafka, and kcat as the other side.
-//!
-//! Most tests need `--features payments/kafka`.
+//! Subscriptions and consumers with Apache Kafka, and kcat as the other side.
 
-use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::{fs, thread};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::setup::client::{Request, number, text};
+use crate::setup::kafka::Broker;
 use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
 use crate::setup::test_folder::TestFolder;
 use crate::tools::console::{await_gauge, await_problem};
+use crate::turn;
 
 const NO_FEATURE: &str = "build the service with the cargo feature `kafka`";
 const BROKERS: &str = "ONEBOX_KAFKA_BROKERS";
-
-/// A process that prints its address, and that ends with its input.
-struct Broker {
-    process: Child,
-    address: String,
-}
-
-impl Broker {
-    /// Returns `None` if the test must be skipped.
-    fn mock(folder: &TestFolder) -> Option<Broker> {
-        let files = [("ONEBOX_KAFKA_TLS", "true"), ("ONEBOX_KAFKA_TLS_AUTHORITY", "missing.pem")];
-        let error = start_error(folder, &files);
-        if error.contains(NO_FEATURE) || Command::new("kcat").arg("-V").output().is_err() {
-            eprintln!("SKIPPED: run tests/system/install/kcat, and add --features payments/kafka");
-            return None;
-        }
-        assert!(error.contains("ssl.ca.location failed"), "{error}");
-        let words = "-P -b 127.0.0.1:1 -t counts -X test.mock.num.brokers=1";
-        Some(Broker::start(Command::new("kcat").args(words.split(' '))))
-    }
-
-    fn start(command: &mut Command) -> Broker {
-        let mut process = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut lines =
-            BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
-        let address = lines.find_map(|line| Some(line[line.rfind("127.0.0.1:")?..].to_owned()));
-        thread::spawn(move || lines.count());
-        Broker { process, address: address.expect("the broker prints its address") }
-    }
-
-    /// Runs kcat on the topic `counts`.
-    fn kcat(&self, words: &str, input: &str) -> String {
-        let mut kcat = Command::new("kcat");
-        kcat.args(["-q", "-b", &self.address, "-t", "counts"]).args(words.split(' '));
-        let mut kcat = kcat.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        kcat.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        let output = kcat.wait_with_output().unwrap();
-        assert!(output.status.success(), "kcat {words}");
-        String::from_utf8(output.stdout).unwrap()
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        drop((self.process.kill(), self.process.wait()));
-    }
-}
 
 fn payments(settings: &[(&str, &str)]) -> Command {
     command_of(&[], &Path::new(INVENTORY).with_file_name("payments").to_string_lossy(), settings)
@@ -143,9 +94,11 @@ fn mistakes_in_the_setup_of_kafka_are_named() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka and kcat; run tests/all"]
 fn events_pass_through_kafka_once_with_their_keys() {
     let folder = TestFolder::new("kafka-round-trip");
-    let Some(broker) = Broker::mock(&folder) else { return };
+    let _turn = turn();
+    let broker = Broker::start(&folder);
     let start = |name| start(&folder.join(name), &[(BROKERS, &broker.address)]);
     let (source, sink) = (start("source"), start("sink"));
     ["a", "b", "a", "c", "a"].iter().for_each(|name| count(&source, name));
@@ -177,9 +130,11 @@ fn events_pass_through_kafka_once_with_their_keys() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka and kcat; run tests/all"]
 fn unreadable_kafka_records_are_parked_and_retried() {
     let folder = TestFolder::new("kafka-parked");
-    let Some(broker) = Broker::mock(&folder) else { return };
+    let _turn = turn();
+    let broker = Broker::start(&folder);
     let node = start(&folder.join("data"), &[(BROKERS, &broker.address)]);
     let lines = [
         r#"{"specversion":"1.0","type":"count","data":{"name":"structured","more":1}}"#,
@@ -219,28 +174,23 @@ fn unreadable_kafka_records_are_parked_and_retried() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka and kcat; run tests/all"]
 fn kafka_connections_use_tls_and_sasl() {
     let folder = TestFolder::new("kafka-tls");
-    let Some(broker) = Broker::mock(&folder) else { return };
+    let _turn = turn();
+    let broker = Broker::start(&folder);
     let file = |name: &str| folder.join(name).display().to_string();
-    for name in ["broker", "client"] {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let mut subject = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-        subject.distinguished_name.push(rcgen::DnType::CommonName, name);
-        fs::write(file(&format!("{name}.pem")), subject.self_signed(&key).unwrap().pem()).unwrap();
-        fs::write(file(&format!("{name}.key")), key.serialize_pem()).unwrap();
-    }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/outside/kafka_guard.mjs");
-    let port = broker.address.trim_start_matches("127.0.0.1:");
-    let guard = Broker::start(Command::new("node").args([script, port, &file("")]));
-    let start = |name: &str, authority: &str, password: &str| {
+    let files = [("ONEBOX_KAFKA_TLS", "true"), ("ONEBOX_KAFKA_TLS_AUTHORITY", "missing.pem")];
+    let error = start_error(&folder, &files);
+    assert!(error.contains("ssl.ca.location failed"), "{error}");
+    let start = |name: &str, authority: &str, mechanism: &str, password: &str| {
         let settings = [
-            (BROKERS, guard.address.as_str()),
+            (BROKERS, broker.secure_address.as_str()),
             ("ONEBOX_KAFKA_TLS", "true"),
             ("ONEBOX_KAFKA_TLS_AUTHORITY", &file(authority)),
             ("ONEBOX_KAFKA_TLS_CERTIFICATE", &file("client.pem")),
             ("ONEBOX_KAFKA_TLS_KEY", &file("client.key")),
-            ("ONEBOX_KAFKA_SASL_MECHANISM", "plain"),
+            ("ONEBOX_KAFKA_SASL_MECHANISM", mechanism),
             ("ONEBOX_KAFKA_SASL_USERNAME", "payments"),
             ("ONEBOX_KAFKA_SASL_PASSWORD", password),
         ];
@@ -251,10 +201,13 @@ fn kafka_connections_use_tls_and_sasl() {
         node
     };
     let failing = [
-        (start("authority", "client.pem", "sesame"), "certificate verify failed"),
-        (start("password", "broker.pem", "barley"), "wrong password"),
+        (start("authority", "client.pem", "plain", "sesame"), "certificate verify failed"),
+        (start("password", "broker.pem", "plain", "barley"), "Invalid username or password"),
     ];
-    await_output(&start("correct", "broker.pem", "sesame"), "consumer list", "ignored 1");
+    for (events, mechanism) in (1..).zip(["plain", "SCRAM-SHA-256", "SCRAM-SHA-512"]) {
+        let node = start(mechanism, "broker.pem", mechanism, "sesame");
+        await_output(&node, "consumer list", &format!("ignored {events}"));
+    }
     for (node, error) in failing {
         await_output(&node, "consumer list", error);
         await_output(&node, "subscription list", error);

@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use crate::access::authentication::output_of;
 use crate::api::events::Stream;
 use crate::setup::client::{Reply, Request, text};
+use crate::setup::programs;
 use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
-use crate::world::{assert_contains, in_chromium, url};
+use crate::world::{assert_contains, url};
 
 const REQUIRED: (&str, &str) = ("ONEBOX_GATEWAY_AUTHENTICATION", "required");
 const MINE: &str = "/v1/me/parcels";
@@ -217,8 +218,9 @@ fn check_public_rate(folder: &TestFolder, user: &User<'_>) {
 }
 
 #[test]
+#[ignore = "needs Chromium; run tests/all"]
 fn the_page_of_the_tutorial_shows_my_parcels_live() {
-    let Some(mut chromium) = in_chromium("../people/tutorial_page.mjs") else { return };
+    let mut chromium = programs::in_chromium("people/tutorial_page.mjs");
     let _turn = turn();
     let folder = TestFolder::new("callers-page");
     let node = Server::serve(lockers(&[REQUIRED]), folder.join("data"));

@@ -9,10 +9,11 @@ use std::process::{Command, Stdio};
 use serde_json::json;
 
 use crate::setup::client::Request;
+use crate::setup::programs::{self, in_chromium, installed};
 use crate::setup::server::{Server, await_condition, command};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
-use crate::world::{assert_contains, in_chromium, installed, run, url};
+use crate::world::{assert_contains, run, url};
 
 const SETTINGS: &[(&str, &str)] = &[("ONEBOX_GATEWAY_AUTHENTICATION", "required")];
 
@@ -66,8 +67,9 @@ impl Application {
 }
 
 #[test]
+#[ignore = "needs npm, React and Chromium; run tests/all"]
 fn the_npm_package_works_in_node_and_in_a_react_page() {
-    let Some(modules) = installed("clients", "node_modules") else { return };
+    let modules = installed("clients", "node_modules");
     let _turn = turn();
     let app = Application::new("clients-npm");
     let tool = |name| Command::new(modules.join(".bin").join(name));
@@ -75,24 +77,25 @@ fn the_npm_package_works_in_node_and_in_a_react_page() {
     fs::write(app.0.join("package.json"), r#"{ "type": "module" }"#).unwrap();
     // This option packs the folder as for a registry, so a file that the manifest omits is missing.
     let install = "install --offline --no-audit --install-links ./inventory-client";
-    app.run(&mut Command::new("npm"), install);
+    app.run(&mut programs::command("npm"), install);
     for name in ["react", "react-dom", "@types"] {
         std::os::unix::fs::symlink(modules.join(name), app.0.join("node_modules").join(name))
             .unwrap();
     }
     let check = "--strict --module nodenext --jsx react-jsx --types node program.ts page.tsx";
     app.run(&mut tool("tsc"), check);
-    app.run(&mut Command::new("node"), "faults.mjs");
-    app.run_with_node("program", Command::new("node").arg("program.js"));
+    app.run(&mut programs::command("node"), "faults.mjs");
+    app.run_with_node("program", programs::command("node").arg("program.js"));
 
-    let Some(mut chromium) = in_chromium("../people/clients/browser.mjs") else { return };
+    let mut chromium = in_chromium("people/clients/browser.mjs");
     app.run(&mut tool("esbuild"), "page.js --bundle --outfile=bundle.js");
     app.run_with_node("page", &mut chromium);
 }
 
 #[test]
+#[ignore = "needs pip and mypy; run tests/all"]
 fn the_python_package_works_with_threads_and_with_asyncio() {
-    let Some(tools) = installed("clients", "bin") else { return };
+    let tools = installed("clients", "bin");
     let _turn = turn();
     let app = Application::new("clients-pip");
     let tool = |name| Command::new(tools.join(name));

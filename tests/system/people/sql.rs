@@ -3,7 +3,6 @@
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::path::Path;
 use std::process::Command;
 
 use expect_test::expect;
@@ -14,6 +13,7 @@ use crate::capabilities::erasure::Site;
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
+use crate::setup::programs;
 use crate::setup::server::{INVENTORY, Server, await_condition, command};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -215,20 +215,11 @@ fn a_query_sees_one_moment_of_an_encrypted_tenant_until_its_erasure() {
 }
 
 #[test]
+#[ignore = "needs Chromium; run tests/all"]
 fn the_console_runs_and_cancels_queries_in_chromium() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let modules = root.join("../../target/playwright/node_modules");
-    let chromium = std::env::var("CHROMIUM").unwrap_or_else(|_| "/usr/bin/chromium".to_owned());
-    if !modules.exists() || !Path::new(&chromium).exists() {
-        eprintln!("SKIPPED: install {chromium}, and run tests/system/install/playwright");
-        return;
-    }
+    let mut script = programs::in_chromium("people/sql_console.mjs");
     let (_turn, folder) = (turn(), TestFolder::new("sql-console"));
     let server = Server::start(&folder.join("data"), &[]);
     add(&server, "default", &["GPU", "<img src=x>"]);
-    let (script, url) =
-        (root.join("people/sql_console.mjs"), format!("http://{}", server.address()));
-    output_of(
-        Command::new("node").arg(script).args([&chromium, &url, ENDLESS]).env("NODE_PATH", modules),
-    );
+    output_of(script.args([&format!("http://{}", server.address()), ENDLESS]));
 }

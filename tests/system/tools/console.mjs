@@ -14,7 +14,7 @@ import { createInterface } from "node:readline";
 import { testDocs } from "./console_docs.mjs";
 
 const HOSTILE = `<img src=x onerror="alert(1)">`;
-const [binary, executablePath] = process.argv.slice(2);
+const [executablePath, binary] = process.argv.slice(2);
 const screenshots = process.env.CONSOLE_SCREENSHOTS;
 const { chromium } = createRequire(import.meta.url)("playwright-core");
 const browser = await chromium.launch({ executablePath });

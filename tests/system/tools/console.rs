@@ -1,13 +1,11 @@
 //! The console in Chromium, and its admin API. `CONSOLE_SCREENSHOTS=FOLDER` saves each page.
 
-use std::path::Path;
-use std::process::Command;
-
 use serde_json::{Value, json};
 
 use crate::api::headers::add_product_and_location;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
+use crate::setup::programs;
 use crate::setup::server::{INVENTORY, Server, await_condition};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -47,21 +45,11 @@ pub(crate) fn await_gauge(server: &Server, name: &str, value: u64) {
 }
 
 #[test]
+#[ignore = "needs Chromium; run tests/all"]
 fn all_pages_work_in_chromium_and_a_killed_leader_loses_nothing() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let modules = root.join("../../target/playwright/node_modules");
-    let chromium = std::env::var("CHROMIUM").unwrap_or_else(|_| "/usr/bin/chromium".to_owned());
-    if !modules.exists() || !Path::new(&chromium).exists() {
-        eprintln!("SKIPPED: install {chromium}, and run tests/system/install/playwright");
-        return;
-    }
+    let mut script = programs::in_chromium("tools/console.mjs");
     let _turn = turn();
-    let output = Command::new("node")
-        .arg(root.join("tools/console.mjs"))
-        .args([INVENTORY, &chromium])
-        .env("NODE_PATH", modules)
-        .output()
-        .expect("node can be started");
+    let output = script.arg(INVENTORY).output().expect("node can be started");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 

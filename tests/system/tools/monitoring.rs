@@ -11,6 +11,7 @@ use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use crate::api::call_streams::Stream;
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition, command};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -31,12 +32,8 @@ fn captured(pattern: &str, text: &str) -> Vec<String> {
     pattern.captures_iter(text).map(|found| found[1].to_owned()).collect()
 }
 
-fn program(name: &str) -> Option<Command> {
-    let path = project("target/prometheus/usr/bin").join(name);
-    if !path.exists() {
-        eprintln!("SKIPPED: {name} is not installed; run tests/system/install/prometheus");
-    }
-    path.exists().then(|| Command::new(path))
+fn program(name: &str) -> Command {
+    Command::new(programs::installed("prometheus", &format!("usr/bin/{name}")))
 }
 
 #[test]
@@ -64,8 +61,9 @@ fn each_alert_has_a_test_a_remedy_and_metrics_that_exist() {
 }
 
 #[test]
+#[ignore = "needs Prometheus; run tests/all"]
 fn promtool_passes_the_tests_of_the_alerts() {
-    let Some(mut promtool) = program("promtool") else { return };
+    let mut promtool = program("promtool");
     let _turn = turn();
     let ran = promtool.args(["test", "rules"]).args(RULE_TESTS.map(project)).output().unwrap();
     assert!(
@@ -108,8 +106,9 @@ fn get(prometheus: SocketAddr, path: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs Prometheus; run tests/all"]
 fn each_query_of_the_dashboard_returns_data_and_a_healthy_cluster_has_no_alert() {
-    let Some(prometheus) = program("prometheus") else { return };
+    let prometheus = program("prometheus");
     let (_turn, folder) = (turn(), TestFolder::new("monitoring"));
     let archive = format!("file://{}", folder.join("archive").display());
     fs::create_dir(folder.join("archive")).unwrap();

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -10,6 +9,7 @@ use serde_json::{Value, json};
 use crate::api::headers::request_id;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition, command};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -160,15 +160,21 @@ fn collect(collector: &TcpListener, status: u16) -> std::io::Result<String> {
     Ok(body)
 }
 
-#[test]
-fn the_export_retries_and_is_valid_otlp() -> std::io::Result<()> {
+/// Starts a node that exports one trace to a new collector.
+fn export(folder: &TestFolder) -> std::io::Result<(Server, TcpListener)> {
     let collector = TcpListener::bind("127.0.0.1:0")?;
     let url = format!("http://{}", collector.local_addr()?);
-    let folder = TestFolder::new("trace-export");
     let settings =
         [NEVER_SLOW, ("ONEBOX_OTLP_ENDPOINT", &url), ("ONEBOX_OTLP_HEADERS", "x-key=a=b")];
     let server = Server::start(&folder.join("data"), &settings);
     server.connect().succeed(&add("secret").with("traceparent", sampled(1)));
+    Ok((server, collector))
+}
+
+#[test]
+fn the_export_retries_and_counts_losses() -> std::io::Result<()> {
+    let folder = TestFolder::new("trace-export");
+    let (server, collector) = export(&folder)?;
     let body = collect(&collector, 503)?;
     assert_eq!(collect(&collector, 200)?, body);
     assert!(body.contains(PARENT) && !body.contains("secret"), "{body}");
@@ -176,12 +182,16 @@ fn the_export_retries_and_is_valid_otlp() -> std::io::Result<()> {
     server.connect().succeed(&add("b").with("traceparent", sampled(2)));
     collect(&collector, 400)?;
     await_condition("the loss is counted", || report(&server)["exportDropped"] == 1);
+    Ok(())
+}
 
-    let python = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/otlp-schema/bin/python");
-    if !python.exists() {
-        eprintln!("SKIPPED: no OTLP schema; run tests/system/install/otlp-schema");
-        return Ok(());
-    }
+#[test]
+#[ignore = "needs the schema of OTLP; run tests/all"]
+fn the_export_is_valid_otlp() -> std::io::Result<()> {
+    let python = programs::installed("otlp-schema", "bin/python");
+    let folder = TestFolder::new("trace-schema");
+    let (_server, collector) = export(&folder)?;
+    let body = collect(&collector, 200)?;
     let output =
         Command::new(python).args(["-c", include_str!("check_otlp.py"), &body]).output()?;
     assert!(output.status.success(), "{output:?}\n{body}");

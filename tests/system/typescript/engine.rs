@@ -47,9 +47,10 @@ const fill = (tx, count) => tx.runAndDiscard(() => {
 "##;
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn faulty_scripts_are_refused_and_disturb_nothing_else() {
     let _turn = turn();
-    let Some(project) = Project::of("services/starter", "engine") else { return };
+    let project = Project::of("services/starter", "engine");
     project.write("src/add_item.ts", SCRIPT);
     let method = "returns (AddItemResponse) {";
     let limits = "option (onebox.method) = { limits: { rows_written: 99 } };";
@@ -97,8 +98,9 @@ fn faulty_scripts_are_refused_and_disturb_nothing_else() {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_source_in_another_encoding_is_rejected() {
-    let Some(project) = Project::of("services/starter", "latin") else { return };
+    let project = Project::of("services/starter", "latin");
     std::fs::write(project.path("src/cafe.ts"), b"export const name = 'caf\xe9';").unwrap();
     super::check_error(project.run("build"), "cannot read ./src/cafe.ts");
 }

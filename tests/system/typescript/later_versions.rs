@@ -12,9 +12,10 @@ use crate::setup::server::{Server, await_condition};
 use crate::turn;
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn secrets_samples_exports_and_compaction_use_the_pushed_schema() {
     let (_turn, addresses) = (turn(), &Addresses::default());
-    let Some(project) = &Project::of("services/starter", "later") else { return };
+    let project = &Project::of("services/starter", "later");
     let mut nodes = Nodes::start(project, addresses);
     let (at, archive) = (format!("http://{}", nodes.server(0).address()), nodes.archive());
     let operate = |words| project.run_at(nodes.server(0), words).unwrap();
@@ -53,10 +54,11 @@ fn secrets_samples_exports_and_compaction_use_the_pushed_schema() {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_follows_further_events_and_keeps_open_runs() {
     let _turn = turn();
-    let Some(source) = &Project::of("services/starter", "source") else { return };
-    let project = &Project::of("tests/system/typescript/effects", "follower").unwrap();
+    let source = &Project::of("services/starter", "source");
+    let project = &Project::of("tests/system/typescript/effects", "follower");
     let followed = source.serve(&[], &[]);
     followed.connect().succeed(&Request::post("/v1/items", &json!({ "name": "Apple" })));
     let server = &project

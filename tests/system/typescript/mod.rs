@@ -2,6 +2,7 @@
 
 mod encoding;
 mod engine;
+mod kafka;
 mod later_versions;
 mod nodes;
 mod ports;
@@ -14,6 +15,7 @@ use std::process::Command;
 
 use onebox_typescript::{Bundle, SchemaSource};
 
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition, command_of};
 use crate::setup::test_folder::TestFolder;
 
@@ -23,16 +25,13 @@ const SERVER: &str = env!("CARGO_BIN_EXE_onebox-server-under-test");
 struct Project(TestFolder);
 
 impl Project {
-    /// Returns `None` if the tools are not installed.
-    fn of(service: &str, test: &str) -> Option<Project> {
-        if !Path::new(env!("CARGO_TARGET_TMPDIR")).join("../node_modules/.bin/esbuild").exists() {
-            eprintln!("SKIPPED: run tests/system/install/typescript");
-            return None;
-        }
+    fn of(service: &str, test: &str) -> Project {
+        let modules = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("node_modules");
+        programs::require("typescript", modules.join(".bin/esbuild"));
         let project = Project(TestFolder::new(&format!("typescript-{test}")));
         let source = format!("{}/../../{service}/typescript", env!("CARGO_MANIFEST_DIR"));
         run(Command::new("cp").args(["-RL", &source]).arg(project.0.join("project"))).unwrap();
-        Some(project)
+        project
     }
 
     fn path(&self, file: &str) -> PathBuf {
@@ -51,7 +50,8 @@ impl Project {
     }
 
     fn command(&self, settings: &[(&str, &str)]) -> Command {
-        let mut command = command_of(&[], SERVER, settings);
+        let server = std::env::var("ONEBOX_TEST_SERVER").unwrap_or(SERVER.to_owned());
+        let mut command = command_of(&[], &server, settings);
         command.current_dir(self.path("")).env_remove("CI");
         command
     }

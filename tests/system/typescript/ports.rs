@@ -17,6 +17,7 @@ const CORE: &str = "AddLocations MoveLocation ContinueMove GetMove ListLocations
     ContinueRelease";
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_examples_pass_their_checks() {
     let _turn = turn();
     for service in [
@@ -25,16 +26,17 @@ fn the_examples_pass_their_checks() {
         "examples/payments",
         "tests/system/typescript/effects",
     ] {
-        let Some(project) = Project::of(service, "examples") else { return };
+        let project = Project::of(service, "examples");
         project.run("check").unwrap();
         project.run("simulate --seed 1 --seeds 2 --duration 5s --jobs 1").unwrap();
     }
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_inventory_passes_the_specs_of_the_rust_build() {
     let _turn = turn();
-    let Some(project) = Project::of("services/inventory", "against") else { return };
+    let project = Project::of("services/inventory", "against");
     let server = project.serve(&["--specs"], &[]);
     let url = format!("http://{}", server.address());
     let report = run(command(&[]).args(["spec", "--against", &url]).args(CORE.split(' '))).unwrap();
@@ -72,9 +74,10 @@ fn trade(addresses: &Addresses, tenant: &str, rounds: &AtomicUsize, is_done: &At
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_rust_inventory_takes_over_and_hands_back_under_load() {
     let (_turn, addresses) = (turn(), &Addresses::default());
-    let Some(project) = &Project::of("services/inventory", "takeover") else { return };
+    let project = &Project::of("services/inventory", "takeover");
     let mut nodes = Nodes::start(project, addresses);
     let (rounds, is_done) = (&AtomicUsize::new(0), &AtomicBool::new(false));
     let await_load = || {

@@ -76,9 +76,10 @@ pub(super) fn count(n: usize) -> Request {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn no_request_fails_during_pushes_and_kills() {
     let (_turn, addresses) = (turn(), &Addresses::default());
-    let Some(project) = &Project::of("services/starter", "pushes") else { return };
+    let project = &Project::of("services/starter", "pushes");
     add_method(project, 2);
     let (mut nodes, last) =
         (Nodes::start(project, addresses), 2 + number_from("ONEBOX_TEST_PUSHES", 3) as usize);
@@ -147,9 +148,10 @@ fn no_request_fails_during_pushes_and_kills() {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_can_be_tried_rolled_back_and_restored() {
     let _turn = turn();
-    let Some(project) = &Project::of("services/starter", "rollback") else { return };
+    let project = &Project::of("services/starter", "rollback");
     project.run("build --out first.onebox").unwrap();
     let server = &project.serve(&[], &[("ONEBOX_PARTITIONS", "2")]);
     let (run, send) = (
@@ -214,8 +216,9 @@ fn a_push_can_be_tried_rolled_back_and_restored() {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_needs_an_admin_and_names_its_caller() {
-    let Some(project) = &Project::of("services/starter", "admin") else { return };
+    let project = &Project::of("services/starter", "admin");
     let server = &project.serve(&[], &[("ONEBOX_GATEWAY_AUTHENTICATION", "required")]);
     let key = |name, role| {
         project.run(&format!("keys create {name} --role {role}")).unwrap().trim().to_owned()

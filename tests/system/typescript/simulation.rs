@@ -14,9 +14,10 @@ use super::{Project, bundle, check_error};
 use crate::{number_from, turn};
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_simulator_finds_a_planted_bug_in_the_ledger() {
     let _turn = turn();
-    let Some(project) = Project::of("services/ledger", "simulation") else { return };
+    let project = Project::of("services/ledger", "simulation");
     project.run("simulate --seed 1 --seeds 3 --duration 10s --jobs 1 --twice 100").unwrap();
     project.edit("src/transfer.ts", "payer.balance - payer.held", "payer.balance");
     check_error(
@@ -26,10 +27,11 @@ fn the_simulator_finds_a_planted_bug_in_the_ledger() {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_feature_can_refuse_with_a_code_that_the_platform_also_uses() {
     let _turn = turn();
     for code in ["NOT_FOUND", "ABORTED"] {
-        let Some(project) = Project::of("services/starter", "codes") else { return };
+        let project = Project::of("services/starter", "codes");
         let refusal = format!("refuse({code:?}, name)");
         project.edit("src/add_item.ts", "refuse(NameTaken, { name })", &refusal);
         project.edit(

@@ -1,21 +1,18 @@
 //! The generated clients after a fork, and with wrong arguments.
 
 use std::fs;
-use std::process::Command;
 
 use super::{run, script, succeed, url};
+use crate::setup::programs;
 use crate::setup::server::Server;
 use crate::setup::test_folder::TestFolder;
 
 fn misuse(language: &str, interpreter: &str, name: &str) {
-    if Command::new(interpreter).arg("--version").output().is_err() {
-        return eprintln!("SKIPPED: {interpreter} is not installed");
-    }
     let folder = TestFolder::new(&format!("world-{language}"));
     let server = Server::start(&folder.join("data"), &[]);
     run(&[], &["client", language, "--out", folder.join("").to_str().unwrap()]).unwrap();
     fs::copy(script(name), folder.join(name)).unwrap();
-    succeed(Command::new(interpreter).arg(folder.join(name)).arg(url(&server)));
+    succeed(programs::command(interpreter).arg(folder.join(name)).arg(url(&server)));
 }
 
 #[test]
@@ -24,6 +21,7 @@ fn the_python_client_survives_forks_and_rejects_wrong_arguments() {
 }
 
 #[test]
+#[ignore = "needs node; run tests/all"]
 fn the_javascript_client_rejects_wrong_arguments() {
     misuse("typescript", "node", "misuse.mjs");
 }

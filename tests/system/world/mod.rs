@@ -45,28 +45,6 @@ fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("world").join(name)
 }
 
-/// Returns a file that a script in `install/` has created, or reports the test as skipped.
-pub(crate) fn installed(installer: &str, file: &str) -> Option<PathBuf> {
-    let path = script("../../../target").join(installer).join(file);
-    if !path.exists() {
-        eprintln!("SKIPPED: run tests/system/install/{installer}");
-    }
-    path.exists().then_some(path)
-}
-
-/// Returns the command of a script that drives Chromium, or reports the test as skipped.
-pub(crate) fn in_chromium(name: &str) -> Option<Command> {
-    let modules = installed("playwright", "node_modules")?;
-    let chromium = std::env::var("CHROMIUM").unwrap_or_else(|_| "/usr/bin/chromium".to_owned());
-    if !Path::new(&chromium).exists() {
-        eprintln!("SKIPPED: install {chromium}");
-        return None;
-    }
-    let mut node = Command::new("node");
-    node.arg(script(name)).arg(chromium).env("NODE_PATH", modules);
-    Some(node)
-}
-
 #[track_caller]
 fn succeed(command: &mut Command) {
     let output = command.output().expect("the command can be started");

@@ -7,8 +7,9 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
 
-use super::{assert_contains, installed, run_at, script, succeed, url};
+use super::{assert_contains, run_at, script, succeed, url};
 use crate::setup::client::Request;
+use crate::setup::programs::installed;
 use crate::setup::server::Server;
 use crate::setup::test_folder::TestFolder;
 
@@ -81,8 +82,9 @@ fn no_header_is_misread_and_a_long_key_is_named() {
 }
 
 #[test]
+#[ignore = "needs grpcio; run tests/all"]
 fn grpcio_works_with_compression_and_reflection() {
-    let Some(python) = installed("protobuf", "bin/python") else { return };
+    let python = installed("protobuf", "bin/python");
     let folder = TestFolder::new("world-grpcio");
     let server = Server::start(&folder.join("data"), &[]);
     succeed(Command::new(python).arg(script("grpc_client.py")).arg(server.address().to_string()));

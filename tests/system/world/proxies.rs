@@ -1,5 +1,5 @@
 //! nginx and HAProxy in front of a node: with the files in `deploy/`, and with a plain `proxy_pass`
-//! under a path. `deploy/install-balancers` installs them.
+//! under a path.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,10 +9,11 @@ use std::{fs, thread};
 use onebox_harness::{Process, Signal, WAIT_MAX};
 use serde_json::json;
 
-use super::{assert_contains, in_chromium, installed, script, succeed};
+use super::{assert_contains, script, succeed};
 use crate::cluster::new_cluster::reserve_port;
 use crate::drills::balancers;
 use crate::setup::client::{Connection, Request, is_ready};
+use crate::setup::programs::{in_chromium, installed};
 use crate::setup::server::{Server, await_condition};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -26,6 +27,7 @@ http {
 const CALL: &str = "{\"method\": \"ListReports\"}";
 
 #[test]
+#[ignore = "needs nginx, grpcio and Chromium; run tests/all"]
 fn nginx_with_a_plain_proxy_pass_under_a_path() {
     let manual = fs::read_to_string(script("../../../docs/operate/proxies.md")).unwrap();
     let recipe = manual.split("```nginx").nth(1).unwrap().split("```").next().unwrap();
@@ -34,19 +36,18 @@ fn nginx_with_a_plain_proxy_pass_under_a_path() {
 }
 
 #[test]
+#[ignore = "needs nginx, grpcio and Chromium; run tests/all"]
 fn nginx_with_its_file_in_deploy() {
     use_through("nginx", include_str!("../../../deploy/nginx.conf"), "");
 }
 
 #[test]
+#[ignore = "needs HAProxy, grpcio and Chromium; run tests/all"]
 fn haproxy_with_its_file_in_deploy() {
     use_through("haproxy", include_str!("../../../deploy/haproxy.cfg"), "");
 }
 
 fn use_through(program: &str, configuration: &str, prefix: &str) {
-    if Command::new(program).arg("-v").output().is_err() {
-        return eprintln!("SKIPPED: run deploy/install-balancers");
-    }
     let (_turn, folder) = (turn(), TestFolder::new(&format!("world-{program}-{}", prefix.len())));
     let settings =
         [("ONEBOX_GATEWAY_CORS_ORIGINS", "none"), ("ONEBOX_GATEWAY_AUTHENTICATION", "none")];
@@ -89,15 +90,13 @@ fn use_through(program: &str, configuration: &str, prefix: &str) {
             await_line(&mut responses, "\"response\"");
         }
     }
-    if let Some(python) = installed("protobuf", "bin/python") {
-        let grpc = if program == "nginx" { second } else { http };
-        succeed(Command::new(python).arg(script("grpc_client.py")).arg(grpc.to_string()));
-    }
-    if let Some(mut node) = in_chromium("pages.mjs") {
-        let follow = fs::read_to_string(script("../../../docs/build/events.md")).unwrap();
-        let follow = follow.split("```js\n").nth(1).and_then(|it| it.split("```").next());
-        succeed(node.arg(format!("http://{http}{prefix}")).arg(follow.unwrap()));
-    }
+    let python = installed("protobuf", "bin/python");
+    let grpc = if program == "nginx" { second } else { http };
+    succeed(Command::new(python).arg(script("grpc_client.py")).arg(grpc.to_string()));
+    let mut node = in_chromium("world/pages.mjs");
+    let follow = fs::read_to_string(script("../../../docs/build/events.md")).unwrap();
+    let follow = follow.split("```js\n").nth(1).and_then(|it| it.split("```").next());
+    succeed(node.arg(format!("http://{http}{prefix}")).arg(follow.unwrap()));
 }
 
 /// Sends calls of 5 kB each in one body, and reads all responses.

@@ -51,21 +51,17 @@ mod tests {
 
     /// Runs itself again in a time namespace, in which the machine has slept for ten years.
     #[test]
+    #[ignore = "needs unshare and time namespaces; run tests/all"]
     fn uptime_includes_sleep() {
         const SLEPT: u64 = 10 * 365 * 86_400;
         if std::env::var_os("HAS_SLEPT").is_some() {
             return assert!(since_boot().as_secs() >= SLEPT);
         }
-        let unshare = || {
-            let mut command = Command::new("unshare");
-            command.args(["--map-root-user", "--fork", "--time", "--boottime", &SLEPT.to_string()]);
-            command
-        };
-        if !unshare().arg("true").status().is_ok_and(|status| status.success()) {
-            return eprintln!("SKIPPED: unshare cannot create a time namespace");
-        }
-        let mut test = unshare();
-        test.arg(std::env::current_exe().unwrap()).arg("uptime_includes_sleep");
-        assert!(test.env("HAS_SLEPT", "1").output().unwrap().status.success());
+        let mut test = Command::new("unshare");
+        test.args(["--map-root-user", "--fork", "--time", "--boottime", &SLEPT.to_string()]);
+        test.arg(std::env::current_exe().unwrap()).args(["--ignored", "uptime_includes_sleep"]);
+        let ran = test.env("HAS_SLEPT", "1").output().expect("unshare is installed");
+        let has_passed = String::from_utf8_lossy(&ran.stdout).contains("ok. 1 passed");
+        assert!(has_passed, "the run in a time namespace has failed: {ran:?}");
     }
 }

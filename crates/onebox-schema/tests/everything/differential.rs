@@ -10,12 +10,10 @@ use onebox::Service;
 use crate::*;
 
 #[test]
+#[ignore = "needs protobuf for Python; run tests/all"]
 fn json_is_read_and_written_as_by_the_python_library() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let python = root.join("../../target/protobuf/bin/python");
-    if !python.exists() {
-        return eprintln!("SKIPPED: run tests/system/install/protobuf");
-    }
+    let python = programs::installed("protobuf", "bin/python");
     let mut script = Command::new(python)
         .args(["differential.py", "onebox.everything.v1.descriptors"])
         .current_dir(root.join("tests/everything"))

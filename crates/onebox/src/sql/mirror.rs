@@ -4,6 +4,8 @@
 
 #[cfg(feature = "postgres")]
 mod postgres;
+#[cfg(all(test, feature = "parquet", feature = "postgres"))]
+mod programs;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 pub(crate) mod statements;

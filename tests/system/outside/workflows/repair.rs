@@ -1,13 +1,13 @@
 //! Operators find and repair runs, and check a changed build.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
 
 use super::{Tenant, binary, exits_with, payments, serve, url, verb};
 use crate::setup::client::Request;
+use crate::setup::programs;
 use crate::setup::server::{Server, await_condition, command_of};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
@@ -114,14 +114,9 @@ fn the_check_names_the_runs_that_a_changed_build_parks() {
 }
 
 #[test]
+#[ignore = "needs Chromium; run tests/all"]
 fn the_console_shows_cancels_and_retries_a_run_in_chromium() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let modules = root.join("../../target/playwright/node_modules");
-    let chromium = std::env::var("CHROMIUM").unwrap_or_else(|_| "/usr/bin/chromium".to_owned());
-    if !modules.exists() || !Path::new(&chromium).exists() {
-        eprintln!("SKIPPED: install {chromium}, and run tests/system/install/playwright");
-        return;
-    }
+    let mut script = programs::in_chromium("outside/workflows/console.mjs");
     let (_turn, folder) = (turn(), TestFolder::new("workflows-console"));
     let node = serve(payments(&[]), &folder.join("data"));
     let tenant = Tenant(&node, "default");
@@ -129,8 +124,6 @@ fn the_console_shows_cancels_and_retries_a_run_in_chromium() {
     tenant.freeze("<img src=x>", true);
     tenant.approve(&tenant.start_payout("a"));
     tenant.ends_with("2", "");
-    let mut script = Command::new("node");
-    script.arg(root.join("outside/workflows/console.mjs")).args([chromium, url(&node)]);
-    exits_with(0, script.env("NODE_PATH", modules));
+    exits_with(0, script.arg(url(&node)));
     tenant.ends_with("1", "ABORTED");
 }

@@ -1,19 +1,17 @@
 //! A PostgreSQL server for one test. The system tests include this file, too.
 
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-/// The user of the server if the test runs as root, which PostgreSQL rejects.
-const NOBODY: u32 = 65_534;
+use super::programs;
+
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The server stops when this value is dropped.
 pub(crate) struct TestServer {
-    programs: PathBuf,
     /// Contains the data and the socket.
     folder: PathBuf,
     is_root: bool,
@@ -23,21 +21,14 @@ pub(crate) struct TestServer {
 
 impl TestServer {
     /// Starts a server with a Unix socket. With a PEM certificate and its key, it also has a port
-    /// with TLS and passwords. Returns `None` if PostgreSQL is not installed.
-    pub(crate) fn start(name: &str, tls: Option<(u16, &str, &str)>) -> Option<TestServer> {
-        let packaged = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-        let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/postgres");
-        let mut folders = packaged.map(|it| it.path()).chain([own]).map(|it| it.join("bin"));
-        let Some(programs) = folders.find(|folder| folder.join("initdb").exists()) else {
-            eprintln!("SKIPPED: no PostgreSQL; run tests/system/install/postgres");
-            return None;
-        };
+    /// with TLS and passwords.
+    pub(crate) fn start(name: &str, tls: Option<(u16, &str, &str)>) -> TestServer {
         let folder = std::env::temp_dir().join(format!("onebox-{name}-{}", std::process::id()));
         fs::create_dir(&folder).unwrap();
         let is_root = folder.metadata().unwrap().uid() == 0;
         let port = tls.map_or(5432, |(port, ..)| port);
-        let mut server = TestServer { programs, folder, is_root, port, process: None };
-        server.give_to_server(&server.folder, 0o700);
+        let mut server = TestServer { folder, is_root, port, process: None };
+        server.set_mode("", 0o700);
         let options = "data -U admin -E UTF8 --no-locale --no-sync --auth-local=trust \
                        --auth-host=scram-sha-256";
         let made = server.program("initdb").args(options.split(' ')).output().unwrap();
@@ -46,26 +37,28 @@ impl TestServer {
         if let Some((_, certificate, key)) = tls {
             for (name, content) in [("data/server.crt", certificate), ("data/server.key", key)] {
                 fs::write(server.folder.join(name), content).unwrap();
-                server.give_to_server(&server.folder.join(name), 0o600);
+                server.set_mode(name, 0o600);
             }
             settings = "listen_addresses = '127.0.0.1'\nssl = on\n";
         }
         fs::write(server.folder.join("data/postgresql.auto.conf"), settings).unwrap();
         server.restart();
-        Some(server)
+        server
     }
 
-    fn give_to_server(&self, path: &Path, mode: u32) {
-        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
-        chown(path, self.is_root.then_some(NOBODY), None).unwrap();
+    fn set_mode(&self, name: &str, mode: u32) {
+        fs::set_permissions(self.folder.join(name), fs::Permissions::from_mode(mode)).unwrap();
     }
 
     fn program(&self, name: &str) -> Command {
-        let mut command = Command::new(self.programs.join(name));
-        command.current_dir(&self.folder).env_clear().env("PGPORT", self.port.to_string());
+        let program = programs::installed("postgres", &format!("bin/{name}"));
+        let mut command = Command::new(&program);
         if self.is_root {
-            command.uid(NOBODY).gid(NOBODY);
+            // PostgreSQL rejects root, and another real user cannot read a clone in root's home.
+            command = programs::command("unshare");
+            command.args(["--map-user=65534", "--map-group=65534"]).arg(program);
         }
+        command.current_dir(&self.folder).env_clear().env("PGPORT", self.port.to_string());
         command
     }
 

@@ -182,8 +182,9 @@ fn sqlite_has_all_types_and_follows_the_schema() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL; run tests/all"]
 fn postgres_has_all_types_and_follows_the_schema() {
-    let Some(server) = TestServer::start("types", None) else { return };
+    let server = TestServer::start("types", None);
     let query = |sql: &str| {
         let columns = "SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute \
                        WHERE attrelid = '\"order\"'::regclass AND attnum > 0 ORDER BY attnum";
