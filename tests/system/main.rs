@@ -19,20 +19,30 @@ mod typescript;
 mod upgrades;
 mod world;
 
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-
-/// A panic in one test does not affect the others, so they ignore the poison of this lock.
-static MACHINE: RwLock<()> = RwLock::new(());
+use std::fs::File;
+use std::io;
+use std::path::Path;
 
 /// Returns the lock of a test that loads the machine. Such tests run beside each other.
-fn turn() -> RwLockReadGuard<'static, ()> {
-    MACHINE.read().unwrap_or_else(PoisonError::into_inner)
+fn turn() -> File {
+    lock_machine(File::lock_shared)
 }
 
-/// Excludes all other tests with a turn. For tests that measure, that overload the machine, or that
-/// release ports and bind them later.
-fn exclusive_turn() -> RwLockWriteGuard<'static, ()> {
-    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+/// Excludes all other tests with a turn. For tests that measure, or that overload the machine. List
+/// such a test in `.config/nextest.toml`, so that no other test occupies a slot only to wait.
+fn exclusive_turn() -> File {
+    lock_machine(File::lock)
+}
+
+/// Locks a file, because tests are threads with `cargo test` and processes with nextest.
+fn lock_machine(lock: fn(&File) -> io::Result<()>) -> File {
+    let open = |name| File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)).unwrap();
+    // A waiting test holds this lock, so that later shared turns cannot starve an exclusive one.
+    let queue = open("turn-queue.lock");
+    queue.lock().expect("the file can be locked");
+    let machine = open("turn.lock");
+    lock(&machine).expect("the file can be locked");
+    machine
 }
 
 /// Returns the number of responses that a test under load awaits before a failure, and after it.
