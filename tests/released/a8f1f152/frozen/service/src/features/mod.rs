@@ -1,0 +1,19 @@
+//! The methods, one per file.
+
+mod add_memo;
+mod annotate_dispute;
+mod approve_payout;
+mod book;
+mod charge_replied;
+mod check_card;
+mod count;
+mod pay;
+mod payout;
+mod receive_dispute;
+mod receive_payout;
+mod receive_settlement;
+mod receive_sponsorship;
+mod release_holds;
+mod remind;
+mod set_freeze;
+mod tally;
