@@ -1,6 +1,7 @@
 //! Compiles the schemas of the service `library`, whose frozen source is the root of a binary.
 
 // The frozen script names its files from the folder of its release, so it is only compiled.
+#[rustfmt::skip]
 #[path = "e124071/frozen/service/build.rs"]
 mod frozen;
 

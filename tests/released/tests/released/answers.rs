@@ -46,13 +46,29 @@ pub(crate) fn compare_answers(machine: &Machine, client: &Client, origin: Origin
             response if response.status == 503 => Err(format!("{request}: {}", response.body)),
             response => Ok(response),
         });
-        let context = format!("{request} of the tenant {tenant} differs from e124071");
+        let context = format!("{request} of the tenant {tenant} differs from the release");
         assert_eq!(recorded["status"], response.status, "{context}: {}", response.body);
         if let Err(difference) = compare(&recorded["response"], &response.json(), origin) {
             panic!("{context} at {difference}");
         }
         let is_repeated = response.header("onebox-repeated").is_some();
         assert!(key.is_empty() || response.status != 200 || is_repeated, "{context}: it ran again");
+    }
+}
+
+/// Repeats the commands in `outputs.jsonl`, which print JSON.
+pub(crate) fn compare_outputs(machine: &Machine, client: &Client) {
+    for line in machine.read("outputs.jsonl").lines() {
+        let recorded: Value = serde_json::from_str(line).expect("each line is JSON");
+        let line = recorded["line"].as_str().expect("the command is text");
+        // The plan of a cluster is incomplete until each node has responded to the leader.
+        eventually(|| {
+            let output = machine.try_run(&format!("{line} --at http://{}", client.address))?;
+            let values = serde_json::Deserializer::from_str(&output).into_iter::<Value>();
+            let found = values.map(|value| value.expect("the output is JSON")).collect();
+            compare(&recorded["output"], &found, Origin::Same)
+                .map_err(|at| format!("`{line}` differs from the release at {at}"))
+        });
     }
 }
 
@@ -68,7 +84,7 @@ pub(crate) fn compare_logs(machine: &Machine, at: &str) {
             parse(machine.run(&format!("log --json --partition {partition} --at {at}")));
         found.truncate(recorded.len());
         if let Err(difference) = compare(&recorded.into(), &found.into(), Origin::Same) {
-            panic!("the log of partition {partition} differs from e124071 at {difference}");
+            panic!("the log of partition {partition} differs from the release at {difference}");
         }
     }
 }
@@ -86,7 +102,7 @@ pub(crate) fn compare_digests(machine: &Machine, file: &str, text: &str) {
     };
     let recorded = digests(&machine.read(file));
     assert!(!recorded.is_empty(), "{file} has no digest");
-    assert_eq!(digests(text), recorded, "the digests differ from {file} of e124071:\n{text}");
+    assert_eq!(digests(text), recorded, "the digests differ from {file} of the release:\n{text}");
 }
 
 fn is_digest(word: &str) -> bool {

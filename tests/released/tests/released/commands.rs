@@ -1,41 +1,43 @@
-//! Checks that the binaries accept the verbs, flags and settings of the release, and that the crate
+//! Checks that the binaries accept the verbs, flags and settings of a release, and that the crate
 //! `onebox` has its cargo features.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
 
-use crate::machine::{Machine, THIS_BUILD, assert_nothing_is_gone, list, output_of, skip};
+use crate::machine::{Machine, output_of};
+use crate::release::{Release, tests_since};
 
-#[test]
-fn the_binary_of_a_service_has_its_verbs_and_flags() {
-    check_commands(Machine::new(), "library");
+tests_since! { e124071:
+    the_binary_of_a_service_has_its_verbs_and_flags,
+    the_binary_of_several_services_has_its_verbs_and_flags,
+    the_command_onebox_has_its_verbs_and_flags,
+    each_setting_is_accepted_in_a_file_and_in_its_variable,
+    the_crate_has_its_cargo_features,
 }
 
-#[test]
-fn the_binary_of_several_services_has_its_verbs_and_flags() {
-    check_commands(Machine::new(), "town");
+fn the_binary_of_a_service_has_its_verbs_and_flags(release: Release) {
+    check_commands(release, "library");
 }
 
-#[test]
-fn the_command_onebox_has_its_verbs_and_flags() {
-    let mut machine = Machine::new();
-    machine.binary = Path::new(THIS_BUILD).with_file_name("onebox");
-    if !machine.binary.exists() {
-        return skip("the command `onebox` is not built; run `cargo test --workspace`");
-    }
-    check_commands(machine, "onebox");
+fn the_binary_of_several_services_has_its_verbs_and_flags(release: Release) {
+    check_commands(release, "town");
 }
 
-fn check_commands(mut machine: Machine, program: &str) {
-    machine.set("PROGRAM", program);
+fn the_command_onebox_has_its_verbs_and_flags(release: Release) {
+    check_commands(release, "onebox");
+}
+
+pub(crate) fn check_commands(release: Release, program: &str) {
+    let machine = Machine::new(release, program);
     let mut helps: BTreeMap<String, String> = BTreeMap::new();
     let mut gone = Vec::new();
-    for line in list("commands.txt") {
-        let Some(line) = line.strip_prefix(program) else { continue };
+    for line in release.list("commands.txt") {
+        let Some(line) = line.strip_prefix(program).filter(|it| it.starts_with(' ')) else {
+            continue;
+        };
         let (verb, rest) =
             line.split_at(line.find(" :").or(line.find(" -")).expect("a valid line"));
         let checked = match rest.strip_prefix(" :") {
@@ -57,7 +59,7 @@ fn check_commands(mut machine: Machine, program: &str) {
         }
     }
     assert!(!helps.is_empty(), "the list has no verb of {program}");
-    assert_nothing_is_gone(&gone);
+    release.assert_nothing_is_gone(&gone);
 }
 
 /// Checks that a verb accepts the same positional arguments, and requires nothing new.
@@ -100,9 +102,8 @@ fn check_flag(machine: &Machine, verb: &str, help: &str, flag: &str) -> Result<(
     error.map_or(Ok(()), Err)
 }
 
-#[test]
-fn each_setting_is_accepted_in_a_file_and_in_its_variable() {
-    let (machine, lines) = (Machine::new(), list("settings.txt"));
+fn each_setting_is_accepted_in_a_file_and_in_its_variable(release: Release) {
+    let (machine, lines) = (Machine::new(release, "library"), release.list("settings.txt"));
     // The command reads the settings, and then fails because it lacks a keyring.
     let problem = |file: &str, variables: &[(&str, &str)]| {
         fs::write(machine.path("settings.toml"), file).expect("the folder is writable");
@@ -127,18 +128,17 @@ fn each_setting_is_accepted_in_a_file_and_in_its_variable() {
         }
         gone.extend(problem(&file, &variables));
     }
-    assert_nothing_is_gone(&gone);
+    release.assert_nothing_is_gone(&gone);
 }
 
-#[test]
-fn the_crate_has_its_cargo_features() {
+fn the_crate_has_its_cargo_features(release: Release) {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
     let metadata = output_of(cargo.current_dir(env!("CARGO_MANIFEST_DIR"))).expect("cargo runs");
     let metadata: Value = serde_json::from_str(&metadata).expect("the output is JSON");
     let mut packages = metadata["packages"].as_array().into_iter().flatten();
     let onebox = packages.find(|package| package["name"] == "onebox").expect("the crate exists");
-    let mut gone = list("cargo-features.txt");
+    let mut gone = release.list("cargo-features.txt");
     gone.retain(|feature| onebox["features"][feature].is_null());
-    assert_nothing_is_gone(&gone);
+    release.assert_nothing_is_gone(&gone);
 }

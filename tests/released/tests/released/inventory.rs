@@ -3,17 +3,11 @@
 use std::process::Command;
 
 use crate::machine::{Machine, output_of};
-
-fn machine(program: &str) -> Machine {
-    let mut machine = Machine::new();
-    machine.binary = env!("CARGO_BIN_EXE_released-services").into();
-    machine.set("PROGRAM", program);
-    machine
-}
+use crate::release::FIRST;
 
 #[test]
 fn the_specs_hold() {
-    let mut machine = machine("check-inventory");
+    let mut machine = Machine::new(FIRST, "check-inventory");
     machine.set("CARGO_MANIFEST_DIR", ".");
     machine.set("CI", "true");
     machine.run("");
@@ -21,15 +15,16 @@ fn the_specs_hold() {
 
 #[test]
 fn the_pages_of_the_release_are_current() {
-    let machine = machine("check-inventory-pages");
-    let pages = concat!(env!("CARGO_MANIFEST_DIR"), "/9932910/frozen/pages.tar.gz");
-    output_of(Command::new("tar").args(["-xzf", pages]).current_dir(machine.path(""))).unwrap();
+    let machine = Machine::new(FIRST, "check-inventory-pages");
+    let pages = FIRST.frozen("pages.tar.gz");
+    output_of(Command::new("tar").arg("-xzf").arg(pages).current_dir(machine.path(""))).unwrap();
     machine.run("");
 }
 
 #[test]
 fn the_simulator_takes_the_former_workload_flags_and_faults() {
     for flags in ["", "--toy", "--faults doubled,rot-in-log"] {
-        machine("inventory").run(&format!("simulate --seed 1 --seeds 1 --duration 10s {flags}"));
+        Machine::new(FIRST, "inventory")
+            .run(&format!("simulate --seed 1 --seeds 1 --duration 10s {flags}"));
     }
 }

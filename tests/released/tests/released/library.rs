@@ -8,34 +8,24 @@ mod programs;
 
 use serde_json::json;
 
+use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually};
-use crate::{real_release, strict_reader};
+use crate::real_release;
+use crate::release::E124071;
+use crate::strict_reader::StrictReader;
 
 /// The tenants that have rows, timers, waiting messages and a subscription.
 const TENANTS: [&str; 2] = ["acme", "moved"];
 
-/// Whether a test activates the newest format before it continues a fixture.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Format {
-    Kept,
-    Activated,
-}
-
 /// Unpacks a fixture, and selects the settings that it needs.
 pub(crate) fn unpack(fixture: &str) -> Machine {
-    let mut machine = Machine::with_fixture(fixture);
+    let mut machine = Machine::new(E124071, "library").with_fixture(fixture);
     let keys = machine.read_json("keys.json");
     machine.set("ONEBOX_GATEWAY_AUTHENTICATION", "required");
     machine.set("ONEBOX_TOKEN", keys["root"].as_str().expect("a key is text"));
-    if machine.path("master.key").exists() {
-        machine.set("ONEBOX_KEYRING", "keys");
-        machine.set("ONEBOX_MASTER_KEY", "file:master.key");
-    }
-    if machine.path("archive").exists() {
-        machine.set("ONEBOX_ARCHIVE", "ARCHIVE");
-    }
+    machine.use_keyring_and_archive();
     machine
 }
 
@@ -61,24 +51,15 @@ pub(crate) fn open_and_continue(machine: &mut Machine, origin: Origin, format: F
     node
 }
 
-/// Checks that the data has format 3, and activates the newest one if the test needs it.
-pub(crate) fn select_format(machine: &Machine, at: &str, format: Format) {
-    let status = || machine.run(&format!("cluster format status --at {at}"));
-    assert!(status().starts_with("format 3 is active"), "{}", status());
-    if format == Format::Activated {
-        eventually(|| machine.try_run(&format!("cluster format activate --at {at}")));
-    }
-}
-
 /// Stops a node that serves `./data`, and checks which builds can read the data.
 pub(crate) fn finish(machine: &mut Machine, node: Process, format: Format) {
     if format == Format::Kept {
-        strict_reader::check_node(machine, "", "data");
+        StrictReader::of(E124071).check_node(machine, "", "data");
     }
     let summary = node.client().of("acme").call("GET /v1/summary", "");
     node.stop();
     if format == Format::Kept {
-        strict_reader::check_folder(&machine.path("data"));
+        StrictReader::of(E124071).check_folder(&machine.path("data"));
     }
     real_release::open_again(machine, "serve", format, |node| {
         assert_eq!(node.client().of("acme").call("GET /v1/summary", ""), summary);
@@ -103,8 +84,7 @@ pub(crate) fn check_keys(machine: &Machine, client: &Client) {
 
 /// Starts the destination of the waiting fines, and gives its address to later nodes.
 pub(crate) fn start_billing(machine: &mut Machine) -> (Process, Machine) {
-    let mut other = Machine::new();
-    other.set("PROGRAM", "billing");
+    let other = Machine::new(E124071, "billing");
     let billing = other.serve("serve");
     for tenant in TENANTS {
         billing.client().call("POST /onebox/v1/tenants", &json!({ "name": tenant }).to_string());

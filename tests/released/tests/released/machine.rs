@@ -1,13 +1,12 @@
-//! Runs the frozen service in a temporary folder. Each process ends with its test.
+//! Runs a frozen service in a temporary folder. Each process ends with its test.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{self, Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
@@ -16,36 +15,23 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::http::Client;
+use crate::release::Release;
 
-/// The frozen service, compiled with this build of onebox.
-pub(crate) const THIS_BUILD: &str = env!("CARGO_BIN_EXE_library-e124071");
 /// The time limit for every wait. It is long enough for a busy machine.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Returns the path of a frozen file.
-pub(crate) fn frozen(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("e124071/frozen").join(name)
+/// Returns the folder with the executables of this build.
+pub(crate) fn this_build() -> PathBuf {
+    Path::new(env!("CARGO_BIN_EXE_released-services")).with_file_name("")
 }
 
-/// Returns the lines of a frozen list, without its comments.
-pub(crate) fn list(name: &str) -> Vec<String> {
-    let text = fs::read_to_string(frozen("lists").join(name)).expect("the list exists");
-    text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
-}
-
-/// Fails with each part of the release that this build lacks.
-#[track_caller]
-pub(crate) fn assert_nothing_is_gone(gone: &[String]) {
-    assert!(gone.is_empty(), "this build breaks programs of e124071:\n  {}", gone.join("\n  "));
-}
-
-/// Reports that a test cannot run. That is a failure on CI, where nobody would read the report.
-pub(crate) fn skip(reason: &str) {
-    let is_ci = env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false"));
-    assert!(!is_ci, "{reason}");
-    // The test harness would hide the output of `eprintln!`.
-    let _ = writeln!(io::stderr(), "SKIPPED: {reason}");
+/// Opens the file whose lock reserves a port among all processes of the tests.
+pub(crate) fn port_file(port: u16) -> File {
+    let user = rustix::process::getuid().as_raw();
+    let folder = env::temp_dir().join(format!("onebox-released-ports-{user}"));
+    fs::create_dir_all(&folder).expect("the temporary folder is writable");
+    File::create(folder.join(port.to_string())).expect("the temporary folder is writable")
 }
 
 /// Repeats an attempt until it succeeds. Panics with the last error after the time limit.
@@ -64,40 +50,81 @@ pub(crate) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T
 /// Returns a free address for a process whose address must be known before it starts. The system
 /// assigns no port below 32768 by itself, so the port stays free.
 pub(crate) fn free_address() -> SocketAddr {
-    static USED: AtomicU32 = AtomicU32::new(0);
-    eventually(|| {
-        let offset = (process::id() % 100 * 40 + USED.fetch_add(1, Ordering::Relaxed)) % 4_000;
-        let listener = TcpListener::bind(("127.0.0.1", 25_000 + offset as u16));
-        listener.and_then(|listener| listener.local_addr()).map_err(|error| error.to_string())
-    })
+    /// The locks last until this process ends.
+    static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
+    let reserve = |port| {
+        let file = port_file(port);
+        file.try_lock().ok()?;
+        let address = TcpListener::bind(("127.0.0.1", port)).ok()?.local_addr().ok()?;
+        LOCKS.lock().expect("no thread has panicked").push(file);
+        Some(address)
+    };
+    (25_000..29_000).find_map(reserve).expect("a port is free")
 }
 
 /// A temporary folder, and the binary and the environment of the processes that run in it.
 pub(crate) struct Machine {
     folder: TempDir,
-    pub(crate) binary: PathBuf,
+    pub(crate) release: Release,
+    /// The folder with the executables. The variable `PROGRAM` selects one of them.
+    pub(crate) binaries: PathBuf,
     variables: BTreeMap<String, String>,
     started: Cell<u32>,
 }
 
 impl Machine {
-    pub(crate) fn new() -> Machine {
+    pub(crate) fn new(release: Release, program: &str) -> Machine {
         let folder = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("the folder is writable");
         let (variables, started) = Default::default();
-        let mut machine = Machine { folder, binary: THIS_BUILD.into(), variables, started };
+        let mut machine = Machine { folder, release, binaries: this_build(), variables, started };
+        machine.set("RELEASE", release.commit);
+        machine.set("PROGRAM", program);
         machine.set("ONEBOX_LISTEN", "127.0.0.1:0");
         machine.set("ONEBOX_LOG_FORMAT", "json");
         machine
     }
 
-    /// Creates a machine with the files of a fixture. They belong to the user who runs the test.
-    pub(crate) fn with_fixture(name: &str) -> Machine {
-        let machine = Machine::new();
+    /// Adds the files of a fixture. They belong to the user who runs the test.
+    pub(crate) fn with_fixture(self, name: &str) -> Machine {
         let mut tar = Command::new("tar");
-        tar.args(["--no-same-owner", "-xzf"]).arg(frozen(&format!("fixtures/{name}.tar.gz")));
-        output_of(tar.current_dir(machine.path("")))
+        tar.args(["--no-same-owner", "-xzf"])
+            .arg(self.release.frozen(&format!("fixtures/{name}.tar.gz")));
+        output_of(tar.current_dir(self.path("")))
             .unwrap_or_else(|error| panic!("cannot unpack the fixture {name}: {error}"));
-        machine
+        self
+    }
+
+    /// Selects the keyring and the archive of a fixture, if it has them.
+    pub(crate) fn use_keyring_and_archive(&mut self) {
+        if self.path("master.key").exists() {
+            self.set("ONEBOX_KEYRING", "keys");
+            self.set("ONEBOX_MASTER_KEY", "file:master.key");
+        }
+        if self.path("archive").exists() {
+            self.set("ONEBOX_ARCHIVE", "ARCHIVE");
+        }
+    }
+
+    /// Copies a frozen file or folder.
+    pub(crate) fn copy_frozen(&self, name: &str, to: &str) {
+        let mut copy = Command::new("cp");
+        output_of(copy.arg("-R").arg(self.release.frozen(name)).arg(self.path(to)))
+            .expect("cp runs");
+    }
+
+    /// Gives free peer addresses to the three nodes of a fixture. Other programs may have the
+    /// stored ports, so the nodes must not connect to them.
+    pub(crate) fn replace_peers(&self) -> [String; 3] {
+        let peers = [0; 3].map(|_| free_address().to_string());
+        for node in 0..3 {
+            let name = format!("node-{node}/peers");
+            let replace =
+                |text: String, (port, new)| text.replace(&format!("127.0.0.1:{port}"), new);
+            let stored = (24085..).zip(peers.iter().map(String::as_str));
+            let text = stored.fold(self.read(&name), replace);
+            fs::write(self.path(&name), text).expect("the folder is writable");
+        }
+        peers
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -120,7 +147,13 @@ impl Machine {
     /// Returns a command whose arguments are the words of `line`. `ARCHIVE` stands for the URL of
     /// the folder `archive`.
     pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(&self.binary);
+        let binary = self.binaries.join(match &self.variables["PROGRAM"][..] {
+            "library" | "billing" | "town" | "check-library" | "check-billing" => "library-e124071",
+            command @ ("onebox" | "onebox-server") => command,
+            _ => "released-services",
+        });
+        assert!(binary.exists(), "{binary:?} is not built; run `cargo test --workspace`");
+        let mut command = Command::new(binary);
         let archive = format!("file://{}", self.path("archive").display());
         let expand = |word: &str| if word == "ARCHIVE" { archive.clone() } else { word.to_owned() };
         command.args(line.split_whitespace().map(expand)).current_dir(self.path(""));

@@ -1,8 +1,10 @@
-//! Checks that the data and the programs of the release e124071 work with this build.
+//! Checks that the data and the programs of the releases work with this build.
 //!
-//! The folder `frozen` has everything that the release wrote or ran. These tests may change, but
-//! each must keep checking its part of that folder.
+//! The folder `COMMIT/frozen` has everything that a release wrote or ran. These tests may change,
+//! but each must keep checking its part of that folder. The modules `inventory`, `library` and
+//! `payments` test one frozen service each.
 
+mod activation;
 mod answers;
 mod commands;
 mod http;
@@ -10,7 +12,10 @@ mod inventory;
 mod library;
 mod machine;
 mod metrics;
+mod outside_programs;
+mod payments;
 mod real_release;
+mod release;
 mod routes;
 mod stored_bytes;
 mod strict_reader;

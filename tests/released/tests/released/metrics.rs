@@ -1,10 +1,14 @@
 //! Checks that a node, a second site and a gateway node report the metrics of the release.
 
-use crate::machine::{Machine, assert_nothing_is_gone, eventually, free_address, list};
+use crate::machine::{Machine, eventually, free_address};
+use crate::release::{Release, tests_since};
 
-#[test]
-fn each_metric_keeps_its_type_and_its_labels() {
-    let (mut machine, peer) = (Machine::new(), free_address());
+tests_since! { e124071:
+    each_metric_keeps_its_type_and_its_labels,
+}
+
+fn each_metric_keeps_its_type_and_its_labels(release: Release) {
+    let (mut machine, peer) = (Machine::new(release, "library"), free_address());
     machine.set("ONEBOX_ARCHIVE", "ARCHIVE");
     let mut node = machine.start(&format!("serve --peer-listen {peer}"));
     eventually(|| machine.try_run(&format!("cluster init --at {peer}")));
@@ -14,23 +18,27 @@ fn each_metric_keeps_its_type_and_its_labels() {
     let site = machine.serve(&format!("serve --data site --follow ARCHIVE --primary {peer}"));
     let gateway = machine.serve(&format!("gateway --peers {peer}"));
 
-    let mut gone = list("metrics.txt");
+    let mut gone = release.list("metrics.txt");
     for (name, process) in [("node", &node), ("site", &site), ("gateway", &gateway)] {
         let client = process.client();
         let stream = client.with("Content-Type", "application/x-ndjson");
         stream
             .with("Onebox-Read", "stale")
             .call("POST /onebox/v1/calls", r#"{"method": "ListBooks"}"#);
+        // A second site refuses SQL, and has no metrics about it.
+        client
+            .send("POST /onebox/v1/admin/sql", r#"{"query": "select 1"}"#)
+            .expect("the process responds");
         let page = client.send("GET /metrics", "").expect("the process responds").body;
         gone.retain(|line| line.strip_prefix(name).is_none_or(|metric| !has(&page, metric)));
     }
-    assert_nothing_is_gone(
+    release.assert_nothing_is_gone(
         &gone.iter().map(|line| format!("metric of a {line}")).collect::<Vec<_>>(),
     );
 }
 
 /// Returns true if a page has a sample like `gauge NAME label other=value`.
-fn has(page: &str, metric: &str) -> bool {
+pub(crate) fn has(page: &str, metric: &str) -> bool {
     let words: Vec<&str> = metric.split_whitespace().collect();
     let mut kind = "";
     page.lines().any(|line| {

@@ -1,17 +1,18 @@
-//! Checks that need the frozen service as e124071 compiles it. They run only if the variable
-//! `RELEASED_BINARY` has its absolute path. `frozen/scripts/build` builds it.
+//! Checks with the executables of the releases. `tests/released/check-binaries` builds them, and
+//! sets the variable `RELEASED_BINARIES` to a folder that has them below `COMMIT/`.
 
 use std::env;
 use std::path::PathBuf;
 
-use crate::library::Format;
-use crate::machine::{Machine, Process, THIS_BUILD, eventually, free_address};
+use crate::activation::Format;
+use crate::machine::{Machine, Process, eventually, free_address, this_build};
+use crate::release::{A8F1F152, E124071, Release};
 
-fn released_binary() -> Option<PathBuf> {
-    env::var_os("RELEASED_BINARY").map(PathBuf::from)
+fn binaries(release: Release) -> Option<PathBuf> {
+    Some(PathBuf::from(env::var_os("RELEASED_BINARIES")?).join(release.commit))
 }
 
-/// Starts the release on data that this build has continued. It must serve the data of format 3,
+/// Starts the release on data that this build has continued. It must serve the data of its format,
 /// which `check` then reads, and refuse any other.
 pub(crate) fn open_again(
     machine: &mut Machine,
@@ -19,8 +20,8 @@ pub(crate) fn open_again(
     format: Format,
     check: impl Fn(&Process),
 ) {
-    let Some(binary) = released_binary() else { return };
-    machine.binary = binary;
+    let Some(released) = binaries(machine.release) else { return };
+    machine.binaries = released;
     match format {
         Format::Kept => {
             let node = machine.serve(line);
@@ -29,27 +30,34 @@ pub(crate) fn open_again(
         }
         Format::Activated => assert_refuses(machine.start(line)),
     }
-    machine.binary = THIS_BUILD.into();
+    machine.binaries = this_build();
     check(&machine.serve(line));
 }
 
 /// Like [`open_again`], for the nodes of a cluster.
-pub(crate) fn open_cluster_again(machine: &mut Machine, lines: &[String], format: Format) {
-    let Some(binary) = released_binary() else { return };
-    machine.binary = binary;
+pub(crate) fn open_cluster_again(
+    machine: &mut Machine,
+    lines: &[String],
+    format: Format,
+    check: impl Fn(&Process),
+) {
+    let Some(released) = binaries(machine.release) else { return };
+    machine.binaries = released;
     let mut nodes: Vec<Process> = lines.iter().map(|line| machine.start(line)).collect();
     if format == Format::Activated {
         return nodes.into_iter().for_each(assert_refuses);
     }
     for node in &mut nodes {
         node.await_ready();
-        node.client().of("acme").await_value("/v1/summary", "/counters/charges", "4");
+        check(node);
     }
 }
 
 fn assert_refuses(process: Process) {
     let log = process.await_end().expect_err("the release refuses the data");
-    assert!(log.contains("unsupported checkpoint format 4"), "{log}");
+    let newest = onebox_service::Format::NEWEST;
+    let reasons = ["unsupported checkpoint format", "has written format"];
+    assert!(reasons.iter().any(|reason| log.contains(&format!("{reason} {newest}"))), "{log}");
 }
 
 const FOLLOWERS: [&str; 3] = [
@@ -58,13 +66,25 @@ const FOLLOWERS: [&str; 3] = [
     "gateway --peers",
 ];
 
-#[test]
-#[ignore = "needs the variable RELEASED_BINARY"]
-fn an_activation_names_the_followers_of_the_release_which_continue_after_their_upgrade() {
-    let (mut machine, peer) = (Machine::new(), free_address());
-    let released = released_binary().expect("RELEASED_BINARY is set");
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), expect(dead_code))]
+fn an_activation_names_the_followers_of_e124071_which_continue_after_their_upgrade() {
+    let gateway = "a gateway node on 127.0.0.1 (onebox 0.1.0) lacks format";
+    upgrade_with_followers(E124071, &[gateway, "second site, mirror or backup on 127.0.0.1"]);
+}
+
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), expect(dead_code))]
+fn an_activation_names_the_followers_of_a8f1f152_which_continue_after_their_upgrade() {
+    let gateway = "gateway node on 127.0.0.1 (onebox 0.2.0) lacks format";
+    upgrade_with_followers(A8F1F152, &[gateway, "second site on 127.0.0.1", "mirror on 127.0.0.1"]);
+}
+
+/// `outdated` are the descriptions of the followers in `cluster format status`.
+fn upgrade_with_followers(release: Release, outdated: &[&str]) {
+    let (mut machine, peer) = (Machine::new(release, "library"), free_address());
+    machine.binaries = binaries(release).expect("tests/released/check-binaries runs this test");
     machine.set("ONEBOX_ARCHIVE", "ARCHIVE");
-    machine.binary.clone_from(&released);
     let serve = format!("serve --peer-listen {peer}");
     let mut node = machine.start(&serve);
     eventually(|| machine.try_run(&format!("cluster init --partitions 2 --at {peer}")));
@@ -76,12 +96,13 @@ fn an_activation_names_the_followers_of_the_release_which_continue_after_their_u
     check_followers(&machine, &mut followers, 2);
 
     node.stop();
-    machine.binary = THIS_BUILD.into();
+    machine.binaries = this_build();
     let _node = machine.serve(&serve);
     check_followers(&machine, &mut followers, 3);
-    let status = machine.run(&format!("cluster format status --at {peer}"));
-    assert!(status.contains("a gateway node on 127.0.0.1 (onebox 0.1.0) lacks format"), "{status}");
-    assert!(status.contains("second site, mirror or backup on 127.0.0.1"), "{status}");
+    eventually(|| {
+        let status = machine.try_run(&format!("cluster format status --at {peer}"))?;
+        if outdated.iter().all(|it| status.contains(it)) { Ok(()) } else { Err(status) }
+    });
     let refusal = machine.try_run(&format!("cluster format activate --at {peer}"));
     assert!(refusal.as_ref().is_err_and(|error| error.contains("--force")), "{refusal:?}");
 

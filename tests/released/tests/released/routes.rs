@@ -6,19 +6,27 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::http::{Client, Response};
-use crate::machine::{Machine, eventually, list};
+use crate::machine::{Machine, eventually};
+use crate::release::{Release, tests_since};
 
-#[test]
-fn each_route_and_header_works() {
-    let mut machine = Machine::new();
+tests_since! { e124071:
+    each_route_and_header_works,
+}
+
+fn each_route_and_header_works(release: Release) {
+    let mut machine = Machine::new(release, "library");
     machine.set("ONEBOX_PARTITIONS", "2");
     let node = machine.serve("serve --specs");
+    check_exchanges(release, "http.jsonl", &node.client());
+}
+
+pub(crate) fn check_exchanges(release: Release, list: &str, client: &Client) {
     let mut kept = BTreeMap::new();
-    for line in list("http.jsonl") {
+    for line in release.list(list) {
         let exchange: Value = serde_json::from_str(&line).expect("each line is JSON");
         // Background work of earlier requests may still be missing in a successful read.
         let checked = eventually(|| {
-            let response = send(&node.client(), &exchange, &kept)?;
+            let response = send(client, &exchange, &kept)?;
             match check(&exchange["response"], &response) {
                 Err(problem) if response.status == 503 => Err(problem),
                 Err(problem) if exchange["method"] == "GET" && response.status == 200 => {
@@ -29,7 +37,7 @@ fn each_route_and_header_works() {
         });
         let response = checked.unwrap_or_else(|problem| {
             let [method, path, headers] = ["method", "path", "headers"].map(|it| &exchange[it]);
-            panic!("this build breaks programs of e124071: {method} {path} {headers}: {problem}")
+            panic!("this build breaks programs of {release}: {method} {path} {headers}: {problem}")
         });
         for (name, place) in entries(&exchange["keep"]) {
             let in_body = response.json().pointer(text(place)).map(|value| text(value).to_owned());

@@ -9,13 +9,19 @@ use onebox_replica::archive::Descriptor;
 use onebox_replica::copies::{StreamBatch, StreamManifest};
 use onebox_replica::entry::{Entry, EntryWriter, NewRecord};
 use onebox_replica::peer::{EntriesChunk, SnapshotChunk};
-use onebox_service::Format;
 use onebox_service::execute::RecordedEvents;
 use onebox_store::objects;
 use prost::Message;
 
-use crate::library;
-use crate::strict_reader::{self, Fields};
+use crate::machine::Machine;
+use crate::release::{Release, tests_since};
+use crate::strict_reader::{self, Fields, StrictReader};
+
+tests_since! { e124071:
+    the_entries_and_rows_of_a_backup_keep_their_encoding,
+    the_objects_of_an_archive_keep_their_encoding,
+    the_strict_reader_accepts_the_data_directories_of_the_release,
+}
 
 #[track_caller]
 fn assert_same(what: &str, released: &[u8], encoded: &[u8]) {
@@ -23,7 +29,7 @@ fn assert_same(what: &str, released: &[u8], encoded: &[u8]) {
     let [old, new] = [released, encoded].map(|bytes| &bytes[common..bytes.len().min(common + 8)]);
     assert!(
         released == encoded,
-        "in format 3, this build encodes {what} differently from e124071: from byte {common} on, \
+        "this build encodes {what} differently from the release: from byte {common} on, \
          {old:02x?} has become {new:02x?}"
     );
 }
@@ -31,7 +37,7 @@ fn assert_same(what: &str, released: &[u8], encoded: &[u8]) {
 /// Decodes a message, and checks its encoding.
 #[track_caller]
 fn round_trip<M: Message + Default>(what: &str, bytes: &[u8]) -> M {
-    let message = M::decode(bytes).unwrap_or_else(|error| panic!("{what} of e124071: {error}"));
+    let message = M::decode(bytes).unwrap_or_else(|error| panic!("{what} of the release: {error}"));
     assert_same(what, bytes, &message.encode_to_vec());
     message
 }
@@ -65,38 +71,51 @@ fn encode_again(bytes: &[u8]) -> Result<Vec<u8>, String> {
     Ok(writer.seal(&entry.header).0)
 }
 
-#[test]
-fn the_entries_and_rows_of_a_backup_keep_their_encoding() {
-    let machine = library::unpack("partitions");
-    strict_reader::check_backup(&machine.path("backup"));
+fn the_entries_and_rows_of_a_backup_keep_their_encoding(release: Release) {
+    for (fixture, entries) in release.copied {
+        let compared = check_backup(&Machine::new(release, "library").with_fixture(fixture));
+        assert!(compared > *entries, "the backup has only {compared} entries");
+    }
+}
+
+/// Returns the number of compared entries.
+fn check_backup(machine: &Machine) -> usize {
+    let reader = StrictReader::of(machine.release);
+    reader.check_backup(&machine.path("backup"));
     let file = fs::read(machine.path("backup")).expect("the fixture has a backup");
     let mut compared = 0;
-    for record in strict_reader::backup_records(&file).expect("the backup is valid") {
+    for record in reader.backup_records(&file).expect("the backup is valid") {
         let record = Fields::decode(&record).expect("a record is a message");
         round_trip::<SnapshotChunk>("the rows of a backup", record.bytes(2));
         let chunk = round_trip::<EntriesChunk>("the entries of a backup", record.bytes(3));
         for entry in chunk.entries.iter().filter(|it| it.kind == 0 && !it.data.is_empty()) {
             let what = format!("entry {}", entry.index);
             let encoded = encode_again(&entry.data);
-            let encoded = encoded.unwrap_or_else(|error| panic!("{what} of e124071: {error}"));
+            let encoded = encoded.unwrap_or_else(|error| panic!("{what} of the release: {error}"));
             assert_same(&what, &entry.data, &encoded);
             compared += 1;
         }
     }
-    assert!(compared > 100, "the backup has only {compared} entries");
+    compared
 }
 
-#[test]
-fn the_objects_of_an_archive_keep_their_encoding() {
-    let machine = library::unpack("partitions");
+fn the_objects_of_an_archive_keep_their_encoding(release: Release) {
+    for (fixture, _) in release.copied {
+        check_archive(&Machine::new(release, "library").with_fixture(fixture));
+    }
+}
+
+fn check_archive(machine: &Machine) {
+    let release = machine.release;
+    let reader = StrictReader::of(release);
     let archive = machine.path("archive");
-    strict_reader::check_archive(&archive);
+    reader.check_archive(&archive);
     for name in strict_reader::object_names(&archive) {
         let bytes = fs::read(archive.join(&name)).expect("the object exists");
         let content = objects::decode(&name, &bytes).unwrap_or_else(|fault| panic!("{fault}"));
         // Another version of the compressor may find other matches, so the envelope may differ.
-        let envelope = strict_reader::object(&objects::encode(&name, &content, Format::V3));
-        assert_eq!(envelope.as_ref(), Ok(&content), "e124071 cannot read the envelope of {name}");
+        let envelope = reader.object(&objects::encode(&name, &content, release.format));
+        assert_eq!(envelope.as_ref(), Ok(&content), "{release} cannot read the envelope of {name}");
         let fields = Fields::decode(&content).expect("an object is a message");
         match name.split('/').nth(2) {
             None => drop(round_trip::<Descriptor>(&name, &content)),
@@ -111,9 +130,9 @@ fn the_objects_of_an_archive_keep_their_encoding() {
     }
 }
 
-#[test]
-fn the_strict_reader_accepts_the_data_directories_of_the_release() {
-    for (fixture, folder) in [("plain", "data"), ("encrypted", "data"), ("partitions", "mirror")] {
-        strict_reader::check_folder(&library::unpack(fixture).path(folder));
+fn the_strict_reader_accepts_the_data_directories_of_the_release(release: Release) {
+    for (fixture, folder) in release.directories {
+        StrictReader::of(release)
+            .check_folder(&Machine::new(release, "library").with_fixture(fixture).path(folder));
     }
 }

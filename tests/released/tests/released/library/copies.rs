@@ -7,10 +7,12 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 use serde_json::{Map, Value, json};
 
+use crate::activation::Format;
 use crate::answers::{Origin, compare, compare_answers, compare_digests};
-use crate::library::{self, Format};
+use crate::library;
 use crate::machine::{Machine, eventually};
-use crate::strict_reader;
+use crate::release::E124071;
+use crate::strict_reader::StrictReader;
 
 /// Replaces the data directory of a fixture by a restored one.
 fn restore(fixture: &str, source: &str) -> Machine {
@@ -105,9 +107,9 @@ fn continue_partitions(format: Format) {
 
     machine.run("archive verify");
     if format == Format::Kept {
-        strict_reader::check_folder(&machine.path("mirror"));
-        strict_reader::check_folder(&machine.path("site"));
-        strict_reader::check_archive(&machine.path("archive"));
+        StrictReader::of(E124071).check_folder(&machine.path("mirror"));
+        StrictReader::of(E124071).check_folder(&machine.path("site"));
+        StrictReader::of(E124071).check_archive(&machine.path("archive"));
     } else {
         // A later build needs this file to refuse a directory before it writes anything.
         machine.run("restore --from ARCHIVE --data restored");
@@ -117,7 +119,7 @@ fn continue_partitions(format: Format) {
 
 #[test]
 fn an_archive_without_its_oldest_entries_is_restored_and_compacted() {
-    let mut machine = Machine::with_fixture("cut");
+    let mut machine = Machine::new(E124071, "library").with_fixture("cut");
     machine.set("ONEBOX_ARCHIVE", "ARCHIVE");
     compare_digests(&machine, "verification.txt", &machine.run("archive verify"));
     machine.run("restore --from ARCHIVE --data data");
@@ -130,7 +132,7 @@ fn an_archive_without_its_oldest_entries_is_restored_and_compacted() {
     machine.run(&format!("archive compact --timeline {timeline}"));
     machine.run(&format!("archive drop-originals --yes --timeline {timeline}"));
     node.stop();
-    strict_reader::check_archive(&machine.path("archive"));
+    StrictReader::of(E124071).check_archive(&machine.path("archive"));
 }
 
 /// Waits until `select * from SOURCE` returns rows with at least the expected columns.

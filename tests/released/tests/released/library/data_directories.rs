@@ -1,20 +1,23 @@
 //! Opens and continues the data directories of the release, with and without an activation.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind, Read, Write};
 use std::net::TcpListener;
 
 use serde_json::Value;
 use standardwebhooks::Webhook;
 
+use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs};
 use crate::http::read_head;
-use crate::library::{self, Format};
-use crate::machine::{Machine, Process, eventually, free_address};
-use crate::{real_release, strict_reader};
+use crate::library;
+use crate::machine::{Machine, Process, eventually, port_file};
+use crate::real_release;
+use crate::release::E124071;
+use crate::strict_reader::StrictReader;
 
-/// The fixture `plain` stores this address of its webhook. Tests take turns to listen at it.
-const WEBHOOK: &str = "127.0.0.1:24071";
+/// The fixture `plain` stores this port of its webhook. Tests take turns to listen at it.
+const WEBHOOK_PORT: u16 = 24071;
 
 #[test]
 fn a_killed_node_continues() {
@@ -38,14 +41,18 @@ fn a_node_rebuilds_its_checkpoint_from_the_history_and_the_log() {
     library::assert_is_erased(&node.client());
 }
 
-fn listen_for_webhook() -> TcpListener {
-    eventually(|| {
-        TcpListener::bind(WEBHOOK).map_err(|error| format!("cannot listen at {WEBHOOK}: {error}"))
-    })
+fn listen_for_webhook() -> (File, TcpListener) {
+    let turn = port_file(WEBHOOK_PORT);
+    turn.lock().expect("the file can be locked");
+    let listener = eventually(|| {
+        TcpListener::bind(("127.0.0.1", WEBHOOK_PORT))
+            .map_err(|error| format!("cannot listen at the port {WEBHOOK_PORT}: {error}"))
+    });
+    (turn, listener)
 }
 
 fn continue_plain(format: Format) {
-    let receiver = listen_for_webhook();
+    let (_turn, receiver) = listen_for_webhook();
     let mut machine = library::unpack("plain");
     // The node stores no position while the receiver does not respond.
     let node = library::open_and_continue(&mut machine, Origin::Same, format);
@@ -117,15 +124,7 @@ fn three_nodes_continue_after_the_activation() {
 fn continue_cluster(format: Format) {
     let mut machine = library::unpack("cluster");
     let (billing, _folder) = library::start_billing(&mut machine);
-    let peers = [0; 3].map(|_| free_address().to_string());
-    // Other programs may have the stored ports, so the nodes must not connect to them.
-    for node in 0..3 {
-        let name = format!("node-{node}/peers");
-        let replace = |text: String, (port, new)| text.replace(&format!("127.0.0.1:{port}"), new);
-        let stored = (24085..).zip(peers.iter().map(String::as_str));
-        let text = stored.fold(machine.read(&name), replace);
-        fs::write(machine.path(&name), text).expect("the folder is writable");
-    }
+    let peers = machine.replace_peers();
     let (at, all) = (&peers[1], peers.join(","));
     let line =
         |node| format!("serve --data node-{node} --peer-listen {} --peers {all}", peers[node]);
@@ -144,22 +143,24 @@ fn continue_cluster(format: Format) {
 
     let mut nodes = [first, machine.start(&line(0)), machine.start(&line(2))];
     nodes.iter_mut().for_each(Process::await_ready);
-    library::select_format(&machine, at, format);
+    select_format(&machine, at, format);
     compare_logs(&machine, at);
     let client = nodes[1].client();
     library::check_keys(&machine, &client);
     client.call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     library::complete_work(&machine, &client, &billing.client(), at);
     if format == Format::Kept {
-        strict_reader::check_node(&machine, "", at);
+        StrictReader::of(E124071).check_node(&machine, "", at);
     }
     nodes.into_iter().for_each(Process::stop);
     for node in 0..3 {
         if format == Format::Kept {
-            strict_reader::check_folder(&machine.path(&format!("node-{node}")));
+            StrictReader::of(E124071).check_folder(&machine.path(&format!("node-{node}")));
         }
     }
-    real_release::open_cluster_again(&mut machine, &[0, 1, 2].map(line), format);
+    real_release::open_cluster_again(&mut machine, &[0, 1, 2].map(line), format, |node| {
+        node.client().of("acme").await_value("/v1/summary", "/counters/charges", "4");
+    });
 }
 
 #[test]
@@ -173,7 +174,7 @@ fn two_services_in_one_process_continue_after_the_activation() {
 }
 
 fn continue_town(format: Format) {
-    let mut machine = Machine::with_fixture("town");
+    let mut machine = Machine::new(E124071, "library").with_fixture("town");
     machine.set("PROGRAM", "town");
     let node = machine.serve("serve");
     if format == Format::Activated {
@@ -204,7 +205,7 @@ fn continue_town(format: Format) {
     machine.run("billing migrate finish --wipe-after 1s");
     billing.await_value("/v1/debts/ann", "/changes", 4);
     if format == Format::Kept {
-        strict_reader::check_node(&machine, "billing", "data/billing");
+        StrictReader::of(E124071).check_node(&machine, "billing", "data/billing");
     }
     node.stop();
     real_release::open_again(&mut machine, "serve", format, |node| {

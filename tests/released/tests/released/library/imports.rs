@@ -1,7 +1,9 @@
-//! Files of calls and imports, before and after the activation of format 4.
+//! Files of calls and imports, before and after the activation of the newest format.
 
-use crate::library::{Format, select_format, unpack};
-use crate::strict_reader;
+use crate::activation::{Format, select_format};
+use crate::library::unpack;
+use crate::release::E124071;
+use crate::strict_reader::StrictReader;
 
 #[test]
 fn a_file_of_calls_keeps_its_lines_through_the_activation() {
@@ -23,7 +25,7 @@ fn a_file_of_calls_keeps_its_lines_through_the_activation() {
     );
     send("call --file", "other", "GiveBack {\"book\": 2}").unwrap();
     let responses = send("call --file", "calls", &calls).unwrap();
-    strict_reader::check_node(&machine, "", "data");
+    StrictReader::of(E124071).check_node(&machine, "", "data");
 
     select_format(&machine, "data", Format::Activated);
     assert_eq!(send("call --file", "calls", &calls).unwrap(), responses);

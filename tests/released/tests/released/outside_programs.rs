@@ -1,0 +1,1 @@
+../../../system/setup/programs.rs

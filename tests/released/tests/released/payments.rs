@@ -1,0 +1,188 @@
+//! The checks that all fixtures of the service `payments` share, in Rust and in TypeScript.
+//!
+//! `scripts/write-fixtures` explains the ids of the runs. Each fixture is paused.
+
+mod clients;
+mod fixtures;
+mod programs;
+mod provider;
+mod typescript;
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use self::provider::Provider;
+use crate::activation::{Format, select_format};
+use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
+use crate::http::Client;
+use crate::machine::Machine;
+use crate::release::Release;
+use crate::strict_reader::StrictReader;
+use crate::{metrics, real_release};
+
+/// The tenants with waiting work. The second one has moved to an added partition.
+const TENANTS: [&str; 2] = ["acme", "moved"];
+
+/// Unpacks a fixture, and selects the program and the settings that it needs.
+fn unpack(release: Release, fixture: &str) -> Machine {
+    let mut machine = Machine::new(release, "payments").with_fixture(fixture);
+    machine.set("ONEBOX_SETTINGS", "settings.toml");
+    machine.use_keyring_and_archive();
+    if fixture == "pushed" {
+        machine.copy_frozen("bundles", "bundles");
+        machine.set("PROGRAM", "onebox");
+        machine.set("ONEBOX_SERVICE", "bundles/first.onebox");
+    }
+    machine
+}
+
+/// Replaces the data directory of a fixture by a restored one.
+fn restore(machine: &Machine, source: &str) {
+    fs::remove_dir_all(machine.path("data")).expect("the fixture has a data directory");
+    machine.run(&format!("restore --from {source} --data data"));
+}
+
+/// Runs a verb on the node of a client.
+#[track_caller]
+fn run_at(machine: &Machine, client: &Client, line: &str) -> String {
+    machine.run(&format!("{line} --at http://{}", client.address))
+}
+
+/// Serves `./data`, compares it with the records of the release, and completes its waiting work.
+fn open_and_continue(machine: &mut Machine, origin: Origin, format: Format) {
+    let provider = Provider::start();
+    machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
+    // Log time stays in 2021, because it follows no leap of more than 180 days by default.
+    let node = machine.serve("serve");
+    let client = node.client();
+    select_format(machine, "data", format);
+    compare_answers(machine, &client, origin);
+    compare_outputs(machine, &client);
+    compare_logs(machine, "data");
+    repeat_imports(machine, &client);
+    repeat_webhook(machine, &client);
+    assert!(provider.requests().is_empty(), "the pause lasts");
+    machine.run("resume");
+    for tenant in TENANTS {
+        continue_in_time(&client.of(tenant));
+    }
+    node.stop();
+
+    machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
+    let node = machine.serve("serve");
+    let check = |client: &Client| {
+        for tenant in TENANTS {
+            await_counters(&client.of(tenant), &[("paid-out", 1), ("released", 2)]);
+            await_end_of_runs(&client.of(tenant));
+        }
+    };
+    check(&node.client());
+    for tenant in TENANTS {
+        assert_eq!(pull_notes(&node.client().of(tenant)), ["a"], "the lease has expired");
+    }
+    assert_calls_were_made_once(machine, &provider);
+
+    let reader = StrictReader::of(machine.release);
+    if format == Format::Kept {
+        select_format(machine, "data", format);
+        reader.check_node(machine, "", "data");
+    }
+    node.stop();
+    if format == Format::Kept {
+        reader.check_folder(&machine.path("data"));
+    }
+    real_release::open_again(machine, "serve", format, |node| check(&node.client()));
+}
+
+/// Imports the files of the release again, with one further row.
+fn repeat_imports(machine: &Machine, client: &Client) {
+    let rows = machine.read("rows.csv") + "imported\n";
+    fs::write(machine.path("rows.csv"), rows).expect("the folder is writable");
+    for tenant in TENANTS {
+        let run = |line| run_at(machine, client, &format!("{line} --tenant {tenant}"));
+        let summary = run("import Count rows.csv");
+        assert!(summary.contains("1 imported, 3 imported earlier"), "{summary}");
+        run("call --name lines --file lines.txt");
+        await_counters(&client.of(tenant), &[("imported", 3), ("other", 1), ("lines", 2)]);
+    }
+    assert_has_metric(client, "counter onebox_import_rows_total outcome=repeated");
+}
+
+fn repeat_webhook(machine: &Machine, client: &Client) {
+    for (id, notices) in [("evt_1", 1), ("evt_2", 2)] {
+        let line =
+            format!("webhook send ReceiveDispute --file dispute.json --id {id} --tenant acme");
+        run_at(machine, client, &line);
+        assert_eq!(client.of("acme").call("GET /v1/disputes/dp_1", "")["notices"], notices);
+    }
+    assert_has_metric(client, "counter onebox_incoming_webhooks_total outcome=repeated");
+}
+
+fn assert_has_metric(client: &Client, metric: &str) {
+    let page = client.send("GET /metrics", "").expect("the node responds").body;
+    assert!(metrics::has(&page, metric), "the {metric} is missing:\n{page}");
+}
+
+/// Completes the work of a tenant that has a deadline.
+fn continue_in_time(client: &Client) {
+    assert_eq!(client.call("POST /v1/payouts/1:approve", "{}")["wasOpen"], true);
+    retry_parked_run(client);
+    client.await_value("/v1/payouts/1", "/response/name", "paid-out");
+    client.await_value("/v1/payments/9", "/charge", "ch_1");
+    client.await_value("/v1/releases/10", "/response/holds/0/id", "h_1");
+    client.await_value("/v1/tallies/11", "/response/value", "3");
+    assert_eq!(pull_notes(client), ["c"], "one note is leased, and one is acknowledged");
+}
+
+fn retry_parked_run(client: &Client) {
+    client.call("POST /v1/freezes", r#"{"account": "cleo", "isFrozen": false}"#);
+    client.call("POST /onebox/v1/admin/workflows", r#"{"action": "retry", "run": "5"}"#);
+}
+
+/// Returns the next texts of the parallel subscription, and acknowledges them.
+fn pull_notes(client: &Client) -> Vec<Value> {
+    let route = "POST /onebox/v1/subscriptions/notes";
+    let pulled = client.call(&format!("{route}:pull"), r#"{"wait": 60, "lease": 600}"#);
+    client.call(&format!("{route}:ack"), &json!({ "ack": pulled["ack"] }).to_string());
+    let events = pulled["events"].as_array().into_iter().flatten();
+    events.map(|event| event["data"]["text"].clone()).collect()
+}
+
+/// Waits until no run is open, and checks that no step has run twice.
+fn await_end_of_runs(client: &Client) {
+    for state in ["running", "compensating", "parked"] {
+        client.await_value(
+            &format!("/onebox/v1/admin/workflows?state={state}"),
+            "/runs",
+            json!([]),
+        );
+    }
+    let counters = [("held", 3), ("reminded", 1), ("called", 3), ("done", 2), ("payments", 1)];
+    await_counters(client, &counters);
+}
+
+fn await_counters(client: &Client, counters: &[(&str, u32)]) {
+    for (name, value) in counters {
+        client.await_value(&format!("/v1/counters/{name}"), "/value", value.to_string());
+    }
+}
+
+fn assert_calls_were_made_once(machine: &Machine, provider: &Provider) {
+    let mut requests = provider.requests();
+    requests.sort_by(|one, other| one.text.cmp(&other.text));
+    let expected = [
+        "DELETE /v1/holds/h_1",
+        "DELETE /v1/holds/h_1",
+        "GET /v1/cards/acme/holds?status=open",
+        "GET /v1/cards/moved/holds?status=open",
+        "POST /v1/charges amount=500&card=acme&reference=9",
+        "POST /v1/charges amount=500&card=moved&reference=9",
+    ];
+    assert_eq!(Vec::from_iter(requests.iter().map(|it| &it.text)), expected);
+    // The release has listed the calls that were waiting.
+    let listed = machine.read("outputs.jsonl");
+    for request in &requests[2..] {
+        assert!(listed.contains(&format!("{:?}", request.key)), "{} has a new key", request.text);
+    }
+}

@@ -1,0 +1,143 @@
+//! Continues the data directories, backups and pruned archives of the service in Rust.
+
+use super::{TENANTS, await_counters, open_and_continue, restore, run_at, unpack};
+use crate::activation::{Format, select_format};
+use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
+use crate::machine::{Process, eventually};
+use crate::real_release;
+use crate::release::{Release, tests_since};
+use crate::strict_reader::{StrictReader, object_names};
+
+tests_since! { a8f1f152:
+    a_killed_node_continues_grows_and_prunes_in_its_format,
+    an_encrypted_node_continues_after_the_activation,
+    an_encrypted_backup_is_restored_and_continues,
+    a_pruned_archive_is_restored_and_continues_after_the_activation,
+    a_moment_whose_checkpoint_is_pruned_is_restored,
+    archived_entries_write_the_same_rows_and_give_the_same_results,
+    placed_partitions_continue,
+    placed_partitions_continue_after_the_activation,
+}
+
+fn a_killed_node_continues_grows_and_prunes_in_its_format(release: Release) {
+    let mut machine = unpack(release, "waiting");
+    open_and_continue(&mut machine, Origin::Same, Format::Kept);
+
+    // These commands write the remaining kinds of records and objects.
+    let node = machine.serve("serve");
+    let client = node.client();
+    let run = |line| run_at(&machine, &client, line);
+    run("cluster add-partitions --total 3 --yes");
+    run("pause");
+    client.of("acme").call("POST /v1/releases", r#"{"card": "paused"}"#);
+    run("tenant move acme --to-partition 2");
+    run("imports forget lines --tenant acme");
+    run("tenant erase moved --rows-only --yes");
+    run("backup --to ARCHIVE");
+    select_format(&machine, "data", Format::Kept);
+    node.stop();
+    StrictReader::of(release).check_folder(&machine.path("data"));
+    let marks = || object_names(&machine.path("archive")).concat().matches("/pruned/").count();
+    let marks_before = marks();
+    machine.run("archive prune --yes");
+    assert!(marks() > marks_before, "nothing was pruned");
+    StrictReader::of(release).check_archive(&machine.path("archive"));
+    machine.run("archive verify");
+    real_release::open_again(&mut machine, "serve", Format::Kept, |node| {
+        await_counters(&node.client().of("acme"), &[("rounds", 5)]);
+    });
+}
+
+fn an_encrypted_node_continues_after_the_activation(release: Release) {
+    open_and_continue(&mut unpack(release, "encrypted"), Origin::Same, Format::Activated);
+}
+
+fn an_encrypted_backup_is_restored_and_continues(release: Release) {
+    let mut machine = unpack(release, "encrypted");
+    restore(&machine, "backup");
+    open_and_continue(&mut machine, Origin::Restored, Format::Kept);
+}
+
+fn a_pruned_archive_is_restored_and_continues_after_the_activation(release: Release) {
+    let mut machine = unpack(release, "waiting");
+    restore(&machine, "ARCHIVE");
+    open_and_continue(&mut machine, Origin::Restored, Format::Activated);
+}
+
+fn a_moment_whose_checkpoint_is_pruned_is_restored(release: Release) {
+    let machine = unpack(release, "waiting");
+    restore(&machine, &format!("ARCHIVE --until {}", machine.read("after-round-2.txt")));
+    let node = machine.serve("serve");
+    for tenant in TENANTS {
+        await_counters(&node.client().of(tenant), &[("rounds", 2), ("imported", 2)]);
+    }
+}
+
+fn archived_entries_write_the_same_rows_and_give_the_same_results(release: Release) {
+    for fixture in ["waiting", "encrypted", "pushed"] {
+        let mut machine = unpack(release, fixture);
+        compare_digests(&machine, "verification.txt", &machine.run("archive verify"));
+        if fixture == "pushed" {
+            machine.set("ONEBOX_SERVICE", "bundles/second.onebox");
+        }
+        machine.run("replay");
+    }
+}
+
+fn placed_partitions_continue(release: Release) {
+    continue_placed(release, Format::Kept);
+}
+
+fn placed_partitions_continue_after_the_activation(release: Release) {
+    continue_placed(release, Format::Activated);
+}
+
+fn continue_placed(release: Release, format: Format) {
+    let mut machine = unpack(release, "placed");
+    machine.set("ONEBOX_REPLICAS", "2");
+    // A node that starts late must not cause a move.
+    machine.set("ONEBOX_REBALANCE_INTERVAL_MS", "600000");
+    let peers = machine.replace_peers();
+    let at = &peers[0];
+    let all = peers.join(",");
+    let lines = [0, 1, 2].map(|node| {
+        format!("serve --data node-{node} --peer-listen {} --peers {all}", peers[node])
+    });
+    let mut nodes = [0, 1, 2].map(|node| {
+        machine.set("ONEBOX_ZONE", &format!("zone-{node}"));
+        machine.start(&lines[node])
+    });
+    nodes.iter_mut().for_each(Process::await_ready);
+    let client = nodes[0].client();
+    compare_outputs(&machine, &client);
+    select_format(&machine, at, format);
+    // Each node lacks one partition, and forwards its requests.
+    for node in &nodes {
+        compare_answers(&machine, &node.client(), Origin::Same);
+    }
+    compare_logs(&machine, at);
+    super::repeat_imports(&machine, &client);
+
+    // The voters confirm each other's clocks, so all deadlines of 2021 have passed.
+    eventually(|| machine.try_run(&format!("resume --at {at}")));
+    for tenant in TENANTS {
+        super::retry_parked_run(&client.of(tenant));
+    }
+    let check = |node: &Process| {
+        for client in TENANTS.map(|tenant| node.client().of(tenant)) {
+            client.await_value("/v1/payments/9", "/refusal", "DEADLINE_EXCEEDED");
+            await_counters(&client, &[("released", 3)]);
+            super::await_end_of_runs(&client);
+        }
+    };
+    nodes.iter().for_each(check);
+    let reader = StrictReader::of(release);
+    if format == Format::Kept {
+        reader.check_node(&machine, "", at);
+    }
+    drop(nodes);
+    if format == Format::Kept {
+        (0..3).for_each(|node| reader.check_folder(&machine.path(&format!("node-{node}"))));
+    }
+    real_release::open_cluster_again(&mut machine, &lines, format, check);
+}

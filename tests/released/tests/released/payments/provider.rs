@@ -1,0 +1,66 @@
+//! The endpoint of the outside calls. It accepts each request, and stops with its test.
+
+use std::error::Error;
+use std::io::{BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use crate::http::read_head;
+use crate::machine::WAIT_MAX;
+
+#[derive(Clone)]
+pub(super) struct Request {
+    /// The method, the path and the body.
+    pub(super) text: String,
+    /// The idempotency key.
+    pub(super) key: String,
+}
+
+pub(super) struct Provider {
+    pub(super) address: SocketAddr,
+    requests: Arc<Mutex<Vec<Request>>>,
+}
+
+impl Provider {
+    pub(super) fn start() -> Provider {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        listener.set_nonblocking(true).expect("the socket is open");
+        let address = listener.local_addr().expect("the socket is open");
+        let provider = Provider { address, requests: Arc::default() };
+        let requests = Arc::downgrade(&provider.requests);
+        thread::spawn(move || {
+            while let Some(requests) = requests.upgrade() {
+                match listener.accept() {
+                    // A node can open a connection without sending a request.
+                    Ok((stream, _)) => {
+                        drop(thread::spawn(move || respond(&stream, &requests).ok()))
+                    }
+                    Err(_) => thread::sleep(Duration::from_millis(10)),
+                }
+            }
+        });
+        provider
+    }
+
+    pub(super) fn requests(&self) -> Vec<Request> {
+        self.requests.lock().expect("no thread has panicked").clone()
+    }
+}
+
+fn respond(mut stream: &TcpStream, requests: &Mutex<Vec<Request>>) -> Result<(), Box<dyn Error>> {
+    stream.set_nonblocking(false)?;
+    stream.set_read_timeout(Some(WAIT_MAX))?;
+    let mut reader = BufReader::new(stream);
+    let (line, headers) = read_head(&mut reader)?;
+    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let mut text = line.replace("HTTP/1.1", "");
+    reader.take(header("content-length").unwrap_or("0").parse()?).read_to_string(&mut text)?;
+    let key = header("idempotency-key").unwrap_or("no key").to_owned();
+    let request = Request { text: text.trim_end().to_owned(), key };
+    requests.lock().expect("no thread has panicked").push(request);
+    let body = if line.starts_with("GET") { r#"[{"id": "h_1"}]"# } else { r#"{"id": "ch_1"}"# };
+    let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
+    Ok(write!(stream, "{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len())?)
+}
