@@ -756,7 +756,8 @@ fn drills_on_a_network() {
             command.env(NEXT, next_version::build());
         }
         if wanted == "release" {
-            command.env(RELEASED, released::binary("a8f1f152"));
+            let commit = std::env::var("ONEBOX_DRILL_RELEASE").unwrap_or("a8f1f152".to_owned());
+            command.env(RELEASED, released::binary(&commit));
         }
         // Only root outside of a user namespace can mount and freeze a disk.
         let namespaces = if wanted == "hang" { &NAMESPACES[2..] } else { &NAMESPACES[..] };
