@@ -12,7 +12,6 @@ use crate::setup::test_folder::TestFolder;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
-const NO_FEATURE: &str = "build the service with the cargo feature `kafka`";
 const BROKERS: &str = "ONEBOX_KAFKA_BROKERS";
 
 fn payments(settings: &[(&str, &str)]) -> Command {
@@ -86,10 +85,8 @@ fn mistakes_in_the_setup_of_kafka_are_named() {
     }
     count(&node, "a");
     for (verb, options) in [("consumer", "--method Count"), ("subscription", "--start beginning")] {
-        match run(&node, &format!("{verb} create one --topic a {options}")) {
-            Ok(_) => await_output(&node, &format!("{verb} list"), "set kafka.brokers"),
-            Err(error) => assert!(error.contains(NO_FEATURE), "{error}"),
-        }
+        run(&node, &format!("{verb} create one --topic a {options}")).unwrap();
+        await_output(&node, &format!("{verb} list"), "set kafka.brokers");
     }
 }
 
