@@ -33,7 +33,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         if: runner.os == 'Linux'
       - name: Install the compilers
         run: |
@@ -53,7 +53,7 @@ jobs:
           curl --fail --retry 7 --retry-all-errors 127.0.0.1:8080/v1/items --json '{"name": "Apple"}'
           kill $!
           wait $!
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.platform }}
           path: target/dist/onebox-*
@@ -66,7 +66,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           path: built
       # The main npm package of each platform has the same name and content.

@@ -18,7 +18,7 @@ jobs:
         with:
           node-version: 22
       # A pin to git compiles onebox, unless this folder has that commit already.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/onebox
           key: onebox-${{ hashFiles('package.json') }}
