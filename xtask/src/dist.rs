@@ -111,7 +111,8 @@ fn build(Options { profile, binaries, out }: Options) -> Outcome {
 fn remove_earlier_files(out: &Path) -> Outcome {
     for entry in fs::read_dir(out)? {
         let name = entry?.file_name().display().to_string();
-        if name.starts_with("onebox-") && name.ends_with(".npm.tgz") {
+        if name.starts_with("onebox-") && (name.ends_with(".npm.tgz") || name.ends_with(".tar.gz"))
+        {
             fs::remove_file(out.join(name))?;
         }
     }
