@@ -8,8 +8,13 @@ use std::process::ExitCode;
 
 use crate::{cargo, exit_code_of};
 
-/// Checks the selections of features one after the other, and stops at the first failure.
-pub(crate) fn run(root: &Path) -> ExitCode {
+/// Checks all features together. This includes the fuzz targets and the long checks.
+pub(crate) fn together() -> ExitCode {
+    check("--workspace --all-features --lib --bins --test=released --test=seeds --test=system")
+}
+
+/// Checks the selections of users one after the other, and stops at the first failure.
+pub(crate) fn each(root: &Path) -> ExitCode {
     let manifest = fs::read_to_string(root.join("crates/onebox/Cargo.toml"));
     let manifest = manifest.expect("the workspace has the crate onebox");
     let alone = features_of(&manifest)
@@ -18,18 +23,15 @@ pub(crate) fn run(root: &Path) -> ExitCode {
         "--package=onebox --no-default-features",
         "--package=onebox-cli --no-default-features",
         "--package=onebox-cli",
-        // This includes the fuzz targets and the long checks.
-        "--workspace --all-features --lib --bins --test=released --test=seeds --test=system",
     ];
-    for selection in alone.chain(others.map(str::to_owned)) {
-        println!("== cargo check {selection}");
-        // With `unify`, all selections share their libraries.
-        let check = ["check", "--quiet", "--package=unify"];
-        if exit_code_of(cargo().args(check).args(selection.split(' '))) != ExitCode::SUCCESS {
-            return ExitCode::FAILURE;
-        }
-    }
-    ExitCode::SUCCESS
+    let mut results = alone.chain(others.map(str::to_owned)).map(|selection| check(&selection));
+    results.find(|code| *code != ExitCode::SUCCESS).unwrap_or(ExitCode::SUCCESS)
+}
+
+fn check(selection: &str) -> ExitCode {
+    println!("== cargo check {selection}");
+    // With `unify`, the selections share most of their libraries.
+    exit_code_of(cargo().args(["check", "--package=unify"]).args(selection.split(' ')))
 }
 
 /// Returns the features that a manifest declares, except for `default`.

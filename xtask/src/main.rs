@@ -23,7 +23,8 @@ Checks
   ci          Run tidy, cargo fmt, cargo clippy, cargo-deny and cargo-machete.
               Check that the commands of the README share their libraries, and omit the large ones.
               --no-clippy omits clippy. The complete check, tests included, is .ci/run.
-  features    Check that each cargo feature, and the fuzz targets, compile.
+  features    Check that all cargo features, and the fuzz targets, compile. --each checks each
+              feature of the crate onebox alone.
   tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
 
 Releases
@@ -84,7 +85,8 @@ fn main() -> ExitCode {
     match (command.to_str(), rest.as_slice()) {
         (Some("ci"), []) => ci::run(root(), None),
         (Some("ci"), [flag]) if flag == "--no-clippy" => ci::run(root(), Some("clippy")),
-        (Some("features"), []) => features::run(root()),
+        (Some("features"), []) => features::together(),
+        (Some("features"), [flag]) if flag == "--each" => features::each(root()),
         (Some("tidy"), []) => tidy::run(root()),
         (Some("dist"), rest) => dist::run(rest),
         (Some("bench"), rest) => bench(rest),
