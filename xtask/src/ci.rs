@@ -55,8 +55,7 @@ fn subcommand(root: &Path, name: &str) -> Command {
     path.push(":");
     path.push(env::var_os("PATH").unwrap_or_default());
     let mut command = cargo();
-    // With the variable of `cargo run`, cargo-machete would take its own name for a folder.
-    command.arg(name).env("PATH", path).env_remove("CARGO_PKG_NAME");
+    command.arg(name).env("PATH", path);
     command
 }
 

@@ -165,6 +165,14 @@ fn exit_code_of(command: &mut Command) -> ExitCode {
 fn cargo() -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo")));
     command.current_dir(root());
+    // `cargo run` has set these for xtask. The build script of ring watches them, so each change
+    // would compile most crates again. cargo-machete reads its arguments differently with them.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
     command
 }
 
