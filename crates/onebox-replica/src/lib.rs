@@ -69,4 +69,5 @@ pub use tenants::tenant_removal::is_removed;
 pub use tenants::{fair_queue, quotas};
 pub use writer::outcome::ExecutionOutcome;
 pub use writer::reexecution::{LEADER_DECIDES_WRONGLY, WRONG_RESPONSE_SUFFIX};
+pub use writer::turn_time::{Stopwatch, Work};
 pub use writer::{samples, watchdog};

@@ -36,13 +36,11 @@ pub struct Limits {
     /// Bytes at which the open entry is sealed. Large enough to spread the cost of a sync over
     /// thousands of requests, small enough to be written in about a millisecond.
     pub entry_bytes_max: usize,
-    /// Requests that one turn executes. Typical requests take about a millisecond together.
+    /// Requests and timers that one turn executes, even if it has time left. Typical requests take
+    /// about a millisecond together.
     pub turn_requests_max: usize,
-    /// Timers that fire in one turn, before its requests. A million timers that are due at the same
-    /// time therefore delay other requests only a little.
-    pub turn_timers_max: usize,
     /// Rows that the requests of one turn read, scan and write. A turn ends after the request that
-    /// exceeds it. A longer turn would delay heartbeats, and this node could lose its leadership.
+    /// exceeds it, even if it has time left.
     pub turn_rows_max: u64,
     /// Rows in one background step: of an index fill, a removal or a migration; at least 1. Requests
     /// wait while a step runs.
@@ -157,8 +155,17 @@ pub const SLOW_REQUESTS_PER_METHOD_MAX: usize = 2;
 /// Expired idempotency keys, sessions and rows of responses that one entry removes. Limits the
 /// pause that expiry causes.
 pub const EXPIRED_PER_ENTRY_MAX: usize = 256;
-/// The cost of a request without its rows, bytes and script steps. The unit of cost is one row for
-/// writes, and one microsecond for queries.
+/// Microseconds after which a turn begins no further request, timer or message.
+pub const TURN_MICROS_MAX: u64 = 5_000;
+
+/// Due timers that a leader finds in one turn.
+pub const TIMERS_FOUND_PER_TURN_MAX: usize = 1_024;
+
+/// Due timers among which a leader shares its time fairly. Further timers wait for these.
+pub const TIMERS_DUE_MAX: usize = 1_000_000;
+
+/// The cost of a request without its rows, bytes and script steps. The unit of cost is one
+/// microsecond. A write costs at least one unit for each row.
 pub const REQUEST_COST: u64 = 8;
 /// The credit that a tenant receives per round of a fair queue: about ten small requests.
 pub const QUANTUM: i64 = 256;
@@ -317,7 +324,7 @@ impl Default for Limits {
             pipeline_interval_min: SECOND / 100,
             entry_bytes_max: MIB,
             turn_requests_max: 256,
-            turn_timers_max: 64,
+
             turn_rows_max: 50_000,
             index_fill_rows_max: 1024,
             index_fill_bytes_max: MIB as u32,

@@ -78,6 +78,7 @@ use crate::transfer::entries_transfer::EntriesSender;
 use crate::transfer::history_transfer::{HistoryReceiver, HistorySender};
 use crate::transfer::snapshot_transfer::{SnapshotReceiver, SnapshotSender};
 use crate::writer::samples::SampleBuffer;
+use crate::writer::turn_time::Stopwatch;
 use crate::writer::watchdog::RunningRequest;
 
 /// The default time between two [`Input::Tick`]s, in microseconds. A node uses its setting
@@ -218,6 +219,11 @@ impl Replica {
         self.observer = Some(observer);
     }
 
+    /// Sets the stopwatch by which turns end, and tenants are charged.
+    pub fn set_stopwatch(&mut self, stopwatch: Box<dyn Stopwatch>) {
+        self.executor.writer.time.set_stopwatch(stopwatch);
+    }
+
     /// Processes one input.
     pub(crate) fn step(&mut self, clock: Clock, input: Input) {
         if matches!(self.role, Role::Stopped) {
@@ -272,6 +278,7 @@ impl Replica {
             self.executor.writer.activity.set_uptime(clock.uptime);
             self.check_keyring().map_err(StopReason::Fault)?;
             self.activate_first_format()?;
+            self.executor.writer.time.begin_steps();
             capabilities::take_steps(&mut Turn { replica: self, clock })?;
             self.execute_queue(clock)?;
             self.seal_if_possible()?;

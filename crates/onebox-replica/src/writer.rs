@@ -7,6 +7,7 @@ pub(crate) mod records;
 pub(crate) mod reexecution;
 pub mod samples;
 pub(crate) mod seeds;
+pub(crate) mod turn_time;
 pub mod watchdog;
 
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use onebox_store::state::{Chain, Savepoint, State};
 use self::reexecution::Reexecution;
 use self::samples::Sampler;
 use self::seeds::entry_seed;
+use self::turn_time::TurnTime;
 use self::watchdog::RunningRequest;
 use crate::limits::Limits;
 use crate::log::encryption::encrypt_entry;
@@ -38,6 +40,7 @@ pub(crate) struct StateWriter {
     pub(crate) rows_used: u64,
     /// The cost of bytes, script steps and fuel.
     pub(crate) other_cost: u64,
+    pub(crate) time: TurnTime,
     pub(crate) activity: Activity,
     pub(crate) slow_requests: SlowRequests,
     pub(crate) running: Arc<RunningRequest>,
@@ -80,6 +83,7 @@ impl StateWriter {
             open: OpenEntry::default(),
             rows_used: 0,
             other_cost: 0,
+            time: TurnTime::default(),
             activity: Activity::default(),
             slow_requests: SlowRequests::default(),
             running: Arc::default(),

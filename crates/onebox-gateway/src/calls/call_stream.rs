@@ -174,7 +174,7 @@ impl CallStream {
         match batch.kind() {
             // A slow `prepare` must not shrink the window of other tenants.
             Some(Kind::Reads | Kind::Prepared) => &self.gateway.read_window,
-            Some(Kind::Writes) | None => &self.gateway.stream_window,
+            Some(Kind::Writes | Kind::Imports) | None => &self.gateway.stream_window,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use onebox_replica::Clock;
+use onebox_replica::{Clock, Stopwatch, Work};
 use onebox_service::Time;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -32,6 +32,25 @@ impl Clocks {
     /// Microseconds since the process started.
     pub(crate) fn uptime(self) -> u64 {
         micros(since_boot().saturating_sub(self.started))
+    }
+}
+
+/// Measures the turns of a replica. A wait for the disk counts, because it delays other requests.
+pub(crate) struct TurnStopwatch {
+    clocks: Clocks,
+    last_lap: u64,
+}
+
+impl TurnStopwatch {
+    pub(crate) fn start(clocks: Clocks) -> TurnStopwatch {
+        TurnStopwatch { clocks, last_lap: clocks.uptime() }
+    }
+}
+
+impl Stopwatch for TurnStopwatch {
+    fn lap(&mut self, _: Work) -> u64 {
+        let now = self.clocks.uptime();
+        now - std::mem::replace(&mut self.last_lap, now)
     }
 }
 

@@ -30,7 +30,7 @@ use crate::directory::partition_count::{
 };
 use crate::directory::usage::Usage;
 use crate::exit::{Exit, StartError};
-use crate::machine::clocks::Clocks;
+use crate::machine::clocks::{Clocks, TurnStopwatch};
 use crate::machine::memory_limit::memory_limit;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::queries::Readers;
@@ -234,6 +234,7 @@ impl PartitionOpener {
             if self.cluster.is_some() { open_or_rebuild(data, &disk, open)? } else { open()? };
 
         opened.replica.set_observer(handle.measurements.observer(self.clocks));
+        opened.replica.set_stopwatch(Box::new(TurnStopwatch::start(self.clocks)));
         handle.set_published(opened.replica.view().position().index);
         let clock = self.clocks.read();
         handle.set_log_time_estimate(opened.replica.log_time(clock), clock.uptime);

@@ -280,8 +280,8 @@ pub(crate) trait LeaderContext {
     fn entry(&mut self) -> EntryContext<'_>;
     /// Begins an entry, unless the open one has content.
     fn begin_entry(&mut self) -> Result<EntryContext<'_>, Fault>;
-    /// Seals a full entry, so that a further request fits.
-    fn make_room(&mut self) -> Result<RoomMade, StopReason>;
+    /// Queues the next due timer of a tenant, unless one is queued.
+    fn queue_timer(&mut self, tenant: TenantId, name: &str);
     /// Returns the committed rows.
     fn published(&self) -> &View;
 
@@ -324,17 +324,6 @@ pub(crate) trait LeaderContext {
     fn notify(&mut self, notice: Notice);
     /// Asks for another turn, because work is left.
     fn request_turn(&mut self);
-}
-
-/// The result of [`LeaderContext::make_room`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RoomMade {
-    /// The open entry has room.
-    Yes,
-    /// A later turn has room.
-    Later,
-    /// The consensus has rejected the full entry, which is undone.
-    Rejected,
 }
 
 /// Checks the policy of a command, executes the command, and replies.

@@ -21,6 +21,7 @@ use crate::protocol::stop_reason::{StopReason, cannot_apply, stop_reason};
 use crate::requests::EffectiveRequest;
 use crate::tenants::{bounds, directory};
 use crate::writer::reexecution;
+use crate::writer::turn_time::Work;
 
 impl Executor {
     /// Applies and seals an entry that another replica executed. Returns the entry's time.
@@ -106,6 +107,7 @@ impl Executor {
         for record in records {
             let private = record.private().map_err(undecodable)?;
             self.apply_record(index, header, record, &private)?;
+            self.writer.time.add(Work::Apply);
         }
         self.apply_entry_end(header)
     }

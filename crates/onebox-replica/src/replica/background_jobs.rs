@@ -368,8 +368,10 @@ impl BackgroundJobs {
         }
         self.prefetching = true;
         let upcoming = queue.upcoming(limits.turn_requests_max + PREFETCH_REQUESTS_MAX);
-        let commands =
-            upcoming.iter().skip(limits.turn_requests_max).map(|(_, attempt)| &attempt.command);
+        let commands = upcoming
+            .iter()
+            .skip(limits.turn_requests_max)
+            .filter_map(|task| Some(&task.attempt()?.1.command));
         let commands = commands.filter(|command| !executor.is_slow(command)).cloned().collect();
         Some(Job::Prefetch(PrefetchJob {
             service: Arc::clone(&executor.writer.service),

@@ -2,16 +2,17 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, Time};
+use onebox_service::{Code, Fault, Format, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 
+use super::admission::Task;
 use super::reads::HeldResponse;
-use super::{Replica, STOPPED};
+use super::{Replica, Role, STOPPED};
 use crate::archive::archiver::Archiver;
 use crate::capabilities::seam::{
     Admission, AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response,
-    Room, RoomMade, RunsOn,
+    Room, RunsOn,
 };
 use crate::capabilities::timelines::{FENCED, Fence};
 use crate::health::log_clock::LogClock;
@@ -20,6 +21,7 @@ use crate::protocol::clock::Clock;
 use crate::protocol::membership::{Membership, MembershipChange};
 use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::StopReason;
+use crate::tenants::fair_queue::Class;
 
 /// A replica during one turn, as the capabilities see it.
 pub(super) struct Turn<'r> {
@@ -125,13 +127,14 @@ impl LeaderContext for Turn<'_> {
         Ok(self.entry())
     }
 
-    fn make_room(&mut self) -> Result<RoomMade, StopReason> {
-        let replica = &mut *self.replica;
-        let is_full = replica.executor.open_bytes() >= replica.limits.entry_bytes_max;
-        if replica.must_pause_execution() || (is_full && !replica.can_seal()) {
-            return Ok(RoomMade::Later);
+    fn queue_timer(&mut self, tenant: TenantId, name: &str) {
+        // A tenant that has moved away and back has two ids.
+        let is_same = |task: &Task| matches!(task, Task::Timer(id, _) if *id == tenant);
+        if let Role::Leader(leader) = &mut self.replica.role
+            && !leader.queue.of_class(name, Class::Timers).any(is_same)
+        {
+            leader.queue.push(Task::Timer(tenant, name.to_owned()));
         }
-        Ok(if is_full && !replica.seal()? { RoomMade::Rejected } else { RoomMade::Yes })
     }
 
     fn published(&self) -> &View {

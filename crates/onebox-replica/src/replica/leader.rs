@@ -173,7 +173,7 @@ impl Leader {
             replies.extend(tokens.map(|token| (token, Reply::Unknown(unknown.to_owned()))));
         }
         let open = self.open_replies.into_iter().map(|(token, _)| token);
-        let queued = std::iter::from_fn(|| self.queue.pop().map(|(token, _)| token));
+        let queued = std::iter::from_fn(|| self.queue.pop()).filter_map(|it| Some(it.attempt()?.0));
         let held = self.reads.take_held().into_iter().map(|held| held.token());
         let reads = self.reads.take_reads().into_iter().map(|read| read.token);
         let tokens = open.chain(queued).chain(held).chain(reads);

@@ -18,10 +18,13 @@ use onebox_service::{Code, Fault, Time};
 use onebox_store::LogIndex;
 use onebox_store::log::Appended;
 
+use super::admission::Task;
+use super::commands::Turn;
 use super::effect::{AppliedEntry, Effects};
 use super::leader::{Leader, SealedEntry};
 use super::reads::HeldResponse;
 use super::{Replica, Role, STOPPED};
+use crate::capabilities::timers::firing;
 use crate::consensus::{CommittedEntry, CommittedPayload};
 use crate::health::confirmation::unconfirmed_reply;
 use crate::health::log_clock::{JumpLimits, LogClock};
@@ -34,6 +37,7 @@ use crate::protocol::slow_requests::SlowRequest;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::fair_queue::{Queued, Size};
 use crate::writer::outcome::ExecutionOutcome;
+use crate::writer::turn_time::Work;
 
 /// Ticks without a write after which a frame marks the end of the log: one second by default.
 const END_MARKER_TICKS: u64 = 20;
@@ -64,7 +68,7 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         let max =
             Size { items: self.limits.queue_requests_max, bytes: self.limits.queue_bytes_max };
-        let queued = (token, attempt);
+        let queued = Task::Attempt(token, attempt);
         if leader.queue.has_room(&queued, max) && !buggify("the queue seems full", 256) {
             leader.queue.push(queued);
         } else {
@@ -82,13 +86,15 @@ impl Replica {
 
     // ---- execute ----
 
-    /// Executes queued requests into the open entry, and seals it whenever it is full.
+    /// Executes queued work into the open entry, and seals it whenever it is full.
     pub(super) fn execute_queue(&mut self, clock: Clock) -> Result<(), StopReason> {
         let resigns = self.resigns_for_disk_space();
         let rows_max = self.executor.rows_used() + self.limits.turn_rows_max;
         let mut turn_cost = 0;
+        self.executor.writer.time.begin_queue();
         for _ in 0..self.limits.turn_requests_max {
-            if self.executor.rows_used() > rows_max
+            if self.executor.writer.time.is_over()
+                || self.executor.rows_used() > rows_max
                 || (turn_cost > SHARED_TURN_COST_MAX
                     && self.executor.writer.activity.has_several_tenants())
             {
@@ -111,28 +117,40 @@ impl Replica {
                 self.seal()?;
             }
             let Role::Leader(leader) = &mut self.role else { return Ok(()) };
-            let Some((token, attempt)) = leader.queue.pop() else { return Ok(()) };
-            if resigns {
-                self.reply(token, Reply::NotLeader(None));
-            } else {
-                let cost_before = self.executor.writer.cost();
-                self.execute(clock, token, &attempt)?;
-                turn_cost +=
-                    self.charge(&(token, attempt), self.executor.writer.cost() - cost_before);
+            let Some(task) = leader.queue.pop() else { return Ok(()) };
+            match task {
+                Task::Attempt(token, _) if resigns => self.reply(token, Reply::NotLeader(None)),
+                Task::Attempt(..) | Task::Timer(..) => turn_cost += self.run_task(clock, &task)?,
             }
         }
-        self.effects.needs_turn = self.leader().is_some_and(|leader| !leader.queue.is_empty());
+        self.effects.needs_turn |= self.leader().is_some_and(|leader| !leader.queue.is_empty());
         Ok(())
     }
 
-    /// Charges an executed attempt to its tenant. Returns the whole cost.
-    fn charge(&mut self, attempt: &impl Queued, execution_cost: u64) -> u64 {
-        let cost = REQUEST_COST + attempt.bytes() as u64 / BYTES_PER_COST + execution_cost;
-        self.executor.writer.activity.count_cost(attempt.tenant(), cost);
-        if let Role::Leader(leader) = &mut self.role {
-            leader.queue.charge(attempt.tenant(), cost);
+    /// Executes a task, and charges it to its tenant. Returns the cost.
+    fn run_task(&mut self, clock: Clock, task: &Task) -> Result<u64, StopReason> {
+        let counted_before = self.executor.writer.cost();
+        let used_before = self.executor.writer.time.used();
+        match task {
+            Task::Attempt(token, attempt) => self.execute(clock, *token, attempt)?,
+            Task::Timer(tenant, name) => {
+                firing::fire_next(&mut Turn { replica: self, clock }, *tenant, name)?
+            }
         }
-        cost
+        let writer = &mut self.executor.writer;
+        writer.time.add(match task {
+            Task::Attempt(_, Attempt { command: Command::Call { .. }, .. }) => Work::Request,
+            Task::Attempt(..) => Work::Platform,
+            Task::Timer(..) => Work::Timer,
+        });
+        let counted =
+            REQUEST_COST + task.bytes() as u64 / BYTES_PER_COST + writer.cost() - counted_before;
+        let cost = counted.max(writer.time.used() - used_before);
+        writer.activity.count_cost(task.tenant(), cost);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.queue.charge(task.tenant(), cost);
+        }
+        Ok(cost)
     }
 
     /// Returns true if this turn can execute and seal a step of background work.
@@ -567,7 +585,11 @@ impl Replica {
     /// and would otherwise wait for the execution of the queued requests.
     pub(super) fn must_respond_first(&mut self) -> bool {
         let replies = self.effects.replies.len();
-        let has_work = |leader: &Leader| leader.queue.bytes() >= RESPOND_FIRST_BYTES_MIN;
+        let is_costly = self.executor.writer.time.is_over();
+        let has_work = |leader: &Leader| {
+            leader.queue.bytes() >= RESPOND_FIRST_BYTES_MIN
+                || (is_costly && !leader.queue.is_empty())
+        };
         if self.leader().is_some_and(|it| has_work(it) && it.committed_unacknowledged() > 0) {
             self.respond();
         }

@@ -3,7 +3,9 @@
 //! The cost of a request is known only after its execution. A tenant may therefore overdraw its
 //! credit, and then skips rounds until the debt is paid. A debt outlasts the tenant's queued items.
 //!
-//! Invariant: the items of one tenant leave the queue in the order of their arrival.
+//! The [classes](Class) of a tenant's work get equal parts of the tenant's share.
+//!
+//! Invariant: the items of one tenant and class leave the queue in the order of their arrival.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -31,9 +33,40 @@ pub struct FairQueue<T> {
 /// The queue of one tenant.
 #[derive(Debug)]
 struct Lane<T> {
-    items: VecDeque<T>,
+    /// By class.
+    items: [VecDeque<T>; CLASSES],
+    /// The cost by which each class is ahead of the one that was served last.
+    ahead: [u64; CLASSES],
+    last_class: usize,
     bytes: usize,
     credit: i64,
+}
+
+/// A kind of work of one tenant. Among classes that have cost the same, the first one goes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    /// Timers that are due.
+    Timers,
+    /// Requests for which a caller waits.
+    Requests,
+    /// Messages, rows of imports, and further runs of live queries.
+    Background,
+}
+
+const CLASSES: usize = Class::Background as usize + 1;
+
+impl<T> Lane<T> {
+    fn len(&self) -> usize {
+        self.items.iter().map(VecDeque::len).sum()
+    }
+
+    fn pop(&mut self) -> Option<T> {
+        let waiting = (0..CLASSES).filter(|class| !self.items[*class].is_empty());
+        self.last_class = waiting.min_by_key(|class| self.ahead[*class])?;
+        let least = self.ahead[self.last_class];
+        self.ahead = self.ahead.map(|cost| cost.saturating_sub(least));
+        self.items[self.last_class].pop_front()
+    }
 }
 
 /// An item of a [`FairQueue`].
@@ -42,6 +75,10 @@ pub trait Queued {
     fn tenant(&self) -> &str;
     /// Returns the size in memory.
     fn bytes(&self) -> usize;
+    /// Returns the kind of work.
+    fn class(&self) -> Class {
+        Class::Requests
+    }
 }
 
 impl<T> Default for FairQueue<T> {
@@ -58,7 +95,7 @@ impl<T: Queued> FairQueue<T> {
         let is_crowded = items >= max.items - max.items / QUEUE_RESERVE_DIVISOR
             || bytes >= max.bytes - max.bytes / QUEUE_RESERVE_DIVISOR;
         let is_quiet = |lane: &Lane<T>| {
-            lane.items.len() <= max.items / QUIET_TENANT_DIVISOR
+            lane.len() <= max.items / QUIET_TENANT_DIVISOR
                 && lane.bytes <= max.bytes / QUIET_TENANT_DIVISOR
         };
         items < max.items
@@ -72,7 +109,7 @@ impl<T: Queued> FairQueue<T> {
         self.size = Size { items: self.size.items + 1, bytes: self.size.bytes + bytes };
         let lane = self.lane(item.tenant());
         lane.bytes += bytes;
-        lane.items.push_back(item);
+        lane.items[item.class() as usize].push_back(item);
     }
 
     /// Removes the next item. The caller executes it, and then calls [`charge`](Self::charge).
@@ -91,7 +128,7 @@ impl<T: Queued> FairQueue<T> {
                 self.round.rotate_left(1);
             } else if excluded == Some(&**tenant) {
                 self.round.rotate_left(1);
-            } else if let Some(item) = lane.items.pop_front() {
+            } else if let Some(item) = lane.pop() {
                 let bytes = item.bytes();
                 lane.bytes -= bytes;
                 self.size = Size { items: self.size.items - 1, bytes: self.size.bytes - bytes };
@@ -108,12 +145,14 @@ impl<T: Queued> FairQueue<T> {
     pub fn charge(&mut self, tenant: &str, cost: u64) {
         let lane = self.lane(tenant);
         lane.credit = lane.credit.saturating_sub_unsigned(cost.max(1)).max(-DEBT_MAX);
+        let ahead = &mut lane.ahead[lane.last_class];
+        *ahead = ahead.saturating_add(cost).min(DEBT_MAX as u64);
     }
 
     /// Returns the next `count` items in the order that they would have with equal costs and a
     /// quantum of one item.
     pub(crate) fn upcoming(&self, count: usize) -> Vec<&T> {
-        let lanes = self.round.iter().map(|tenant| self.lanes[tenant].items.iter());
+        let lanes = self.round.iter().map(|tenant| self.lanes[tenant].items.iter().flatten());
         let (mut lanes, mut items) = (VecDeque::from_iter(lanes.take(count)), Vec::new());
         while items.len() < count
             && let Some(mut lane) = lanes.pop_front()
@@ -126,8 +165,12 @@ impl<T: Queued> FairQueue<T> {
         items
     }
 
+    pub(crate) fn of_class(&self, tenant: &str, class: Class) -> impl Iterator<Item = &T> {
+        self.lanes.get(tenant).into_iter().flat_map(move |lane| &lane.items[class as usize])
+    }
+
     pub(crate) fn len_of(&self, tenant: &str) -> usize {
-        self.lanes.get(tenant).map_or(0, |lane| lane.items.len())
+        self.lanes.get(tenant).map_or(0, |lane| lane.len())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -146,7 +189,10 @@ impl<T: Queued> FairQueue<T> {
         if !self.lanes.contains_key(tenant) {
             let tenant = Arc::<str>::from(tenant);
             self.round.push_back(Arc::clone(&tenant));
-            self.lanes.insert(tenant, Lane { items: VecDeque::new(), bytes: 0, credit: QUANTUM });
+            let items = Default::default();
+            let lane =
+                Lane { items, ahead: [0; CLASSES], last_class: 0, bytes: 0, credit: QUANTUM };
+            self.lanes.insert(tenant, lane);
         }
         self.lanes.get_mut(tenant).expect("the lane was inserted")
     }

@@ -218,20 +218,42 @@ pub fn first_due(
     after: DueTimer,
     until: Time,
 ) -> Result<Option<DueTimer>, Fault> {
+    Ok(due_after(space, after, until, 1)?.pop())
+}
+
+/// Like [`first_due`], for up to `count` timers, which is at least 1.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn due_after(
+    space: &dyn Keyspace,
+    after: DueTimer,
+    until: Time,
+    count: usize,
+) -> Result<Vec<DueTimer>, Fault> {
     if after >= DueTimer::end_of(until) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let mut head = Vec::new();
     keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, DUE, &mut head);
     let key = |due: DueTimer| [&head[..], &due.fields()].concat();
-    let mut first = None;
+    let mut found = Vec::new();
     // The end of the range is exclusive, and so is `after`.
     let start = [&key(after)[..], &[0]].concat();
     space.scan(&start, &key(DueTimer::end_of(until)), &mut |key, _| {
-        first = Some(decode_due(&key[head.len()..]));
-        ControlFlow::Break(())
+        found.push(decode_due(&key[head.len()..]));
+        if found.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    first.transpose()
+    found.into_iter().collect()
+}
+
+/// Returns false if a timer was cancelled or moved, or has fired.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn is_still_due(space: &dyn Keyspace, due: DueTimer) -> Result<bool, Fault> {
+    let key = keyspace::join(TenantId::PLATFORM, PLATFORM_TABLE, DUE, &due.fields());
+    Ok(space.get(&key)?.is_some())
 }
 
 fn decode_due(fields: &[u8]) -> Result<DueTimer, Fault> {

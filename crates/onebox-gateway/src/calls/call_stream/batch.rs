@@ -25,6 +25,8 @@ use crate::state::gateway::{Gateway, Protocol, forbidden_tenant};
 pub(super) enum Kind {
     Reads,
     Writes,
+    /// Rows of an import. Other writes would overtake them in the queue of the leader.
+    Imports,
     /// One call that reads before it writes. It runs alone, to keep its place in the stream.
     Prepared,
 }
@@ -104,9 +106,11 @@ impl Batch {
         match call {
             Ok(call) => {
                 let read_only = gateway.schema().info(call.method).read_only;
+                let is_import = call.key.as_deref().and_then(ImportRow::decode).is_some();
                 let kind = match gateway.service.preparation(call.method) {
                     Some(_) => Kind::Prepared,
                     None if read_only => Kind::Reads,
+                    None if is_import => Kind::Imports,
                     None => Kind::Writes,
                 };
                 if self.kind.is_some_and(|earlier| !earlier.overlaps_with(kind)) {
@@ -120,7 +124,7 @@ impl Batch {
                 if call.body.len() >= LONG_REQUEST_BYTES {
                     self.long_requests.push((self.calls.len(), call.method, call.body.clone()));
                 }
-                if call.key.as_deref().and_then(ImportRow::decode).is_some() {
+                if is_import {
                     self.import_rows.push(self.calls.len());
                 }
                 self.calls.push(call);
@@ -145,7 +149,7 @@ impl Batch {
     pub(super) fn start(&mut self, gateway: &Gateway) -> Pending<Vec<BatchAnswer>> {
         let calls = std::mem::take(&mut self.calls);
         match self.kind {
-            Some(Kind::Writes) => gateway.backend.write_batch(calls),
+            Some(Kind::Writes | Kind::Imports) => gateway.backend.write_batch(calls),
             Some(Kind::Reads | Kind::Prepared) | None => call_each(&*gateway.backend, calls),
         }
     }

@@ -32,6 +32,7 @@ use crate::tenants::{directory, quotas};
 use crate::writer::outcome::{ExecutionOutcome, done};
 use crate::writer::records::platform_record;
 use crate::writer::seeds::request_seed;
+use crate::writer::turn_time::Work;
 
 /// A message, a followed event or a Kafka record.
 pub(super) struct Incoming<'i> {
@@ -263,9 +264,10 @@ fn follow(
     )
 }
 
-/// Returns true if the entry is full, or if the batch has used the rows of a whole turn.
+/// Returns true if the entry is full, or if the batch has used the time or the rows of a turn.
 pub(super) fn must_end_batch(entry: &EntryContext<'_>, rows_before: u64) -> bool {
     entry.writer.open_bytes() >= entry.writer.limits.entry_bytes_max
+        || entry.writer.time.is_over()
         || entry.writer.rows_used - rows_before > entry.writer.limits.turn_rows_max
 }
 
@@ -407,6 +409,7 @@ fn run_incoming(
         recorded,
     );
     entry.writer.running.end();
+    entry.writer.time.add(Work::Request);
     // A feature may use time without rows. The minimum limits the number of features in a turn.
     entry.writer.rows_used +=
         recorded.rows_used().max(entry.writer.limits.turn_rows_max / BATCH_MAX as u64);

@@ -15,6 +15,7 @@ use crate::capabilities::seam::{EntryContext, LeaderContext};
 use crate::limits::REPLAY_EVENTS_MAX;
 use crate::protocol::notice::Notice;
 use crate::tenants::directory;
+use crate::writer::turn_time::Work;
 
 /// The tenants that a pass visits in one tick.
 const VISITS_PER_TICK: u64 = 256;
@@ -130,6 +131,7 @@ impl Schedule {
         let bytes_max = limits.index_fill_bytes_max.min(limits.entry_bytes_max as u32);
         let mut rows = 0;
         while rows < rows_max
+            && !entry.writer.time.is_over()
             && entry.writer.open_bytes() < limits.entry_bytes_max
             && let Some(&tenant) =
                 self.busy.range(TenantId(self.last + 1)..).next().or(self.busy.first())
@@ -139,6 +141,7 @@ impl Schedule {
             match next_action(entry, current, tenant, quantum)? {
                 Some(action) => {
                     rows += (take_migration_step(entry, tenant, action)? as u64).max(STEP_ROWS_MIN);
+                    entry.writer.time.add(Work::Platform);
                 }
                 None => drop(self.busy.remove(&tenant)),
             }

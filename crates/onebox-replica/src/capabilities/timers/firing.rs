@@ -1,4 +1,9 @@
 //! Executes the requests of the timers that are due, on the leader.
+//!
+//! The leader sorts the due timers by tenant. Each tenant's timers then fire in order, in the
+//! tenant's share of the queue.
+
+use std::collections::{BTreeMap, VecDeque};
 
 use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
@@ -9,12 +14,13 @@ use onebox_service::{
 };
 use prost::Message;
 
-use crate::capabilities::seam::{EntryContext, LeaderContext, RoomMade};
+use crate::capabilities::seam::{EntryContext, LeaderContext};
 use crate::capabilities::timelines;
+use crate::limits::{TIMERS_DUE_MAX, TIMERS_FOUND_PER_TURN_MAX};
 use crate::log::entry::{NewRecord, RecordKind};
 use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::StopReason;
-use crate::tenants::tenant_removal;
+use crate::tenants::{directory, tenant_removal};
 use crate::writer::records::platform_record;
 use crate::writer::seeds::timer_seed;
 
@@ -23,16 +29,25 @@ use crate::writer::seeds::timer_seed;
 pub(crate) struct TimerSearch {
     /// A timer may be due. Set at every tick, and at every turn while there are more.
     pub(crate) is_due: bool,
-    /// All timers up to this one have fired. Log time has reached it, so no new timer comes before
-    /// it.
-    fired: DueTimer,
+    /// All timers up to this one have fired, or are in `waiting`. Log time has reached it, so no new
+    /// timer comes before it.
+    found: DueTimer,
+    /// No list is empty, and the queue of the leader has a task for each.
+    waiting: BTreeMap<TenantId, VecDeque<DueTimer>>,
+    waiting_count: usize,
     /// No timer is due at this time. Only valid until the next entry.
     checked: Time,
 }
 
 impl Default for TimerSearch {
     fn default() -> TimerSearch {
-        TimerSearch { is_due: false, fired: DueTimer::end_of(Time(0)), checked: Time(0) }
+        TimerSearch {
+            is_due: false,
+            found: DueTimer::end_of(Time(0)),
+            waiting: BTreeMap::new(),
+            waiting_count: 0,
+            checked: Time(0),
+        }
     }
 }
 
@@ -45,6 +60,25 @@ impl TimerSearch {
     /// Searches all timers again, because some were skipped or undone.
     pub(crate) fn forget(&mut self) {
         *self = TimerSearch { is_due: self.is_due, ..TimerSearch::default() };
+    }
+
+    /// Returns true if the timer is the only waiting one of its tenant.
+    fn push(&mut self, due: DueTimer) -> bool {
+        let list = self.waiting.entry(due.tenant).or_default();
+        list.push_back(due);
+        self.waiting_count += 1;
+        self.found = due;
+        list.len() == 1
+    }
+
+    fn pop(&mut self, tenant: TenantId) -> Option<DueTimer> {
+        let list = self.waiting.get_mut(&tenant)?;
+        let due = list.pop_front()?;
+        self.waiting_count -= 1;
+        if list.is_empty() {
+            self.waiting.remove(&tenant);
+        }
+        Some(due)
     }
 }
 
@@ -59,49 +93,70 @@ pub struct FiredTimer {
     pub failure: Option<Refusal>,
 }
 
-/// Executes the requests of timers that are due, a bounded number per turn. Timers come before
-/// other requests, which could otherwise keep them waiting for ever.
+/// Finds timers that are due, and queues a task for each of their tenants.
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
-    let is_possible = leader.accepts_writes() && !leader.is_disk_low();
-    let memory = leader.entry().memory;
-    if !std::mem::take(&mut memory.timers.is_due)
-        || !is_possible
-        || memory.erasures.is_state_partial()
-        || memory.timelines.paused_after.is_some()
+    let search = &mut leader.entry().memory.timers;
+    if !std::mem::take(&mut search.is_due)
+        || search.waiting_count >= TIMERS_DUE_MAX
+        || !can_fire(leader)?
     {
         return Ok(());
     }
     let now = leader.log_time();
-    let mut entry = leader.entry();
-    if next_due_timer(&mut entry, now)?.is_none() || timelines::is_paused(&entry.writer.state)? {
+    if next_due_timer(&mut leader.entry(), now)?.is_none() {
         return Ok(());
     }
-    let rows_max = entry.writer.rows_used + entry.writer.limits.turn_rows_max;
-    for _ in 0..entry.writer.limits.turn_timers_max {
-        if leader.entry().writer.rows_used > rows_max {
-            break;
-        }
-        match leader.make_room()? {
-            RoomMade::Yes => {}
-            RoomMade::Later => {
-                // The turn in which an entry is committed continues.
-                leader.entry().memory.timers.is_due = true;
-                return Ok(());
-            }
-            // The next tick fires the timers of the undone entry again.
-            RoomMade::Rejected => return Ok(()),
-        }
-        match fire_timer(&mut leader.begin_entry()?)? {
-            None => return Ok(()),
-            Some(FiredTimer { failure: None, .. }) => {}
-            Some(FiredTimer { tenant, method, failure: Some(refusal) }) => {
-                leader.notify(Notice::TimerFailed { tenant, method, refusal });
-            }
+    let EntryContext { writer, memory } = leader.begin_entry()?;
+    let found = timer::due_after(
+        &writer.state,
+        memory.timers.found,
+        writer.open.time,
+        TIMERS_FOUND_PER_TURN_MAX,
+    )?;
+    if found.len() == TIMERS_FOUND_PER_TURN_MAX {
+        memory.timers.is_due = true;
+        leader.request_turn();
+    }
+    for due in found {
+        let EntryContext { writer, memory } = leader.entry();
+        if memory.timers.push(due) {
+            let name = directory::tenant_name(&writer.state, due.tenant)?;
+            leader.queue_timer(due.tenant, &name);
         }
     }
-    leader.entry().memory.timers.is_due = true;
-    leader.request_turn();
     Ok(())
+}
+
+/// Executes the task of a tenant's timers, and queues it again if further timers wait.
+pub(crate) fn fire_next(
+    leader: &mut impl LeaderContext,
+    tenant: TenantId,
+    name: &str,
+) -> Result<(), Fault> {
+    if !can_fire(leader)? {
+        leader.entry().memory.timers.forget();
+        return Ok(());
+    }
+    let mut entry = leader.begin_entry()?;
+    let Some(due) = entry.memory.timers.pop(tenant) else { return Ok(()) };
+    if timer::is_still_due(&entry.writer.state, due)?
+        && let FiredTimer { method, failure: Some(refusal), .. } = fire(&mut entry, due)?
+    {
+        leader.notify(Notice::TimerFailed { tenant, method, refusal });
+    }
+    if leader.entry().memory.timers.waiting.contains_key(&tenant) {
+        leader.queue_timer(tenant, name);
+    }
+    Ok(())
+}
+
+fn can_fire(leader: &mut impl LeaderContext) -> Result<bool, Fault> {
+    let is_possible = leader.accepts_writes() && !leader.is_disk_low();
+    let EntryContext { writer, memory } = leader.entry();
+    Ok(is_possible
+        && !memory.erasures.is_state_partial()
+        && memory.timelines.paused_after.is_none()
+        && !timelines::is_paused(&writer.state)?)
 }
 
 /// Returns the first timer that is due at this time.
@@ -109,7 +164,7 @@ pub(crate) fn next_due_timer(
     entry: &mut EntryContext<'_>,
     at: Time,
 ) -> Result<Option<DueTimer>, Fault> {
-    let after = entry.memory.timers.fired.max(DueTimer::end_of(entry.memory.timers.checked));
+    let after = entry.memory.timers.found.max(DueTimer::end_of(entry.memory.timers.checked));
     let first = timer::first_due(&entry.writer.state, after, at)?;
     if first.is_none() {
         entry.memory.timers.checked = at;
@@ -123,15 +178,20 @@ pub(crate) fn fire_timer(entry: &mut EntryContext<'_>) -> Result<Option<FiredTim
     entry.writer.assert_entry_has_begun();
     let now = entry.writer.open.time;
     let Some(due) = next_due_timer(entry, now)? else {
-        entry.memory.timers.fired = DueTimer::end_of(now);
+        entry.memory.timers.found = DueTimer::end_of(now);
         return Ok(None);
     };
-    entry.memory.timers.fired = due;
+    entry.memory.timers.found = due;
+    fire(entry, due).map(Some)
+}
+
+fn fire(entry: &mut EntryContext<'_>, due: DueTimer) -> Result<FiredTimer, Fault> {
+    let now = entry.writer.open.time;
     let DueTimer { tenant, id, .. } = due;
     if tenant_removal::is_removed(&entry.writer.state, tenant)?
         || entry.memory.moves.are_timers_paused(&entry.writer.state, tenant)?
     {
-        return Ok(Some(FiredTimer { tenant, method: "", failure: None }));
+        return Ok(FiredTimer { tenant, method: "", failure: None });
     }
     let timer = timer::get(&entry.writer.state, tenant, id)?.ok_or_else(|| {
         let detail = "the row of a timer is missing";
@@ -174,7 +234,7 @@ pub(crate) fn fire_timer(entry: &mut EntryContext<'_>) -> Result<Option<FiredTim
     let added = entry.add_record(record, &recorded);
     entry.writer.open.recorded = recorded;
     added?;
-    Ok(Some(FiredTimer { tenant, method, failure }))
+    Ok(FiredTimer { tenant, method, failure })
 }
 
 /// Records an event of a timer that an operator has changed, in the open entry.
@@ -266,5 +326,6 @@ fn run_timer(
     );
     entry.writer.running.end();
     entry.writer.rows_used += recorded.rows_used();
+    entry.writer.other_cost += recorded.other_cost();
     (name, result.map(|_| entry.writer.reexecution.inputs(&tenant_name, &context, recorded)))
 }

@@ -201,8 +201,8 @@ fn a_refused_request_waits_for_an_operator() {
 }
 
 #[test]
-fn turn_timers_max() {
-    let mut harness = Harness::new(Limits { turn_timers_max: 3, ..Limits::default() });
+fn timers_count_towards_turn_requests_max() {
+    let mut harness = Harness::new(Limits { turn_requests_max: 3, ..Limits::default() });
     for number in 0..10 {
         schedule(&mut harness, &format!("cell {number}"), SECOND, 0, false);
     }
