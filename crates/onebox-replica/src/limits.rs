@@ -141,7 +141,14 @@ pub const REQUEST_HELD_AFTER_HEARTBEATS: u64 = 2;
 pub const REQUEST_HELD_AFTER_MAX: u64 = SECOND / 10;
 /// Microseconds between two reports about the same running request.
 pub const REPORT_INTERVAL: u64 = SECOND / 2;
-/// Microseconds after which a running request counts as endless. All nodes then refuse it.
+/// Microseconds for which a thread may wait, as for a disk, before it counts as blocked.
+pub const BLOCKED_AFTER: u64 = SECOND;
+
+/// Microseconds of processor time that a blocked thread stays below in that time.
+pub const BLOCKED_COMPUTES_MAX: u64 = 5_000;
+
+/// Microseconds of processor time after which a request counts as endless. All nodes then refuse
+/// it, and its node sends no further heartbeats.
 pub const REQUEST_REFUSED_AFTER: u64 = 2 * SECOND;
 /// Microseconds for which all nodes refuse an endless request.
 pub const REQUEST_REFUSED_FOR: u64 = 600 * SECOND;

@@ -106,6 +106,8 @@ pub struct Replica {
     /// Each entry's seed is derived from the seed of the previous entry.
     entry_seed: u64,
     peers: Peers,
+    /// The tick and the leader for which the watchdog has heartbeats.
+    heartbeats_of: (u64, Option<(PeerId, Term)>),
     comparison: StateComparison,
     confirmations: Confirmations,
     position_reads: PositionReads,
@@ -269,6 +271,7 @@ impl Replica {
     }
 
     fn advance(&mut self, clock: Clock) -> Result<(), StopReason> {
+        self.prepare_heartbeats(clock);
         self.update_durability();
         self.commit()?;
         if self.must_respond_first() {

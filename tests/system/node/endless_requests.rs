@@ -94,7 +94,8 @@ fn start_cluster(folder: &TestFolder) -> (Server, [Server; 2]) {
 fn other_nodes_refuse_a_request_that_does_not_end_on_the_leader() {
     let (_turn, folder) = (turn(), TestFolder::new("endless-cluster"));
     let (leader, followers) = start_cluster(&folder);
-    let reply = followers[0].connect().request(&add_product("endless"));
+    let reply =
+        followers[0].connect().request(&add_product("endless").with("Onebox-Timeout", "60s"));
     assert!(reply.to_string().contains(REFUSED), "{reply}");
     followers[1].connect().succeed(&add_product("chair"));
     leader.await_line("a request does not end");

@@ -3,9 +3,10 @@
 
 use std::sync::Mutex;
 
+use crate::machine::held_abort;
 use crate::machine::mutex::lock;
 
-/// The threads that run the turns of a replica.
+/// The threads that run the turns of a replica, or the thread of a reader.
 #[derive(Debug, Default)]
 pub(crate) struct ThreadTimes(Mutex<Vec<i32>>);
 
@@ -16,9 +17,15 @@ impl ThreadTimes {
         lock(&self.0).push(rustix::thread::gettid().as_raw_nonzero().get());
     }
 
+    /// Returns the processor time for a watchdog. A thread that has overflowed its stack uses none,
+    /// and must count as endless.
+    pub(crate) fn charged(&self) -> Option<u64> {
+        self.used().filter(|_| !held_abort::is_aborting())
+    }
+
     /// Returns the processor time that all threads have used, in microseconds. `None` if the system
     /// does not report it.
-    pub(crate) fn used(&self) -> Option<u64> {
+    fn used(&self) -> Option<u64> {
         if !cfg!(target_os = "linux") {
             return None;
         }

@@ -16,6 +16,7 @@ use onebox_service::execute::{self, Context};
 use onebox_service::{Budget, Code, Failure, Fault, Refusal, RowCounts, Service};
 
 use crate::machine::mutex::lock;
+use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::threads::{Reports, spawn};
 use crate::telemetry::traces::phases::Execution;
@@ -51,6 +52,7 @@ pub(crate) struct ReaderPool {
 struct Reader {
     number: usize,
     running: RunningRequest,
+    thread: ThreadTimes,
     /// Another thread has replaced this one, which ends after its query.
     is_replaced: AtomicBool,
 }
@@ -63,22 +65,26 @@ impl ReaderPool {
         (self.start)(reader);
     }
 
-    /// Replaces the threads with an endless query. Returns the reports about these queries.
+    /// Replaces the threads with an endless or blocked query. Returns the reports about the endless
+    /// ones.
     pub(crate) fn replace_endless(&mut self, uptime: u64) -> Vec<SlowRequest> {
         let mut reports = Vec::new();
+        let count = self.readers.len();
         self.readers.retain_mut(|(reader, watchdog)| {
-            let report = match watchdog.tick(uptime, &reader.running) {
+            match watchdog.tick(uptime, &reader.running, || reader.thread.charged()) {
                 // Other queries of the tenant are not delayed, because another thread runs them.
-                Some(Action::Refuse(report)) => SlowRequest { held_micros: 0, ..report },
+                Some(Action::Refuse(report)) => {
+                    reports.push(SlowRequest { held_micros: 0, ..report })
+                }
+                _ if watchdog.is_blocked() => {}
                 Some(Action::Report(_) | Action::Restart(_)) | None => return true,
-            };
+            }
             reader.is_replaced.store(true, Ordering::Release);
             lock(&self.queue).end(reader.number, u64::MAX);
             self.endless.push(Arc::clone(reader));
-            reports.push(report);
             false
         });
-        reports.iter().for_each(|_| self.add_reader());
+        (self.readers.len()..count).for_each(|_| self.add_reader());
         reports
     }
 
@@ -112,6 +118,7 @@ impl Readers {
                 let (wakes, handle, service, on_fault) =
                     (wakes.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
                 let run = move || {
+                    reader.thread.add_current();
                     let next = || lock(&queue).begin(handle.uptime(), reader.number);
                     // A replaced thread can leave queries without a message.
                     for () in std::iter::once(()).chain(wakes) {

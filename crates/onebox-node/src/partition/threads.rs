@@ -28,7 +28,7 @@ use crate::partition::handle::PartitionHandle;
 use crate::partition::queries::{ReaderPool, Readers};
 use crate::partition::slow_request_file::SlowRequestFile;
 use crate::partition::turn_scheduler::TurnScheduler;
-use crate::partition::watchdog::{PartitionWatchdog, Suspect};
+use crate::partition::watchdog::PartitionWatchdog;
 
 /// The time without work after which the thread for a kind of job ends.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -101,7 +101,7 @@ pub(crate) fn start(parts: PartitionParts) {
             slow_request_file: Arc::clone(&slow_request_file),
             events: Arc::clone(&events),
             threads: Arc::clone(&threads),
-            suspect: Suspect::default(),
+            clocks,
             heartbeat: tick,
         };
         move || watchdog.run()

@@ -8,6 +8,9 @@
 //! The tick thread ticks the replica. While the log thread syncs a frame, the tick thread also runs
 //! the turns that should not wait for the end of the sync.
 //!
+//! No thread waits for the lock of the replica, because a busy thread could take that lock again and
+//! again. A tick or a frame thus waits for at most one turn.
+//!
 //! A network thread runs a turn only if all inputs are reads, because such a turn executes no
 //! requests and is short. A long request therefore delays the other writes of its partition, but it
 //! never blocks a network thread.
@@ -66,6 +69,9 @@ struct Inbox {
     reads: usize,
     /// The last turn was not able to finish its work.
     needs_turn: bool,
+    is_tick_due: bool,
+    /// A thread runs a turn, and wakes the next thread afterwards.
+    is_in_turn: bool,
     /// The next frame for the log.
     frame: Option<PersistBatch>,
     /// A turn has produced a frame whose sync has not ended.
@@ -116,16 +122,21 @@ impl Inbox {
     }
 
     fn has_only_reads(&self) -> bool {
-        !self.needs_turn && self.reads > 0 && self.reads == self.inputs.len()
+        self.has_work()
+            && !self.needs_turn
+            && !self.is_tick_due
+            && self.reads > 0
+            && self.reads == self.inputs.len()
     }
 
     fn has_work(&self) -> bool {
-        self.needs_turn || !self.inputs.is_empty()
+        !self.is_in_turn && (self.needs_turn || self.is_tick_due || !self.inputs.is_empty())
     }
 
     /// Returns true if a turn should not wait for the end of the current sync.
     fn needs_turn_during_sync(&self) -> bool {
         let can_wait = !self.needs_turn
+            && !self.is_tick_due
             && self.attempts == self.inputs.len()
             && self.attempts + self.attempt_bytes / BYTES_PER_ATTEMPT < SYNC_ATTEMPTS_MAX;
         self.is_syncing && self.has_work() && (!can_wait || self.durability == Durability::Memory)
@@ -201,17 +212,7 @@ impl TurnScheduler {
     /// should run the next turn. The caller must not hold a lock that a reply needs.
     pub(crate) fn schedule_turn(&self) {
         let inbox = self.inbox();
-        if !inbox.has_only_reads() {
-            return self.wake(inbox);
-        }
-        drop(inbox);
-        if let Ok(replica) = self.replica.try_lock() {
-            let inbox = self.inbox();
-            if inbox.has_only_reads() {
-                return self.run_locked(replica, inbox, Vec::new());
-            }
-        }
-        self.wake(self.inbox());
+        if inbox.has_only_reads() { self.run_turn(inbox) } else { self.wake(inbox) }
     }
 
     /// Returns true after the replica has drained, stopped or panicked.
@@ -234,16 +235,20 @@ impl TurnScheduler {
     pub(crate) fn run_log_thread(&self, mut write: impl FnMut(PersistBatch) -> Input) {
         *lock(&self.log_thread) = Some(thread::current());
         loop {
-            let work = self.inbox().next_log_work();
-            match work {
+            let mut inbox = self.inbox();
+            match inbox.next_log_work() {
                 LogWork::Write(frame) => {
+                    drop(inbox);
                     let result = write(frame);
                     let mut inbox = self.inbox();
                     inbox.is_syncing = false;
                     inbox.push(result);
                 }
-                LogWork::RunTurn => self.run_turn(None),
-                LogWork::Wait => thread::park(),
+                LogWork::RunTurn => self.run_turn(inbox),
+                LogWork::Wait => {
+                    drop(inbox);
+                    thread::park();
+                }
                 LogWork::End => return,
             }
         }
@@ -255,42 +260,35 @@ impl TurnScheduler {
         let mut next_tick = Instant::now() + interval;
         loop {
             let now = Instant::now();
-            let inbox = self.inbox();
+            let mut inbox = self.inbox();
             if inbox.is_closed {
                 return;
             }
-            let needs_turn = inbox.needs_turn_during_sync();
-            drop(inbox);
             if now >= next_tick {
                 next_tick = now + interval;
-                self.run_turn(Some(ReplicaHost::tick));
-            } else if needs_turn {
-                self.run_turn(None);
+                inbox.is_tick_due = true;
+            }
+            if (inbox.is_tick_due && inbox.has_work()) || inbox.needs_turn_during_sync() {
+                self.run_turn(inbox);
             } else {
+                drop(inbox);
                 thread::park_timeout(next_tick - now);
             }
         }
     }
 
-    /// Runs one turn on the calling thread, after the current turn of another thread. `tick`
-    /// returns further inputs for the turn.
-    fn run_turn(&self, tick: Option<fn(&mut ReplicaHost) -> Vec<Input>>) {
+    /// Runs one turn on the calling thread. No other thread may be in a turn.
+    fn run_turn(&self, mut inbox: MutexGuard<'_, Inbox>) {
         let mut replica = self.lock_replica();
         let Some(host) = replica.as_mut() else { return };
-        let tick_inputs = tick.map_or_else(Vec::new, |tick| tick(host));
-        self.run_locked(replica, self.inbox(), tick_inputs);
-    }
-
-    fn run_locked(
-        &self,
-        mut replica: MutexGuard<'_, Option<ReplicaHost>>,
-        mut inbox: MutexGuard<'_, Inbox>,
-        tick_inputs: Vec<Input>,
-    ) {
-        let Some(host) = replica.as_mut() else { return };
+        inbox.is_in_turn = true;
         inbox.take_into(host.batch());
+        let is_tick_due = std::mem::take(&mut inbox.is_tick_due);
         drop(inbox);
-        host.batch().extend(tick_inputs);
+        if is_tick_due {
+            let inputs = host.tick();
+            host.batch().extend(inputs);
+        }
         let Ok(needs_turn) = catch_unwind(AssertUnwindSafe(|| host.take_turn())) else {
             host.report_panic();
             self.close();
@@ -306,13 +304,11 @@ impl TurnScheduler {
             self.close();
             return host.into_iter().for_each(ReplicaHost::close);
         }
-        if needs_turn {
-            // Without the flag, a network thread could run the next turn for a read.
-            let mut inbox = self.inbox();
-            inbox.needs_turn = true;
-            drop(replica);
-            self.wake(inbox);
-        }
+        drop(replica);
+        let mut inbox = self.inbox();
+        inbox.is_in_turn = false;
+        inbox.needs_turn = needs_turn;
+        self.wake(inbox);
     }
 
     /// Rejects all further inputs, drops those that wait, and ends both threads.

@@ -8,10 +8,9 @@ use std::thread;
 use std::time::Duration;
 
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
-use onebox_replica::{Input, SlowRequest};
+use onebox_replica::{Clock, Input, SlowRequest};
 
-use crate::machine::clocks::micros;
-use crate::machine::held_abort;
+use crate::machine::clocks::{Clocks, micros};
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::queries::ReaderPool;
@@ -32,20 +31,8 @@ pub(crate) struct PartitionWatchdog {
     pub(crate) heartbeat: Duration,
     /// The threads that execute requests.
     pub(crate) threads: Arc<ThreadTimes>,
-    pub(crate) suspect: Suspect,
+    pub(crate) clocks: Clocks,
 }
-
-/// What the watchdog knows about the request that it has reported.
-#[derive(Debug, Default)]
-pub(crate) struct Suspect {
-    /// The processor time of the threads at the first report.
-    used_before: Option<u64>,
-    is_refused: bool,
-}
-
-/// Microseconds of processor time after the first report from which on a request counts as endless.
-/// A request that used less waits for the disk, and is not refused.
-const ENDLESS_COMPUTES_MIN: u64 = 500_000;
 
 impl PartitionWatchdog {
     /// Watches until the replica has stopped, or until the process must restart.
@@ -54,15 +41,18 @@ impl PartitionWatchdog {
         let interval = Duration::from_micros(watchdog.tick_interval());
         while !self.scheduler.has_stopped() {
             thread::sleep(interval);
-            let uptime = self.handle.uptime();
-            match watchdog.tick(uptime, &self.running) {
-                Some(Action::Report(report) | Action::Refuse(report)) => self.report(report),
-                Some(Action::Restart(request)) if self.suspect.is_refused => {
-                    return self.restart(&request);
+            let Clock { wall, uptime } = self.clocks.read();
+            match watchdog.tick(uptime, &self.running, || self.threads.charged()) {
+                Some(Action::Report(report)) => self.handle.report_slow_request(&report),
+                Some(Action::Refuse(report)) => {
+                    self.log_endless_request(&report);
+                    self.refuse(report);
                 }
-                // The request waits for the disk. The watchdog reports nothing more about it.
-                Some(Action::Restart(_)) => self.suspect = Suspect::default(),
+                Some(Action::Restart(request)) => return self.restart(&request),
                 None => {}
+            }
+            for heartbeat in watchdog.heartbeats(wall, &self.running) {
+                self.handle.send_peer_message(heartbeat);
             }
             for report in self.readers.replace_endless(uptime) {
                 self.refuse(report);
@@ -75,33 +65,6 @@ impl PartitionWatchdog {
                 );
                 return (self.events)(PartitionReport::EndlessRequest);
             }
-        }
-    }
-
-    /// Reports a request. Refuses it if it is due and the request computes all the time.
-    fn report(&mut self, report: SlowRequest) {
-        let has_ended = report.held_micros == 0;
-        if has_ended {
-            self.suspect = Suspect::default();
-        } else if report.refused_micros == 0 {
-            self.suspect.used_before = self.suspect.used_before.or_else(|| self.threads.used());
-        } else if !self.suspect.is_refused {
-            if !self.computes() && !held_abort::is_aborting() {
-                return self
-                    .handle
-                    .report_slow_request(&SlowRequest { refused_micros: 0, ..report });
-            }
-            self.suspect.is_refused = true;
-            self.log_endless_request(&report);
-            return self.refuse(report);
-        }
-        self.handle.report_slow_request(&report);
-    }
-
-    fn computes(&self) -> bool {
-        match (self.suspect.used_before, self.threads.used()) {
-            (Some(before), Some(now)) => now.saturating_sub(before) >= ENDLESS_COMPUTES_MIN,
-            _ => true,
         }
     }
 

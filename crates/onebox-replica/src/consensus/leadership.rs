@@ -11,6 +11,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::Consensus;
 use crate::protocol::membership::{Membership, PeerId};
+use crate::protocol::peer::{PeerBody, PeerMessage, RaftMessage, RaftMessageKind};
 
 /// Derives the election timeout of each term from the replica's seed.
 pub(super) struct ElectionTimeout {
@@ -89,6 +90,23 @@ impl Consensus {
             log.term(log.committed) == Ok(self.node.raft.term)
         };
         is_serving.then_some((leader, self.term()))
+    }
+
+    /// Returns messages that only show that this replica is alive: the heartbeats of a leader, or the
+    /// response of a follower. They commit no entry and confirm no read, so they are safe at any time.
+    pub(crate) fn bare_heartbeats(&self) -> Vec<Box<PeerMessage>> {
+        let (kind, peers) = match self.leader() {
+            Some(leader) if leader == self.id => {
+                (RaftMessageKind::Heartbeat, self.membership.peers())
+            }
+            Some(leader) if !self.is_rejoining() => {
+                (RaftMessageKind::HeartbeatResponse, vec![leader])
+            }
+            Some(_) | None => return Vec::new(),
+        };
+        let raft = RaftMessage { kind: kind as i32, term: self.term().0, ..RaftMessage::default() };
+        let others = peers.into_iter().filter(|peer| *peer != self.id);
+        others.map(|peer| PeerMessage::new(self.id, peer, PeerBody::Raft(raft.clone()))).collect()
     }
 
     /// Returns the minimum election timeout in ticks.

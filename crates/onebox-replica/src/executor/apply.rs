@@ -108,6 +108,7 @@ impl Executor {
             let private = record.private().map_err(undecodable)?;
             self.apply_record(index, header, record, &private)?;
             self.writer.time.add(Work::Apply);
+            self.writer.running.advance();
         }
         self.apply_entry_end(header)
     }

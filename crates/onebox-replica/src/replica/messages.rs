@@ -123,14 +123,31 @@ impl Replica {
 
     /// Sends the messages of the consensus, and adds the state of this replica to each of them.
     pub(super) fn send_messages(&mut self, clock: Clock) {
-        self.effects.messages.extend(self.consensus.take_messages());
+        let mut messages = std::mem::take(&mut self.effects.messages);
+        messages.extend(self.consensus.take_messages());
+        self.describe_sender(clock, &mut messages);
+        self.effects.messages = messages;
+    }
+
+    /// Gives the watchdog the heartbeats that it sends if a turn takes long.
+    pub(super) fn prepare_heartbeats(&mut self, clock: Clock) {
+        let state =
+            (self.ticks, self.consensus.leader().map(|leader| (leader, self.consensus.term())));
+        if std::mem::replace(&mut self.heartbeats_of, state) != state {
+            let mut messages = self.consensus.bare_heartbeats();
+            self.describe_sender(clock, &mut messages);
+            self.executor.writer.running.set_heartbeats(messages);
+        }
+    }
+
+    fn describe_sender(&self, clock: Clock, messages: &mut [Box<PeerMessage>]) {
         let newest_version = self.newest_version();
         let applied = self.consensus.applied_index().0;
         let unfit_to_lead = self.must_resign()
             || self.consensus.is_rejoining()
             || matches!(self.role, Role::AwaitingSnapshot(_))
             || self.peers.clocks.is_skewed();
-        for message in &mut self.effects.messages {
+        for message in messages {
             message.sent_at = clock.wall.0;
             message.keyring = self.executor.writer.state.keys().id();
             message.service_version_max = newest_version;

@@ -234,6 +234,7 @@ impl Replica {
             clock: LogClock::after(checkpoint.applied.time),
             entry_seed: seed,
             peers: Peers::default(),
+            heartbeats_of: (0, None),
             comparison,
             confirmations: Confirmations::new(applied),
             position_reads: PositionReads::default(),

@@ -59,10 +59,13 @@ pub fn take_turn(
     inputs: impl IntoIterator<Item = Input>,
     host: &mut dyn Host,
 ) -> bool {
+    replica.executor.writer.running.begin_turn();
     for input in inputs {
         replica.step(clock, input);
     }
-    perform(replica.finish_turn(clock), host)
+    let needs_turn = perform(replica.finish_turn(clock), host);
+    replica.executor.writer.running.end_turn();
+    needs_turn
 }
 
 /// Performs and removes all effects. The lists keep their memory for the next turn.

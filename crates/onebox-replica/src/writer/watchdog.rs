@@ -2,16 +2,22 @@
 //!
 //! The thread publishes its request in a [`RunningRequest`]. The host ticks a [`Watchdog`] on
 //! another thread, which needs no lock of the replica, and performs its [`Action`]s.
+//!
+//! The watchdog also sends the heartbeats of a replica whose turn takes long, as long as the work of
+//! that turn is within its limits. Costly code therefore causes no election.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use onebox_service::Time;
 use onebox_service::attempt::RequestId;
+use onebox_service::mutant::mutant;
 
 use crate::limits::{
-    REPORT_INTERVAL, REQUEST_HELD_AFTER_HEARTBEATS, REQUEST_HELD_AFTER_MAX, REQUEST_REFUSED_AFTER,
-    REQUEST_REFUSED_FOR, REQUEST_RESTART_AFTER,
+    BLOCKED_AFTER, BLOCKED_COMPUTES_MAX, REPORT_INTERVAL, REQUEST_HELD_AFTER_HEARTBEATS,
+    REQUEST_HELD_AFTER_MAX, REQUEST_REFUSED_AFTER, REQUEST_REFUSED_FOR, REQUEST_RESTART_AFTER,
 };
+use crate::protocol::peer::PeerMessage;
 use crate::protocol::slow_requests::{SlowRequest, hash_body};
 
 /// The longest time that one tick adds. After a suspension of the process, many seconds lie between
@@ -27,6 +33,9 @@ pub struct RunningRequest {
     /// Increases when a request begins and when it ends, so it is odd while a request runs.
     changes: AtomicU64,
     request: Mutex<Published>,
+    /// Increases when a turn begins and when it ends, so it is odd during a turn.
+    turns: AtomicU64,
+    heartbeats: Mutex<Vec<Box<PeerMessage>>>,
 }
 
 #[derive(Debug, Default)]
@@ -51,6 +60,33 @@ impl RunningRequest {
     /// Records that the request has ended.
     pub fn end(&self) {
         self.changes.fetch_add(1, Ordering::Release);
+    }
+
+    /// Records that a turn of the replica begins.
+    pub fn begin_turn(&self) {
+        self.advance();
+        self.turns.fetch_add(1, Ordering::Release);
+    }
+
+    /// Records that the turn has ended.
+    pub fn end_turn(&self) {
+        self.turns.fetch_add(1, Ordering::Release);
+    }
+
+    /// Records that a part of a turn has ended that is no request. The next part has its own limit.
+    pub fn advance(&self) {
+        self.changes.fetch_add(2, Ordering::Release);
+    }
+
+    /// Sets the messages that the watchdog repeats during a long turn.
+    pub(crate) fn set_heartbeats(&self, messages: Vec<Box<PeerMessage>>) {
+        *self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner) = messages;
+    }
+
+    /// Returns the tenant and the method of the running request.
+    pub fn current(&self) -> Option<(String, &'static str)> {
+        let published = self.number().map(|_| self.lock())?;
+        Some((published.tenant.clone(), published.method))
     }
 
     /// Returns a number that identifies the running request.
@@ -100,20 +136,64 @@ pub enum Action {
 pub struct Watchdog {
     /// Microseconds after which the request is reported.
     held_after: u64,
-    /// The request that ran at the last tick.
-    number: Option<u64>,
-    /// Microseconds for which it has run.
-    running_for: u64,
+    /// The counters of the [`RunningRequest`] at the last tick.
+    changes: u64,
+    turns: u64,
+    /// The last two ticks have seen the same turn.
+    is_turn_long: bool,
+    work: WorkTime,
     ticked_at: u64,
     /// The last report about the request.
     reported: Option<SlowRequest>,
+}
+
+/// The microseconds of one request, or of another part of a turn.
+#[derive(Debug, Default)]
+struct WorkTime {
+    running_for: u64,
+    computed: u64,
+    /// The processor time of the thread at the last tick.
+    processor: Option<u64>,
+    /// The time since the work has last made progress, and the value of `computed` then.
+    waiting_for: u64,
+    computed_before_wait: u64,
+    /// The time since the work has reached its limit.
+    endless_for: Option<u64>,
+}
+
+impl WorkTime {
+    fn add(&mut self, passed: u64, interval: u64, processor: Option<u64>) {
+        self.running_for += passed;
+        self.computed += match (std::mem::replace(&mut self.processor, processor), processor) {
+            (Some(before), Some(now)) => now.saturating_sub(before),
+            (None, Some(_)) => 0,
+            (_, None) => passed,
+        };
+        // A late tick shows that the whole process had no processor.
+        self.waiting_for += passed.min(interval);
+        if self.computed - self.computed_before_wait >= BLOCKED_COMPUTES_MAX {
+            self.waiting_for = 0;
+            self.computed_before_wait = self.computed;
+        }
+        if self.computed >= REQUEST_REFUSED_AFTER {
+            self.endless_for = Some(self.endless_for.map_or(0, |before| before + passed));
+        }
+    }
 }
 
 impl Watchdog {
     /// Creates a watchdog for a replica with this interval between two heartbeats, in microseconds.
     pub fn new(heartbeat: u64) -> Watchdog {
         let held_after = (REQUEST_HELD_AFTER_HEARTBEATS * heartbeat).min(REQUEST_HELD_AFTER_MAX);
-        Watchdog { held_after, number: None, running_for: 0, ticked_at: 0, reported: None }
+        Watchdog {
+            held_after,
+            changes: 0,
+            turns: 0,
+            is_turn_long: false,
+            work: WorkTime::default(),
+            ticked_at: 0,
+            reported: None,
+        }
     }
 
     /// Returns the interval at which the host must call [`tick`](Self::tick), in microseconds.
@@ -121,36 +201,70 @@ impl Watchdog {
         self.held_after / 4
     }
 
-    /// Checks the running request. `uptime` is in microseconds.
-    pub fn tick(&mut self, uptime: u64, running: &RunningRequest) -> Option<Action> {
+    /// Returns true if the work has not used the processor for a while.
+    pub fn is_blocked(&self) -> bool {
+        self.work.waiting_for >= BLOCKED_AFTER
+    }
+
+    /// Returns the messages that the host must send after a tick, in place of the busy replica.
+    pub fn heartbeats(&self, wall: Time, running: &RunningRequest) -> Vec<Box<PeerMessage>> {
+        if mutant("no heartbeats during a long turn") {
+            return Vec::new();
+        }
+        if !self.is_turn_long || self.is_blocked() || self.work.endless_for.is_some() {
+            return Vec::new();
+        }
+        let mut messages =
+            running.heartbeats.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        messages.iter_mut().for_each(|message| message.sent_at = wall.0);
+        messages
+    }
+
+    /// Checks the running request. `processor` returns the processor time of its thread, or `None` if
+    /// all time counts as such. Times are in microseconds.
+    pub fn tick(
+        &mut self,
+        uptime: u64,
+        running: &RunningRequest,
+        processor: impl FnOnce() -> Option<u64>,
+    ) -> Option<Action> {
         let passed = uptime.saturating_sub(std::mem::replace(&mut self.ticked_at, uptime));
-        let number = running.number();
-        if number.is_none() || number != self.number {
-            (self.number, self.running_for) = (number, 0);
+        let turns = running.turns.load(Ordering::Acquire);
+        let changes = running.changes.load(Ordering::Acquire);
+        let is_request = changes % 2 == 1;
+        self.is_turn_long = std::mem::replace(&mut self.turns, turns) == turns && turns % 2 == 1;
+        if std::mem::replace(&mut self.changes, changes) != changes
+            || !(is_request || self.is_turn_long)
+        {
+            self.work = WorkTime::default();
             let ended = self.reported.take();
             return ended.map(|report| Action::Report(SlowRequest { held_micros: 0, ..report }));
         }
-        let before = self.running_for;
-        self.running_for += passed.min(TICK_TIME_MAX);
-        let exceeds = |limit: u64| before < limit && self.running_for >= limit;
-        if self.running_for >= REQUEST_RESTART_AFTER {
+        let before = self.work.running_for;
+        let was_refused = self.work.endless_for.is_some();
+        self.work.add(passed.min(TICK_TIME_MAX), self.tick_interval(), processor());
+        let WorkTime { running_for, endless_for, .. } = self.work;
+        if endless_for >= Some(REQUEST_RESTART_AFTER - REQUEST_REFUSED_AFTER) {
             return self.reported.take().map(Action::Restart);
         }
-        let is_report_due = exceeds(self.held_after)
-            || before / REPORT_INTERVAL < self.running_for / REPORT_INTERVAL;
-        let is_refused = self.running_for >= REQUEST_REFUSED_AFTER;
-        if !is_report_due {
+        let is_refused = endless_for.is_some();
+        let is_report_due = (before < self.held_after && running_for >= self.held_after)
+            || before / REPORT_INTERVAL < running_for / REPORT_INTERVAL
+            || is_refused != was_refused;
+        // The disk of this node hangs, so other nodes can execute the request.
+        let is_given_up = self.is_blocked() && running_for >= REQUEST_RESTART_AFTER;
+        if !is_request || !is_report_due || is_given_up {
             return None;
         }
         // The next report renews the hold, even if one report is lost.
         let report =
             running.report(2 * REPORT_INTERVAL, if is_refused { REQUEST_REFUSED_FOR } else { 0 });
         // If the request has just ended, the report may describe the next one.
-        if running.number() != number {
+        if running.number() != Some(changes) {
             return None;
         }
         self.reported = Some(report.clone());
-        Some(if exceeds(REQUEST_REFUSED_AFTER) {
+        Some(if is_refused != was_refused {
             Action::Refuse(report)
         } else {
             Action::Report(report)
@@ -170,7 +284,7 @@ mod tests {
         let mut watchdog = Watchdog::new(HEARTBEAT);
         let mut actions = Vec::new();
         for uptime in (0..ticks).map(|tick| tick * 50_000) {
-            let action = match watchdog.tick(uptime, running) {
+            let action = match watchdog.tick(uptime, running, || None) {
                 Some(Action::Report(report)) if report.refused_micros == 0 => "hold",
                 Some(Action::Report(_)) => "hold and refuse",
                 Some(Action::Refuse(_)) => "refuse",
@@ -203,16 +317,16 @@ mod tests {
     fn a_request_that_ends_in_time_is_released() {
         let (running, mut watchdog) = (RunningRequest::default(), Watchdog::new(HEARTBEAT));
         running.begin("acme", "Reserve", b"body", None);
-        watchdog.tick(0, &running);
-        watchdog.tick(50_000, &running);
-        let Some(Action::Report(held)) = watchdog.tick(100_000, &running) else {
+        watchdog.tick(0, &running, || None);
+        watchdog.tick(50_000, &running, || None);
+        let Some(Action::Report(held)) = watchdog.tick(100_000, &running, || None) else {
             panic!("the request runs too long");
         };
         running.end();
         running.begin("acme", "Cancel", b"other body", None);
         let released = SlowRequest { held_micros: 0, ..held };
-        assert_eq!(watchdog.tick(150_000, &running), Some(Action::Report(released)));
-        assert_eq!(watchdog.tick(200_000, &running), None);
+        assert_eq!(watchdog.tick(150_000, &running, || None), Some(Action::Report(released)));
+        assert_eq!(watchdog.tick(200_000, &running, || None), None);
     }
 
     #[test]
@@ -220,9 +334,9 @@ mod tests {
         for heartbeat in [5_000, 20_000, 50_000, 1_000_000] {
             let (running, mut watchdog) = (RunningRequest::default(), Watchdog::new(heartbeat));
             let mut uptime = 0;
-            watchdog.tick(uptime, &running);
+            watchdog.tick(uptime, &running, || None);
             running.begin("acme", "Reserve", b"body", None);
-            while watchdog.tick(uptime, &running).is_none() {
+            while watchdog.tick(uptime, &running, || None).is_none() {
                 uptime += watchdog.tick_interval();
             }
             // The request may begin just after a tick.
@@ -237,17 +351,45 @@ mod tests {
         let (running, mut watchdog) = (RunningRequest::default(), Watchdog::new(HEARTBEAT));
         for tick in 0..1_000 {
             running.begin("acme", "Reserve", b"body", None);
-            assert_eq!(watchdog.tick(tick * 50_000, &running), None);
+            assert_eq!(watchdog.tick(tick * 50_000, &running, || None), None);
             running.end();
         }
+    }
+
+    /// Runs a request that gets this percentage of a processor. Returns the times of the last
+    /// heartbeat and of the refusal, in tenths of a second.
+    fn run_with_share(percent: u64) -> (u64, Option<u64>) {
+        let (running, mut watchdog) = (RunningRequest::default(), Watchdog::new(HEARTBEAT));
+        running.set_heartbeats(vec![Box::default()]);
+        running.begin_turn();
+        running.begin("acme", "Reserve", b"body", None);
+        let (mut last_heartbeat, mut refused_at) = (0, None);
+        for uptime in (0..60_000_000).step_by(watchdog.tick_interval() as usize) {
+            if let Some(Action::Refuse(_)) =
+                watchdog.tick(uptime, &running, || Some(uptime * percent / 100))
+            {
+                refused_at = Some(uptime / 100_000);
+            }
+            if !watchdog.heartbeats(Time(0), &running).is_empty() {
+                last_heartbeat = uptime / 100_000;
+            }
+        }
+        (last_heartbeat, refused_at)
+    }
+
+    #[test]
+    fn processor_time_decides_about_heartbeats_and_the_refusal() {
+        assert_eq!(run_with_share(100), (20, Some(20)));
+        assert_eq!(run_with_share(5), (400, Some(400)), "a throttled container");
+        assert_eq!(run_with_share(0), (9, None), "a disk that hangs");
     }
 
     #[test]
     fn a_suspended_process_runs_no_request() {
         let (running, mut watchdog) = (RunningRequest::default(), Watchdog::new(HEARTBEAT));
         running.begin("acme", "Reserve", b"body", None);
-        assert_eq!(watchdog.tick(0, &running), None);
-        let action = watchdog.tick(3_600_000_000, &running);
+        assert_eq!(watchdog.tick(0, &running, || None), None);
+        let action = watchdog.tick(3_600_000_000, &running, || None);
         assert!(
             matches!(&action, Some(Action::Report(report)) if report.refused_micros == 0),
             "{action:?}"

@@ -17,8 +17,7 @@ use crate::machine::mutex::lock;
 /// cluster of three nodes, they then fit into the leader's inbox. If more are pending, the client
 /// sends each of them after its backoff.
 const IMMEDIATE_RETRY_PENDING_MAX: usize = 20_000;
-/// The longest turn during which this node still reports itself as ready. During a longer turn,
-/// another node becomes the leader.
+/// The longest turn during which this node still reports itself as ready.
 const TURN_DURATION_MAX: Duration = Duration::from_secs(2);
 
 impl PartitionHandle {

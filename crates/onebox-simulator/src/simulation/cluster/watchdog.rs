@@ -62,7 +62,7 @@ impl Simulation {
             return;
         };
         let interval = turn.watchdog.tick_interval();
-        match turn.watchdog.tick(uptime, &turn.running) {
+        match turn.watchdog.tick(uptime, &turn.running, || None) {
             Some(Action::Report(report)) => self.send_report(replica, &report),
             Some(Action::Refuse(report)) => {
                 self.machines[machine].received_reports.add(self.now, &report);
