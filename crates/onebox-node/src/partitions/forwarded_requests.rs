@@ -8,6 +8,7 @@ use onebox_gateway::{AdminRequest, Backend, EventsQuery};
 use onebox_service::attempt::Reply;
 use onebox_service::{Outcome, TenantId};
 use onebox_store::LogIndex;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::partition::event_feed::stopping;
@@ -24,6 +25,8 @@ const REQUESTS_MAX: usize = 32_768;
 pub(crate) struct ForwardedRequests {
     /// Weak, because the backend owns the partitions, which own this value.
     backend: OnceLock<Weak<dyn Backend>>,
+    /// The threads for clients.
+    runtime: OnceLock<Handle>,
     requests: Arc<Semaphore>,
 }
 
@@ -31,11 +34,13 @@ impl ForwardedRequests {
     pub(crate) fn new() -> ForwardedRequests {
         ForwardedRequests {
             backend: OnceLock::new(),
+            runtime: OnceLock::new(),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
         }
     }
 
-    pub(crate) fn set_backend(&self, backend: &Arc<dyn Backend>) {
+    pub(crate) fn set_backend(&self, backend: &Arc<dyn Backend>, runtime: Handle) {
+        self.runtime.get_or_init(|| runtime);
         assert!(self.backend.set(Arc::downgrade(backend)).is_ok(), "the backend is set once");
     }
 
@@ -86,7 +91,7 @@ impl ForwardedRequests {
             return respond(Reply::Retry("this node is not ready"));
         };
         let reply = execute(backend);
-        tokio::spawn(async move {
+        self.runtime.get().expect("the runtime is set before the backend").spawn(async move {
             respond(reply.await);
             drop(permit);
         });

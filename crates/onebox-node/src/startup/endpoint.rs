@@ -103,7 +103,12 @@ impl ClusterEndpoint {
             .spawn(erased::task(peers::search_moved_nodes(Arc::clone(&peers), configured.clone())));
         let acceptor = Arc::clone(&peers);
         runtime.spawn(erased::task(async move {
-            if let Err(error) = peers::serve(listener, security, configured, acceptor).await {
+            // A listener belongs to the threads of the runtime that has created it.
+            let served = match listener.into_std().and_then(tokio::net::TcpListener::from_std) {
+                Ok(listener) => peers::serve(listener, security, configured, acceptor).await,
+                Err(error) => Err(error.to_string()),
+            };
+            if let Err(error) = served {
                 tracing::error!(error, "the port for other nodes failed");
             }
         }));

@@ -26,7 +26,7 @@ use crate::outgoing_http::OutgoingHttp;
 use crate::partitions::Partitions;
 use crate::partitions::placement::NodePlacement;
 use crate::peers::Peers;
-use crate::peers::network_threads::network_runtime;
+use crate::peers::network_threads::{network_runtime, peer_runtime};
 use crate::routing::backend::{NodeBackend, Replicas};
 use crate::routing::clients::{ClientPort, client_access, listen};
 use crate::routing::event_reads::EventReads;
@@ -123,10 +123,16 @@ pub fn serve(
         partitions.placement.get_or_init(|| Arc::new(placement));
     }
     let in_cluster = endpoint.is_some();
+    let mut peer_threads = None;
     let peers = match endpoint {
         Some(endpoint) => {
             runtime.spawn(erased::task(Arc::clone(&partitions).balance_leaders(peer_id.0)));
-            endpoint.start(&runtime, &partitions, peer_id, schema.service)
+            endpoint.start(
+                peer_threads.insert(peer_runtime(settings)?),
+                &partitions,
+                peer_id,
+                schema.service,
+            )
         }
         None => start_alone(&settings.data, &runtime, &partitions, node, schema.service)?,
     };
@@ -147,7 +153,7 @@ pub fn serve(
         replicas: Replicas::Local { event_format: formats.event, data, admin },
         authentication,
     });
-    partitions.forwarded_requests.set_backend(&backend);
+    partitions.forwarded_requests.set_backend(&backend, runtime.handle().clone());
     if let Some(port) = &port {
         port.set_backend(&backend);
     }
@@ -173,7 +179,9 @@ pub fn serve(
         &runtime,
         run(serving, stop, &partitions, replicas, &mut events, drain_timeout),
     );
-    runtime.shutdown_timeout(Duration::from_secs(1));
+    for runtime in peer_threads.into_iter().chain([runtime]) {
+        runtime.shutdown_timeout(Duration::from_secs(1));
+    }
     if !matches!(exit, Exit::Stopped) {
         // Some threads may still write, so the directory stays locked until the process ends.
         Box::leak(Box::new(lock));
