@@ -1,6 +1,7 @@
 //! The HTTP/JSON client of `demo` and `call`. It retries requests on any node, as a client of the
 //! service would.
 
+use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,6 +29,8 @@ const PREFERRED_WAIT: &str = "wait=3";
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed attempt.
 const BACKOFF: Duration = Duration::from_millis(10);
+/// The pause after an overload, unless `Retry-After` has a number of seconds.
+pub(crate) const OVERLOAD_BACKOFF: Duration = Duration::from_secs(1);
 
 /// An HTTP request to the service.
 #[derive(Debug, Clone)]
@@ -92,7 +95,11 @@ pub(crate) struct HttpClient {
 /// The reason why an attempt failed.
 enum Failure {
     /// The request may succeed on another node or later.
-    Retry(String),
+    Retry { why: String, may_have_effect: bool },
+    /// The node has shed the request.
+    Overloaded { why: String, retry_after: Duration },
+    /// A node or a proxy has applied a limit, possibly before the key was looked up.
+    Limited(String),
     /// The service refused the request.
     Refused { why: String, is_repeated: bool },
     /// Another protocol is served at the address, or HTTP has no form for the request.
@@ -153,6 +160,7 @@ impl HttpClient {
     ) -> Result<HttpResponse, HttpError> {
         let failed = |message| HttpError { message, is_stored_refusal: false };
         let started = Instant::now();
+        let mut is_in_doubt = false;
         loop {
             let address = &self.nodes[*node % self.nodes.len()];
             let attempt = self.attempt(address, request, key);
@@ -160,30 +168,49 @@ impl HttpClient {
             let what = format!("{} {}", request.method, request.path);
             let late =
                 || format!("timeout at {address}; `cluster status` shows whether it has a leader");
-            match outcome.unwrap_or_else(|_| Err(Failure::Retry(late()))) {
+            let outcome = outcome
+                .unwrap_or_else(|_| Err(Failure::Retry { why: late(), may_have_effect: true }));
+            let (why, pause) = match outcome {
                 Ok(response) => return Ok(response),
+                Err(Failure::Limited(why)) if is_in_doubt => {
+                    return Err(failed(format!(
+                        "{what} may have taken effect, and its retry was rejected: {why}"
+                    )));
+                }
+                Err(Failure::Limited(why)) => {
+                    return Err(failed(format!("the service refused {what}: {why}")));
+                }
                 Err(Failure::Refused { why, is_repeated }) => {
                     let message = format!("the service refused {what}: {why}");
                     return Err(HttpError { message, is_stored_refusal: is_repeated });
                 }
                 Err(Failure::NotHttp(why)) => return Err(failed(why)),
-                Err(Failure::Retry(why)) if started.elapsed() > REQUEST_TIME_MAX => {
-                    let seconds = REQUEST_TIME_MAX.as_secs();
-                    return Err(failed(format!(
-                        "no node responded to {what} within {seconds} s; the last attempt: {why}"
-                    )));
+                Err(Failure::Overloaded { why, retry_after }) => (why, retry_after),
+                Err(Failure::Retry { why, may_have_effect }) => {
+                    is_in_doubt |= may_have_effect && request.method != HttpMethod::GET;
+                    (why, BACKOFF)
                 }
-                Err(Failure::Retry(_)) => {}
+            };
+            if pause > REQUEST_TIME_MAX.saturating_sub(started.elapsed()) {
+                let seconds = REQUEST_TIME_MAX.as_secs();
+                let doubt = if is_in_doubt { ", but it may have taken effect" } else { "" };
+                return Err(failed(format!(
+                    "no node responded to {what} within {seconds} s{doubt}; the last attempt: {why}"
+                )));
             }
             *node += 1;
-            tokio::time::sleep(BACKOFF).await;
+            tokio::time::sleep(with_jitter(pause)).await;
         }
     }
 
     /// Sends a request to the first node, without retries and without a time limit.
     pub(crate) async fn send_once(&self, request: &HttpRequest) -> Result<HttpResponse, String> {
         self.attempt(&self.nodes[0], request, None).await.map_err(|failure| match failure {
-            Failure::Retry(why) | Failure::Refused { why, .. } | Failure::NotHttp(why) => why,
+            Failure::Retry { why, .. }
+            | Failure::Overloaded { why, .. }
+            | Failure::Limited(why)
+            | Failure::Refused { why, .. }
+            | Failure::NotHttp(why) => why,
         })
     }
 
@@ -193,8 +220,9 @@ impl HttpClient {
         request: &HttpRequest,
         key: Option<&str>,
     ) -> Result<HttpResponse, Failure> {
-        let failed = |error: &dyn std::error::Error| {
-            Failure::Retry(format!("{address}: {}", outgoing_http::root_cause(error)))
+        let failed = |error: &dyn std::error::Error, may_have_effect: bool| Failure::Retry {
+            why: format!("{address}: {}", outgoing_http::root_cause(error)),
+            may_have_effect,
         };
         let mut builder = Request::builder()
             .method(&request.method)
@@ -226,7 +254,7 @@ impl HttpClient {
         })?;
         let response = self.client.request(request).await.map_err(|error| {
             if !is_other_protocol(&error) {
-                return failed(&error);
+                return failed(&error, !error.is_connect());
             }
             Failure::NotHttp(format!(
                 "{address}: {}; check http or https, and use the port for clients (the setting \
@@ -236,13 +264,11 @@ impl HttpClient {
         })?;
         let status = response.status();
         let is_repeated = response.headers().contains_key("onebox-repeated");
-        // A bug and an exceeded limit would end each retry in the same way.
-        let may_succeed_later = match status {
-            StatusCode::INTERNAL_SERVER_ERROR | StatusCode::NOT_IMPLEMENTED => false,
-            StatusCode::TOO_MANY_REQUESTS => response.headers().contains_key(header::RETRY_AFTER),
-            _ => status.is_server_error(),
-        };
-        let body = response.into_body().collect().await.map_err(|e| failed(&e))?.to_bytes();
+        let retry_after = response.headers().get(header::RETRY_AFTER).map(|value| {
+            let seconds = value.to_str().ok().and_then(|text| text.parse::<u64>().ok());
+            seconds.map_or(OVERLOAD_BACKOFF, Duration::from_secs).max(BACKOFF)
+        });
+        let body = response.into_body().collect().await.map_err(|e| failed(&e, true))?.to_bytes();
         if status.is_success() {
             return Ok(HttpResponse { body, is_repeated });
         }
@@ -253,12 +279,22 @@ impl HttpClient {
             let why = format!("{detail}; commands read ONEBOX_TOKEN or --token");
             return Err(Failure::Refused { why, is_repeated });
         }
-        Err(if may_succeed_later {
-            Failure::Retry(detail)
-        } else {
-            Failure::Refused { why: detail, is_repeated }
+        // A bug and an exceeded limit would end each retry in the same way.
+        Err(match (status.as_u16(), retry_after) {
+            (429, Some(retry_after)) => Failure::Overloaded { why: detail, retry_after },
+            (429, None) if !is_repeated && problem["refusal"].is_null() => Failure::Limited(detail),
+            (502..=599, _) => {
+                Failure::Retry { why: detail, may_have_effect: problem["code"] != "UNAVAILABLE" }
+            }
+            _ => Failure::Refused { why: detail, is_repeated },
         })
     }
+}
+
+/// Returns one to two times the pause, so that clients that fail together retry apart.
+pub(crate) fn with_jitter(pause: Duration) -> Duration {
+    let thousandths = RandomState::new().hash_one(0_u8) % 1000;
+    pause + pause * u32::try_from(thousandths).unwrap_or(0) / 1000
 }
 
 /// Returns true if the response is not HTTP, or if the TLS handshake has failed.

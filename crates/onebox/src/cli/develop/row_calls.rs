@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::api::http_client::{HttpRequest, STREAM_PATH};
+use crate::api::http_client::{HttpRequest, OVERLOAD_BACKOFF, STREAM_PATH, with_jitter};
 use crate::cli::admin_api::AdminApi;
 
 /// The time for which calls are repeated while none of them ends.
@@ -146,7 +146,10 @@ pub(super) fn send(api: &AdminApi, calls: &[&str]) -> Result<Vec<Outcome>, Strin
             return Err(format!("no row has ended for {} s: {reason}", STALL_TIME_MAX.as_secs()));
         }
         if obstacle.is_some() || open.len() == sent {
-            std::thread::sleep(BACKOFF);
+            // While rows still end, a long pause would leave a part of a rate quota unused.
+            let is_shed = open.len() == sent
+                && obstacle.is_some_and(|failure| failure.is("RESOURCE_EXHAUSTED", ""));
+            std::thread::sleep(with_jitter(if is_shed { OVERLOAD_BACKOFF } else { BACKOFF }));
         }
     }
     Ok(outcomes.into_iter().flatten().collect())
