@@ -27,6 +27,10 @@ from typing import Any, Callable, Literal, Sequence
 _BACKOFF = 0.025
 _BACKOFF_MAX = 1.0
 _ATTEMPT_MAX = 10.0
+# The rates are those of Finagle's RetryBudget.
+_RETRY_TOKENS_MAX = 100.0
+_RETRY_TOKENS_PER_SECOND = 10
+_RETRY_TOKENS_PER_ANSWER = 0.2
 # Overlapping writes travel in batches. A larger call is a plain request.
 _BATCH_CALLS_MAX = 1000
 _BATCH_LINE_CHARS_MAX = 4096
@@ -61,6 +65,104 @@ class _Waiting:
 
     line: str
     answer: dict[str, Any] | None = None
+
+
+# ---- retries ----
+
+
+class _RetryBudget:
+    """A token bucket for the retries that a client sends to overloaded nodes."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._tokens = _RETRY_TOKENS_MAX
+        self._filled_at = time.monotonic()
+
+    def deposit(self, tokens: float) -> None:
+        with self._lock:
+            self._tokens += tokens
+
+    def try_withdraw(self) -> bool:
+        with self._lock:
+            now = time.monotonic()
+            tokens = min(self._tokens + (now - self._filled_at) * _RETRY_TOKENS_PER_SECOND, _RETRY_TOKENS_MAX)
+            self._filled_at = now
+            self._tokens = tokens - 1 if tokens >= 1 else tokens
+            return tokens >= 1
+
+
+@dataclass
+class _Attempts:
+    """Decides when a call is sent again, and records whether an attempt may have taken effect."""
+
+    budget: _RetryBudget
+    key: str
+    end: float
+    is_read: bool
+    #: The reason why there is no response yet.
+    problem: str = "no response"
+    _may_have_effect: bool = False
+    _is_shed: bool = False
+    _backoff: float = _BACKOFF
+    _wait: float = 0
+
+    def record_answer(self) -> None:
+        # An answered retry returns its token, so that a burst drains as fast as the node permits.
+        self.budget.deposit(_RETRY_TOKENS_PER_ANSWER + self._is_shed)
+        self._is_shed, self._wait = False, 0
+
+    def _record_overload(self, problem: str, retry_after: str) -> None:
+        self.problem, self._is_shed = problem, True
+        # A proxy may send a date.
+        self._wait = (int(retry_after) if retry_after.isdecimal() else 1) + random.random()
+
+    def record_failure(self, problem: str, *, may_have_effect: bool) -> None:
+        self.problem, self._is_shed = problem, False
+        self._may_have_effect |= may_have_effect
+        self._wait = self._backoff * random.uniform(0.5, 1.5)
+        self._backoff = min(self._backoff * 2, _BACKOFF_MAX)
+
+    def record_batch_error(self, line: dict[str, Any]) -> None:
+        error = line.get("error") or line.get("end") or {}
+        code, detail = error.get("code", "UNKNOWN"), error.get("detail", "")
+        # In a line of a batch, only the text distinguishes overload from an exceeded limit.
+        if error.get("retryAfter") or (code == "RESOURCE_EXHAUSTED" and "retry" in detail):
+            self._record_overload(detail, error.get("retryAfter", ""))
+        self._may_have_effect |= code in ("UNKNOWN", "DEADLINE_EXCEEDED", "DATA_LOSS")
+
+    def record_error(self, status: int, headers: Any, problem: dict[str, Any]) -> None:
+        """Raises the error of the call, unless a retry can succeed."""
+        detail = problem.get("detail", "")
+        if status == 429 and "Retry-After" in headers:
+            return self._record_overload(detail, headers["Retry-After"])
+        if status > 501 or status == 408:
+            return self.record_failure(detail, may_have_effect=problem.get("code") != "UNAVAILABLE")
+        self.record_answer()
+        # A node or a proxy can apply a limit before the key is looked up.
+        is_limited = status == 429 and not problem.get("refusal") and "Onebox-Repeated" not in headers
+        if is_limited and self._may_have_effect and not self.is_read:
+            raise Unavailable(f"the call may have taken effect, and its retry was rejected: {detail}", self.key)
+        raise Refused(problem)
+
+    def pauses(self) -> _abc.Iterator[float]:
+        """Yields the seconds to sleep until the next attempt, or until the call's time ends."""
+        due = time.monotonic() + self._wait
+        while (now := time.monotonic()) < self.end:
+            if now < due:
+                yield min(due, self.end) - now
+            elif self._is_shed and not self.budget.try_withdraw():
+                due = now + random.uniform(0, _BACKOFF_MAX)
+            else:
+                return
+
+
+def _batch_answers(status: int, headers: Any, body: bytes, count: int) -> list[dict[str, Any]]:
+    """Returns the lines of a response. An early end or a rejection applies to all further calls."""
+    lines = [json.loads(line) for line in body.splitlines() if status == 200]
+    if 400 <= status < 500:
+        retry_after = status == 429 and headers.get("Retry-After")
+        lines = [{"end": {"code": "UNAVAILABLE", "detail": f"HTTP status {status}", "retryAfter": retry_after}}]
+    return lines + [line for line in lines[-1:] if "end" in line] * (count - len(lines))
 
 
 # ---- conversion of values to JSON and back ----
@@ -231,6 +333,7 @@ class SERVICE_CLASSClient:
 
     def _forget_connections(self) -> None:
         self._local = threading.local()
+        self._budget = _RetryBudget()
         # The condition guards the fields after it.
         self._changed = threading.Condition()
         self._writes, self._is_sending, self._has_streams = 0, False, True
@@ -248,22 +351,25 @@ METHOD_FUNCTIONS
                 raise ValueError(f"{fields[variable][0]}: the path of {name} needs a value")
         timeout = self._timeout if timeout is None else timeout
         end = time.monotonic() + timeout
+        attempts = _Attempts(self._budget, key, end, is_read)
         if is_read:
-            return self._call_alone(method, request, key, timeout, end)
+            return self._call_alone(method, request, timeout, attempts)
         with self._changed:
             self._writes += 1
             overlaps = self._writes > 1 and self._has_streams
         try:
-            if overlaps:
-                line = json.dumps({"method": name, "request": request, "idempotencyKey": key})
+            line = overlaps and json.dumps({"method": name, "request": request, "idempotencyKey": key})
+            if line and len(line) <= _BATCH_LINE_CHARS_MAX:
                 answer = self._call_in_batch(_Waiting(line), end)
                 if "response" in answer:
                     self._position = answer["position"]
+                    attempts.record_answer()
                     return response_type.decode(answer["response"])
                 if "refusal" in answer.get("error", {}):
                     raise Refused(answer["error"])
+                attempts.record_batch_error(answer)
             # The key makes it safe to repeat a call that a batch did not complete.
-            return self._call_alone(method, request, key, timeout, end)
+            return self._call_alone(method, request, timeout, attempts)
         finally:
             with self._changed:
                 self._writes -= 1
@@ -271,7 +377,7 @@ METHOD_FUNCTIONS
     def _call_in_batch(self, own: _Waiting, end: float) -> dict[str, Any]:
         """Returns the line of the response, or {}. One waiting thread sends the calls of all."""
         with self._changed:
-            if len(own.line) > _BATCH_LINE_CHARS_MAX or len(self._waiting) >= _BATCH_CALLS_MAX:
+            if len(self._waiting) >= _BATCH_CALLS_MAX:
                 return {}
             self._waiting.append(own)
             self._changed.wait_for(lambda: own.answer is not None or not self._is_sending, end - time.monotonic())
@@ -299,7 +405,7 @@ METHOD_FUNCTIONS
             response, text = self._send("POST", "/onebox/v1/calls", body, headers, left + 0.5)
             # A proxy, or a port of several services, may not have the route.
             self._has_streams = response.status != 404
-            return [json.loads(line) for line in text.splitlines() if response.status == 200]
+            return _batch_answers(response.status, response.headers, text, len(calls))
         except (OSError, ValueError, http.client.HTTPException):
             return []
 
@@ -311,7 +417,7 @@ METHOD_FUNCTIONS
             headers["Onebox-Tenant"] = self._tenant
         return headers
 
-    def _call_alone(self, method: tuple[Any, ...], request: dict[str, Any], key: str, timeout: float, end: float) -> Any:
+    def _call_alone(self, method: tuple[Any, ...], request: dict[str, Any], timeout: float, attempts: _Attempts) -> Any:
         _, verb, path, has_body, is_read, _, response_type = method
         path = re.sub(r"\{(\w+)\}", lambda m: urllib.parse.quote(str(_parameter(request.pop(m[1]))), safe=""), path)
         body = None
@@ -319,26 +425,29 @@ METHOD_FUNCTIONS
             body = json.dumps(request)
         elif request:
             path += "?" + urllib.parse.urlencode({k: _parameter(v) for k, v in request.items()}, doseq=True)
-        attempt, problem = 0, ""
-        while (left := end - time.monotonic()) > 0:
+        while True:
+            for seconds in attempts.pauses():
+                time.sleep(seconds)
+            if (left := attempts.end - time.monotonic()) <= 0:
+                raise Unavailable(f"no node answered within {timeout} s: {attempts.problem}", attempts.key)
             headers = self._headers(left)
             if has_body:
                 headers["Content-Type"] = "application/json"
             if not is_read:
-                headers["Idempotency-Key"] = key
+                headers["Idempotency-Key"] = attempts.key
             elif self._reads == "any":
                 headers["Onebox-Read"] = "stale"
             elif self._reads == "own" and self._position:
                 headers["Onebox-Read"] = f"at-least {self._position}"
-            wait = min(_BACKOFF * 2**attempt, _BACKOFF_MAX) * random.uniform(0.5, 1.5)
-            attempt += 1
             try:
                 response, text = self._send(verb, path, body, headers, min(left, _ATTEMPT_MAX) + 0.5)
             except (OSError, http.client.HTTPException) as error:
-                problem = str(error) or type(error).__name__
+                is_sent = not isinstance(error, ConnectionRefusedError)
+                attempts.record_failure(str(error) or type(error).__name__, may_have_effect=is_sent)
             else:
                 if response.status == 200:
                     self._position = response.headers.get("Onebox-Position") or self._position
+                    attempts.record_answer()
                     return response_type.decode(json.loads(text))
                 try:
                     answer = json.loads(text)
@@ -346,20 +455,12 @@ METHOD_FUNCTIONS
                     answer = None
                 if not isinstance(answer, dict):
                     answer = {"detail": f"HTTP status {response.status}"}
-                problem = answer.get("detail", "")
                 if response.status == 400 and headers.get("Onebox-Read", "").startswith("at-least"):
                     # After a restore of the service, positions from before it can be invalid.
                     self._position = None
                     continue
-                retry_after = response.headers.get("Retry-After")
-                if response.status == 429 and retry_after:
-                    # A proxy may send a date.
-                    wait = float(retry_after) if retry_after.isdigit() else wait
-                elif response.status <= 501:
-                    raise Refused(answer)
+                attempts.record_error(response.status, response.headers, answer)
             self._node += 1
-            time.sleep(max(min(wait, end - time.monotonic()), 0))
-        raise Unavailable(f"no node answered within {timeout} s: {problem}", key)
 
     def _send(self, verb: str, path: str, body: str | None, headers: dict[str, str], timeout: float) -> tuple[Any, bytes]:
         url = self._urls[self._node % len(self._urls)]

@@ -8,8 +8,10 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from unittest import TestCase
+from unittest.mock import patch
 
 from inventory_client import AsyncInventoryClient, InventoryClient, Refused, Unavailable
+from inventory_client._calls import _Attempts, _batch_answers, _RetryBudget
 from inventory_client._event_stream import EventStreamParser
 
 faulthandler.dump_traceback_later(180, exit=True)
@@ -95,3 +97,41 @@ for is_async in [False, True]:
     for other in [jwt(sub="bob"), jwt(sub="ann", iss="other"), jwt(sub="ann", tenant="other"), "ob_1_2", ""]:
         with raises(Refused, "expired"):
             asyncio.run(write_with_new_token(other, is_async))
+
+
+async def write(is_async: bool) -> list[int]:
+    if not is_async:
+        return InventoryClient(urls).add_products(skus=["a"]).products
+    async with AsyncInventoryClient(urls) as client:
+        return (await client.add_products(skus=["a"])).products
+
+
+# A rejected retry is a refusal only if no earlier attempt can have taken effect.
+JSON = "application/json"
+for is_async in [False, True]:
+    for code, error in [("UNKNOWN", Unavailable), ("UNAVAILABLE", Refused)]:
+        responses[:] = [(503, JSON, json.dumps({"code": code})), (429, JSON, '{"detail": "limit"}')]
+        with raises(error, "limit"):
+            asyncio.run(write(is_async))
+    responses[:] = [(429, f"{JSON}\r\nRetry-After: 0", "{}"), (200, JSON, '{"products": ["1"]}')]
+    assert asyncio.run(write(is_async)) == [1]
+
+# The calls of a shed batch wait for Retry-After with jitter, and then for the budget.
+with patch("time.monotonic", return_value=0) as clock:
+    budget = _RetryBudget()
+    calls = [_Attempts(budget, "key", end=30, is_read=False) for _ in range(500)]
+    for call, line in zip(calls, _batch_answers(429, {"Retry-After": "2"}, b"", len(calls)), strict=True):
+        call.record_batch_error(line)
+    pauses = [call.pauses() for call in calls]
+    waits = [next(pause) for pause in pauses]
+    assert 2 <= min(waits) < 2.5 < max(waits) <= 3
+    clock.return_value = 3
+    assert sum(next(pause, None) is None for pause in pauses) == 100
+    calls[0].record_answer()
+    assert [budget.try_withdraw(), budget.try_withdraw()] == [True, False]
+
+# Only data ends the waiting of a query, and a repeated result is not yielded.
+responses[:] = [(200, "text/event-stream", ONE + 'event: waiting\ndata: {"detail": "busy"}\n\n:\n\n' * 2 + ONE + TWO)]
+causes.clear()
+pages = InventoryClient(urls).watch(on_connection=lambda _, cause: causes.append(cause)).list_products()
+assert ([next(pages).next_page_token for _ in range(2)], causes) == (["1", "2"], ["", "busy", ""])

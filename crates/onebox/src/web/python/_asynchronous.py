@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import random
 import time
 import uuid
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -27,11 +26,8 @@ class Call:
     method: Method
     request: dict[str, Any]
     target: Target
-    key: str
-    end: float
+    attempts: _calls._Attempts
     token: str = ""
-    #: The reason why there is no response yet.
-    problem: str = "the function token did not return"
 
 
 class Client:
@@ -76,21 +72,24 @@ class Client:
         if not 0 < len(key) <= _calls._KEY_CHARS_MAX:
             raise ValueError(f"key: expected 1 to {_calls._KEY_CHARS_MAX} characters")
         timeout = self._settings._timeout if timeout is None else timeout
-        call = Call(method, request, _requests.target_of(method, request), key, time.monotonic() + timeout)
+        attempts = _calls._Attempts(self._settings._budget, key, time.monotonic() + timeout, method.is_read)
+        attempts.problem = "the function token did not return"
+        call = Call(method, request, _requests.target_of(method, request), attempts)
         self._writes += not method.is_read
         try:
             return method.response.decode(await asyncio.wait_for(self._dispatch(call), timeout))
         except asyncio.TimeoutError:
-            raise Unavailable(f"no node answered within {timeout} s: {call.problem}", key) from None
+            raise Unavailable(f"no node answered within {timeout} s: {call.attempts.problem}", key) from None
         finally:
             self._writes -= not method.is_read
 
     async def _dispatch(self, call: Call) -> Any:
-        call.token, call.problem = await self._current_token(), "no response"
+        call.token, call.attempts.problem = await self._current_token(), "no response"
         if not call.method.is_read and self._writes > 1 and self._settings._has_streams:
             answer = await self._call_in_batch(call)
             if "response" in answer:
                 self._settings._position = answer["position"]
+                call.attempts.record_answer()
                 return answer["response"]
             if "refusal" in answer.get("error", {}):
                 raise Refused(answer["error"])
@@ -106,37 +105,37 @@ class Client:
         return await self._call_alone(call)
 
     async def _call_alone(self, call: Call) -> Any:
-        settings, backoff = self._settings, _calls._BACKOFF
-        while time.monotonic() < call.end:
-            wait, backoff = backoff * random.uniform(0.5, 1.5), min(backoff * 2, _calls._BACKOFF_MAX)
+        settings, attempts = self._settings, call.attempts
+        while True:
+            for seconds in attempts.pauses():
+                await asyncio.sleep(seconds)
+            if time.monotonic() >= attempts.end:
+                raise asyncio.TimeoutError
             try:
                 async with self._turns:
                     node = settings._node
                     response = await self._http.send(self._request(call, node))
             except httpx.RequestError as error:
-                call.problem = str(error) or type(error).__name__
+                is_sent = not isinstance(error, httpx.ConnectError)
+                attempts.record_failure(str(error) or type(error).__name__, may_have_effect=is_sent)
             else:
                 if response.status_code == 200:
                     settings._position = response.headers.get("Onebox-Position") or settings._position
+                    attempts.record_answer()
                     return response.json()
-                call.problem = _requests.problem_of(response).get("detail", "")
                 if response.status_code == 400 and "at-least" in response.request.headers.get("Onebox-Read", ""):
                     # After a restore of the service, positions from before it can be invalid.
                     settings._position = None
-                elif not _requests.is_temporary(response):
-                    raise Refused(_requests.problem_of(response))
-                elif response.status_code == 429:
-                    wait = _requests.retry_after(response) or wait
+                else:
+                    attempts.record_error(response.status_code, response.headers, _requests.problem_of(response))
             # Calls that fail together move on by one node, and not by one each.
             settings._node = max(settings._node, node + 1)
-            await asyncio.sleep(wait)
-        raise asyncio.TimeoutError
 
     def _request(self, call: Call, node: int) -> httpx.Request:
         settings = self._settings
-        request = call.target.request(settings, node, call.token, call.end - time.monotonic())
+        request = call.target.request(settings, node, call.token, call.attempts.end - time.monotonic())
         if not call.method.is_read:
-            request.headers["Idempotency-Key"] = call.key
+            request.headers["Idempotency-Key"] = call.attempts.key
         elif settings._reads == "any":
             request.headers["Onebox-Read"] = "stale"
         elif settings._reads == "own" and settings._position:
@@ -145,7 +144,7 @@ class Client:
 
     async def _call_in_batch(self, call: Call) -> dict[str, Any]:
         """Returns the line of the response, or {}."""
-        line = json.dumps({"method": call.method.name, "request": call.request, "idempotencyKey": call.key})
+        line = json.dumps({"method": call.method.name, "request": call.request, "idempotencyKey": call.attempts.key})
         if len(line) > _calls._BATCH_LINE_CHARS_MAX:
             return {}
         answer: asyncio.Future[dict[str, Any]] = asyncio.Future()
@@ -153,7 +152,9 @@ class Client:
         if not self._sender or self._sender.done():
             self._sender = asyncio.create_task(self._send_waiting())
         try:
-            return await answer
+            if "response" not in await answer:
+                call.attempts.record_batch_error(answer.result())
+            return answer.result()
         finally:
             self._waiting.pop(answer, None)
 
@@ -176,7 +177,7 @@ class Client:
             response = await self._http.send(request)
             # A proxy, or a port of several services, may not have the route.
             self._settings._has_streams = response.status_code != 404
-            return [json.loads(line) for line in response.content.splitlines() if response.status_code == 200]
+            return _calls._batch_answers(response.status_code, response.headers, response.content, len(lines))
         except (httpx.RequestError, ValueError):
             return []
 

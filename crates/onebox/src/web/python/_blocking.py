@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 import httpx
 
-from ._calls import Refused, _Client
+from ._calls import Refused, _Attempts, _Client
 from ._requests import Method, Pager, bearer, is_same_user, transport_options
 from ._watch import Watch
 
@@ -40,16 +40,16 @@ class Client(_Client):
         token = getattr(self._local, "token", "")
         return super()._headers(left) | ({"Authorization": f"Bearer {token}"} if token else {})
 
-    def _call_alone(self, method: tuple[Any, ...], request: dict[str, Any], key: str, timeout: float, end: float) -> Any:
+    def _call_alone(self, method: tuple[Any, ...], request: dict[str, Any], timeout: float, attempts: _Attempts) -> Any:
         token = self._local.token = self._current_token()
         try:
-            return super()._call_alone(method, dict(request), key, timeout, end)
+            return super()._call_alone(method, dict(request), timeout, attempts)
         except Refused as error:
             if error.code == "UNAUTHENTICATED" and not error.refusal:
                 self._local.token = self._current_token()
             if self._local.token == token or not (Method(*method).is_read or is_same_user(token, self._local.token)):
                 raise
-        return super()._call_alone(method, request, key, timeout, end)
+        return super()._call_alone(method, request, timeout, attempts)
 
     def _pages(self, method: Method, pager: Pager, timeout: float | None) -> Generator[Any, None, None]:
         while pager.values:

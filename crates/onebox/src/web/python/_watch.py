@@ -79,6 +79,8 @@ class Watch(ABC):
         self._parser, self._connected_at, self._wait_min = EventStreamParser(), math.inf, 0.0
         # This is empty after a complete response.
         self._cause = "the node has ended the stream"
+        # The reason why the node cannot run the query for now.
+        self._obstacle: str | None = None
 
     @abstractmethod
     def _target(self) -> Target: ...
@@ -112,7 +114,8 @@ class Watch(ABC):
         is_of_proxy = response.status_code in (404, 500) and "code" not in problem_of(response)
         if is_of_proxy or is_temporary(response):
             self._cause = problem_of(response).get("detail") or f"HTTP status {response.status_code}"
-            self._wait_min = retry_after(response)
+            if seconds := retry_after(response):
+                self._wait_min = seconds + random.random()
         elif not response.is_success:
             yield from self._receive(Block("problem", json.dumps({**problem_of(response), "requestId": None})))
         elif _media_type(response) == accepted:
@@ -139,6 +142,13 @@ class Watch(ABC):
         return wait
 
     def _receive(self, block: Block) -> Iterator[Any]:
+        if block.data is not None:
+            self._obstacle = json.loads(block.data).get("detail", "") if block.type == "waiting" else None
+        if self._obstacle is not None:
+            self._report(False, self._obstacle)
+            if self.left() <= 0:
+                raise Unavailable(f"no node answered the watch within {self._timeout} s: {self._obstacle}", "")
+            return iter(())
         self._end, self._connected_at = math.inf, min(self._connected_at, time.monotonic())
         self._backoff = block.retry or self._backoff
         self._report(True, "")
