@@ -85,6 +85,8 @@ fn the_npm_package_works_in_node_and_in_a_react_page() {
     let check = "--strict --module nodenext --jsx react-jsx --types node program.ts page.tsx";
     app.run(&mut tool("tsc"), check);
     app.run(&mut programs::command("node"), "faults.mjs");
+    app.run(&mut programs::command("node"), "overload.mjs");
+    app.run(&mut in_chromium("people/clients/tabs.mjs"), "inventory-client/index.mjs");
     app.run_with_node("program", programs::command("node").arg("program.js"));
 
     let mut chromium = in_chromium("people/clients/browser.mjs");

@@ -39,7 +39,7 @@ export interface ClientWatchOptions {
   timeoutMs?: number;
   /** The time without any bytes after which a connection counts as broken. Default: 40000. */
   silenceMs?: number;
-  /** Called when the watch gains or loses its connection. */
+  /** Called when the watch gains or loses its connection. A query that waits at the node counts as lost. */
   onConnection?: (isConnected: boolean, cause?: unknown) => void;
 }
 

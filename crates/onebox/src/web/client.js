@@ -7,8 +7,6 @@
 // its name in the schema, and if it has pages, the field with the items and the largest page size.
 const METHODS = METHOD_TABLE;
 
-const BACKOFF_MS = 25;
-const BACKOFF_MS_MAX = 1000;
 const ATTEMPT_MS_MAX = 10000;
 // Overlapping writes travel in batches. A larger call is a plain request.
 const BATCHES_MAX = 2;
@@ -45,6 +43,8 @@ export class SERVICE_CLASSClient {
   #batches = 0;
   #waiting = new Set();
   #hasStreams = true;
+  #budget = new RetryBudget();
+  #shared = new Set();
 
   constructor(options = {}) {
     const urls = [options.urls ?? defaultUrl()].flat();
@@ -113,7 +113,7 @@ export class SERVICE_CLASSClient {
       return (this.#options.fetch ?? fetch)(url + path, { method: verb, headers, body, signal, cache: "no-store" });
     };
     const urls = this.#urls.map((_, index) => this.#urls[(this.#node + index) % this.#urls.length]);
-    return { urls, token: () => this.#token(), send, parseProblem };
+    return { urls, shared: this.#shared, token: () => this.#token(), send, parseProblem };
   }
 
   async #token() {
@@ -129,7 +129,7 @@ export class SERVICE_CLASSClient {
     if (!key || key.length > KEY_CHARS_MAX) throw new TypeError(`key: expected 1 to ${KEY_CHARS_MAX} characters`);
     if (!(timeoutMs >= 0)) throw new TypeError("timeoutMs: expected a number");
     request = copyRequest(name, request);
-    const options = { signal, key, timeoutMs, end: Date.now() + timeoutMs };
+    const options = { signal, key, timeoutMs, end: Date.now() + timeoutMs, attempts: new Attempts(this.#budget) };
     if (typeof this.#options.token !== "function") return this.#dispatch(name, request, { ...options, token: this.#options.token });
     const supply = () =>
       within(this.#token(), options.end - Date.now(), signal).catch((error) => {
@@ -150,18 +150,20 @@ export class SERVICE_CLASSClient {
 
   async #dispatch(name, request, options) {
     const [, , , isRead, method] = METHODS[name];
-    const { signal, key } = options;
+    const { signal, key, attempts } = options;
     if (isRead) return this.#send(name, request, options);
     signal?.throwIfAborted();
     try {
-      if (this.#writes++ > 0 && this.#hasStreams) {
-        const line = JSON.stringify({ method, request, idempotencyKey: key });
+      const line = this.#writes++ > 0 && this.#hasStreams && JSON.stringify({ method, request, idempotencyKey: key });
+      if (line && line.length <= BATCH_LINE_CHARS_MAX) {
         const answer = await this.#enqueue(line, options);
         if (answer?.response) {
           this.#position = answer.position;
+          attempts.recordAnswer();
           return answer.response;
         }
         if (answer?.error?.refusal) throw new Refused(answer.error);
+        attempts.recordBatchError(answer?.error ?? answer?.end);
       }
       // The key makes it safe to repeat a call that a batch did not complete.
       return await this.#send(name, request, options);
@@ -172,7 +174,6 @@ export class SERVICE_CLASSClient {
 
   // Resolves to the line of the response, or to undefined if there is none in time.
   #enqueue(line, { signal, timeoutMs, token }) {
-    if (line.length > BATCH_LINE_CHARS_MAX) return undefined;
     return new Promise((resolve) => {
       const giveUp = () => call.finish();
       const timer = setTimeout(giveUp, timeoutMs);
@@ -200,7 +201,8 @@ export class SERVICE_CLASSClient {
       this.#batches++;
       const answers = await this.#sendBatch(calls).catch(() => []);
       this.#batches--;
-      calls.forEach((call, index) => call.finish(answers[index]));
+      const ending = answers.find((answer) => answer?.end);
+      calls.forEach((call, index) => call.finish(answers[index] ?? ending));
     }
   }
 
@@ -215,7 +217,9 @@ export class SERVICE_CLASSClient {
     // A proxy, or a port of several services, may not have the route.
     if (response.status === 404) this.#hasStreams = false;
     const text = await response.text();
-    return response.ok ? text.trim().split("\n").map((line) => JSON.parse(line)) : [];
+    if (response.ok) return text.trim().split("\n").map((line) => JSON.parse(line));
+    const retryAfter = response.status === 429 && response.headers.get("Retry-After");
+    return response.status < 500 ? [{ end: { code: "UNAVAILABLE", detail: `HTTP status ${response.status}`, retryAfter } }] : [];
   }
 
   #headers(leftMs, token) {
@@ -225,55 +229,58 @@ export class SERVICE_CLASSClient {
     return headers;
   }
 
-  async #send(name, request, { signal, key, timeoutMs, end, token }) {
+  async #send(name, request, { signal, key, timeoutMs, end, token, attempts }) {
     const [, , hasBody, isRead] = METHODS[name];
     const { verb, path, body } = targetOf(name, request);
 
-    let problem = "";
-    for (let attempt = 0; ; attempt++) {
+    while (await attempts.awaitTurn(end, signal)) {
       signal?.throwIfAborted();
-      const left = end - Date.now();
-      if (left <= 0) throw new Unavailable(`no node answered ${name} within ${timeoutMs} ms: ${problem}`, key);
+      const left = Math.max(end - Date.now(), 1);
+      const node = this.#node;
       const headers = this.#headers(left, token);
       if (hasBody) headers["Content-Type"] = "application/json";
       if (!isRead) headers["Idempotency-Key"] = key;
       else if (this.#options.reads === "any") headers["Onebox-Read"] = "stale";
       else if (this.#options.reads === "own" && this.#position) headers["Onebox-Read"] = `at-least ${this.#position}`;
 
-      let wait = Math.min(BACKOFF_MS * 2 ** attempt, BACKOFF_MS_MAX) * (0.5 + Math.random());
       const stop = new AbortController();
       const abort = () => stop.abort(signal.reason);
       signal?.addEventListener("abort", abort, { once: true });
       const timer = setTimeout(() => stop.abort(), Math.min(left, ATTEMPT_MS_MAX) + 500);
       try {
-        const url = this.#urls[this.#node % this.#urls.length] + path;
+        const url = this.#urls[node % this.#urls.length] + path;
         const response = await (this.#options.fetch ?? fetch)(url, { method: verb, headers, body, signal: stop.signal });
         const text = await response.text();
+        const retryAfter = response.status === 429 && response.headers.get("Retry-After");
+        if (!retryAfter && response.status <= 501) attempts.recordAnswer();
         if (response.ok) {
           this.#position = response.headers.get("Onebox-Position") ?? this.#position;
           return JSON.parse(text);
         }
         const answer = parseProblem(text, response.status);
-        problem = answer.detail;
         if (response.status === 400 && headers["Onebox-Read"]?.startsWith("at-least")) {
           // After a restore of the service, positions from before it can be invalid.
           this.#position = undefined;
           continue;
         }
-        const retryAfter = response.status === 429 && Number(response.headers.get("Retry-After"));
-        if (retryAfter) wait = retryAfter * 1000;
-        else if (response.status <= 501) throw new Refused(answer);
+        // A node or a proxy can apply a limit before the key is looked up.
+        const isLimited = response.status === 429 && !answer.refusal && !response.headers.has("Onebox-Repeated");
+        if (retryAfter) attempts.recordOverload(answer.detail, retryAfter);
+        else if (response.status > 501) attempts.recordFailure(answer.detail, answer.code);
+        else if (isRead || !isLimited || !attempts.mayHaveEffect) throw new Refused(answer);
+        else throw new Unavailable(`${name} may have taken effect, and its retry was rejected: ${answer.detail}`, key);
       } catch (error) {
-        if (error instanceof Refused) throw error;
+        if (error instanceof Refused || error instanceof Unavailable) throw error;
         signal?.throwIfAborted();
-        problem = error.message;
+        attempts.recordFailure(error.message, error.cause?.code);
       } finally {
         clearTimeout(timer);
         signal?.removeEventListener("abort", abort);
       }
-      this.#node++;
-      await new Promise((resolve) => setTimeout(resolve, Math.min(wait, Math.max(end - Date.now(), 0))));
+      // Calls that fail together move on by one node, and not by one each.
+      this.#node = Math.max(this.#node, node + 1);
     }
+    throw new Unavailable(`no node answered ${name} within ${timeoutMs} ms: ${attempts.problem}`, key);
   }
 }
 

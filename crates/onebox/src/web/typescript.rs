@@ -18,10 +18,12 @@ use super::describe::{
 const SENT_SUFFIX: &str = "Input";
 const HELPERS: [&str; 5] = ["pages", "items", "watch", "watchPages", "watchEvents"];
 /// The modules that become a part of the client, so that it stays one file.
-const MODULES: [&str; 4] = [
+const MODULES: [&str; 6] = [
     include_str!("typescript/event_stream.js"),
     include_str!("typescript/waiting.js"),
+    include_str!("typescript/retries.js"),
     include_str!("typescript/watch.js"),
+    include_str!("typescript/shared_stream.js"),
     include_str!("typescript/pages.js"),
 ];
 

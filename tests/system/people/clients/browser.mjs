@@ -35,6 +35,8 @@ page.on("console", (line) => {
   else if (line.type() === "error" && !line.text().startsWith("Failed to load")) failures.push(line.text());
 });
 page.on("request", (request) => request.headers().accept === "text/event-stream" && streams.add(request));
+const lists = [];
+page.on("request", (request) => lists.push(new URL(request.url()).searchParams.getAll("path")));
 for (const end of ["requestfailed", "requestfinished"]) page.on(end, (request) => streams.delete(request));
 const shows = (...given) => page.waitForFunction(([selector, text]) => document.querySelector(selector)?.textContent === text, given);
 const button = (name) => page.getByRole("button", { name });
@@ -42,7 +44,8 @@ try {
   await page.goto(`http://127.0.0.1:${site.address().port}/#${new URLSearchParams({ url, ann, bob })}`);
   await shows("#stock", "2 4");
   await shows("#products", "p0;p0;p1;p2;p3;p4;p5;;?;");
-  assert.equal([...streams].filter((request) => request.url().endsWith("/p0")).length, 1);
+  assert(lists.some((paths) => paths.length > 4), "the queries share a connection");
+  assert(lists.every((paths) => paths.filter((path) => path.endsWith("/p0")).length <= 1));
   await button("Load more").click();
   await shows("#stock", "2 4 6 8");
   await Promise.all([stockOfAnn(1), stockOfAnn(5), button("Load more").click()]);
@@ -71,7 +74,7 @@ try {
   await shows("output", "");
   assert.equal(await button("Load more").count(), 0);
   assert(!renders.includes("bob sees a product"));
-  assert.deepEqual(new Set([...streams].map((request) => request.headers().authorization)), new Set([`Bearer ${bob}`]));
+  assert([...streams].every((request) => request.headers().authorization === `Bearer ${bob}`));
   assert.deepEqual(failures, []);
   console.log("done");
 } catch (error) {

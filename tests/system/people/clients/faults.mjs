@@ -42,6 +42,14 @@ test("silence, errors of a proxy and a login page lead to the next node", async 
   assert.equal(urls.map((url) => url.pathname[1]).join(""), "ababab");
 });
 
+test("only data ends the waiting of a query, and a repeated result is not yielded", async () => {
+  const text = `data: 1\n\n${'event: waiting\ndata: {"detail":"busy"}\n\n:\n\n'.repeat(2)}data: 1\n\ndata: 2\n\n`;
+  const states = [];
+  const onConnection = (state, cause) => states.push(state || cause.message);
+  const { results } = await check([stream(text)], (client, signal) => client.watch("listReports", {}, { onConnection, signal }));
+  assert.deepEqual([results, states], [[1, 2], [true, "busy", true, "the node has ended the stream"]]);
+});
+
 test("a query with a body is polled", async () => {
   const { results } = await check([Response.json(1), Response.json(2)], (client, signal) => client.watch("quotePrice", {}, { signal }));
   assert.deepEqual(results, [1, 2]);

@@ -3,19 +3,21 @@
 
 import { Refused, Unavailable } from "../client.js";
 import { EventStreamParser } from "./event_stream.js";
+import { PageQuery } from "./shared_stream.js";
 import { onAbort, pause, within } from "./waiting.js";
 
 const RECONNECT_MS = 100;
 const RECONNECT_MS_MAX = 5000;
 // A connection that ends earlier does not reset the backoff.
 const STABLE_MS = 1000;
-const CONNECT_MS_MAX = 10500;
+export const CONNECT_MS_MAX = 10500;
 // A node sends at least one block in 15 seconds.
-const SILENCE_MS = 40000;
+export const SILENCE_MS = 40000;
 export const POLL_MS = 1000;
 // Without TLS, a browser uses HTTP/1.1 and six connections to a node. Calls need some of them.
 const PLAIN_STREAMS_MAX = 4;
 let streamCount = 0;
+export const hasFreeStream = () => streamCount < PLAIN_STREAMS_MAX;
 
 /**
  * @typedef {import("./event_stream.js").Block} Block
@@ -23,6 +25,7 @@ let streamCount = 0;
  *
  * @typedef {object} Transport The parts of a client that a watch uses.
  * @property {string[]} urls
+ * @property {Set<import("./shared_stream.js").SharedStream>} shared
  * @property {() => Promise<string>} token
  * @property {(url: string, target: Target, token: string, accept: string, signal: AbortSignal) => Promise<Response>} send
  * @property {(text: string, status: number) => { detail: string, code?: string }} parseProblem
@@ -37,6 +40,10 @@ let streamCount = 0;
  * @typedef {object} Ending How a connection ended. Without `cause`, its response was complete.
  * @property {unknown} [cause]
  * @property {number} [waitMs]
+ * @property {number} [jitter] From 0 to 1.
+ *
+ * @typedef {(Block | Ending) & { status?: number }} Step `status` is that of a failed request.
+ * @typedef {(url: string, end: number) => AsyncGenerator<Step, void>} Connector
  */
 
 /**
@@ -47,13 +54,15 @@ let streamCount = 0;
  * @returns {AsyncGenerator<any, void>}
  */
 export async function* followQuery(transport, target, options) {
-  /** @param {string} url */
-  const canStream = (url) => {
+  const ofPage = new PageQuery(transport, target, options);
+  /** @type {Connector} */
+  const open = (url, end) => {
     const isPlain = globalThis.location && new URL(url, location.href).protocol === "http:";
-    return target.verb === "GET" && !(isPlain && streamCount >= PLAIN_STREAMS_MAX);
+    const isStream = target.verb === "GET";
+    return isPlain && isStream ? ofPage.connect(url, end) : connect(transport, url, target, isStream, end, options);
   };
   let last;
-  for await (const { type, data } of follow(transport, () => target, canStream, options)) {
+  for await (const { type, data } of follow(transport, open, options)) {
     if (data === undefined || data === last) continue;
     last = data;
     if (type === "message") {
@@ -75,12 +84,13 @@ export async function* followQuery(transport, target, options) {
  * @returns {AsyncGenerator<unknown, void>}
  */
 export async function* followEvents(transport, types, after, options) {
-  const target = () => {
+  /** @type {Connector} */
+  const open = (url, end) => {
     const query = new URLSearchParams(types.map((type) => ["type", type]));
     if (after) query.set("after", after);
-    return { verb: "GET", path: `/onebox/v1/events?${query}` };
+    return connect(transport, url, { verb: "GET", path: `/onebox/v1/events?${query}` }, true, end, options);
   };
-  for await (const { type, data, id } of follow(transport, target, () => true, options)) {
+  for await (const { type, data, id } of follow(transport, open, options)) {
     after = id || after;
     if (data === undefined) continue;
     if (type === "problem") throw new Refused(JSON.parse(data));
@@ -91,43 +101,55 @@ export async function* followEvents(transport, types, after, options) {
 /**
  * Yields the blocks of one connection after the other, until the signal aborts.
  * @param {Transport} transport
- * @param {() => Target} target
- * @param {(url: string) => boolean} canStream
+ * @param {Connector} open
  * @param {WatchOptions} options
  * @returns {AsyncGenerator<Block, void>}
  */
-async function* follow(transport, target, canStream, options) {
+async function* follow(transport, open, options) {
   const { signal, timeoutMs, onConnection } = options;
   let [end, node, failures, backoffMs] = [Date.now() + timeoutMs, 0, 0, RECONNECT_MS];
   /** @type {boolean | undefined} */
   let isConnected;
+  /** @param {unknown} cause */
+  const reportLoss = (cause) => {
+    if (isConnected !== false) onConnection?.(false, cause);
+    isConnected = false;
+  };
   while (!signal?.aborted) {
     const url = transport.urls[node % transport.urls.length] ?? "";
     let connectedAt = Infinity;
     /** @type {Ending} */
     let ending = {};
-    for await (const step of connect(transport, url, target(), canStream(url), end, options)) {
+    /** @type {Error | undefined} The reason why the node cannot run the query for now. */
+    let obstacle;
+    for await (const step of open(url, end)) {
       if (signal?.aborted) return;
-      if ("type" in step) {
+      if ("type" in step && step.data !== undefined) {
+        obstacle = step.type === "waiting" ? new Error(transport.parseProblem(step.data, 503).detail) : undefined;
+      }
+      if (!("type" in step)) {
+        ending = step;
+      } else if (obstacle) {
+        reportLoss(obstacle);
+        if (Date.now() >= end) break;
+      } else {
         [end, connectedAt] = [Infinity, Math.min(connectedAt, Date.now())];
         backoffMs = step.retryMs ?? backoffMs;
         if (!isConnected) onConnection?.(true);
         isConnected = true;
         yield step;
-      } else {
-        ending = step;
       }
     }
-    const { cause } = ending;
+    const { cause = obstacle, jitter = Math.random() } = ending;
     if (!cause || Date.now() - connectedAt >= STABLE_MS) failures = 0;
     let waitMs = POLL_MS;
     if (cause) {
-      if (isConnected !== false) onConnection?.(false, cause);
-      isConnected = false;
+      reportLoss(cause);
       node++;
-      waitMs = Math.min(Math.max(backoffMs, 1) * 2 ** failures++, RECONNECT_MS_MAX) * (0.5 + Math.random() / 2);
+      waitMs = Math.min(Math.max(backoffMs, 1) * 2 ** failures++, RECONNECT_MS_MAX) * (0.5 + jitter / 2);
+      if (ending.waitMs) waitMs = Math.max(waitMs, ending.waitMs + jitter * 1000);
     }
-    await pause(Math.min(Math.max(waitMs, ending.waitMs ?? 0), end - Date.now()), signal);
+    await pause(Math.min(waitMs, end - Date.now()), signal);
     if (Date.now() >= end && !signal?.aborted) {
       throw new Unavailable(`no node answered the watch within ${timeoutMs} ms: ${cause}`, "");
     }
@@ -142,9 +164,9 @@ async function* follow(transport, target, canStream, options) {
  * @param {boolean} isStream
  * @param {number} end The time at which the response must have begun.
  * @param {WatchOptions} options
- * @returns {AsyncGenerator<Block | Ending, void>}
+ * @returns {AsyncGenerator<Step, void>}
  */
-async function* connect(transport, url, target, isStream, end, { signal, silenceMs = SILENCE_MS }) {
+export async function* connect(transport, url, target, isStream, end, { signal, silenceMs = SILENCE_MS }) {
   const stop = new AbortController();
   const accept = isStream ? "text/event-stream" : "application/json";
   const open = async () => {
@@ -165,8 +187,8 @@ async function* connect(transport, url, target, isStream, end, { signal, silence
       // Some proxies report a stopped node with these statuses.
       const isOfProxy = [404, 500].includes(status) && (problem.code ?? "UNKNOWN") === "UNKNOWN";
       const isTemporary = isOfProxy || status > 501 || status === 408 || (status === 429 && headers.has("Retry-After"));
-      if (isTemporary) yield { cause: new Error(problem.detail), waitMs: Number(headers.get("Retry-After")) * 1000 || 0 };
-      else yield { type: "problem", data: JSON.stringify({ ...problem, requestId: undefined }) };
+      if (isTemporary) yield { status, cause: new Error(problem.detail), waitMs: Number(headers.get("Retry-After")) * 1000 || 0 };
+      else yield { status, type: "problem", data: JSON.stringify({ ...problem, requestId: undefined }) };
     } else if (!body || !headers.get("Content-Type")?.toLowerCase().startsWith(accept)) {
       yield { cause: new Error(`the response of ${url} is not ${accept}`) };
     } else if (isStream) {
