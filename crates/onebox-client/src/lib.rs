@@ -1,5 +1,5 @@
 //! The client's side of the request protocol, as a pure state machine: sessions, request ids, safe
-//! retries and deadlines.
+//! retries, deadlines, and the [`admission`] of calls under overload.
 //!
 //! The crate has no clock, thread or socket. Its **host**, which is the node or the simulator,
 //! passes the time as an argument and performs the returned [`Effect`]s.
@@ -11,6 +11,7 @@
 //!   the request stays unacknowledged for [`STATUS_RETENTION_MICROS`], so that its status can be
 //!   queried.
 
+pub mod admission;
 mod calls;
 mod client;
 mod home_partition;

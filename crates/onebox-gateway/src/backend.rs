@@ -36,6 +36,15 @@ pub trait Backend: Send + Sync + 'static {
     /// future does not cancel the call.
     fn call(&self, call: Call) -> Pending<Answer>;
 
+    /// Returns the partition in whose queues a call waits for its admission. Returns `None` for a read
+    /// that waits for a position, because its caller could otherwise keep a place for long.
+    fn partition_for(&self, _tenant: &str, consistency: &Consistency) -> Option<u32> {
+        (!matches!(consistency, Consistency::AtLeast(_))).then_some(0)
+    }
+
+    /// Counts a call that the gateway has refused, because its partition is overloaded.
+    fn count_shed(&self, _partition: u32) {}
+
     /// Starts writes of a stream, in order, before it returns. All calls have the same caller and
     /// deadline. The answers have the order of the calls.
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {

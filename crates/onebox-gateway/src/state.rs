@@ -1,6 +1,7 @@
 //! The state that all requests share. `Gateway` has the backend, the routes, the counters and the
 //! metrics, and every handler receives it.
 
+pub(crate) mod admission;
 pub(crate) mod call_traces;
 pub(crate) mod gateway;
 pub(crate) mod index;

@@ -25,13 +25,14 @@ pub(crate) async fn call(
     }
     let deadline = started + headers.timeout;
     let (body, bytes_permit) = read_message(gateway, &mut body, deadline).await?;
+    let place = gateway.wait_for_place(method, &headers, deadline).await?;
     let request =
         gateway.service.request_from_binary(method, &body).map_err(Problem::bad_request)?;
     drop(body);
     gateway.service.check_times(method, &request).map_err(Problem::bad_request)?;
     let wait = RunWait::of(gateway, method, (metadata, &headers), started);
     let mut permit = gateway.acquire_call()?;
-    let mut answer = gateway.call(method, headers, deadline, request).await?;
+    let mut answer = gateway.call(place, method, headers, deadline, request).await?;
     drop(bytes_permit);
     if let Some(wait) = wait {
         Box::pin(wait.finish(gateway, &mut answer, &mut permit)).await;

@@ -37,11 +37,12 @@ pub(crate) async fn call(
     } else {
         read_no_body(gateway, &mut request, deadline).await?
     };
+    let place = gateway.wait_for_place(method, &headers, deadline).await?;
     let encoded = encode(gateway, &request.route, method, &query, &body)?;
     drop(body);
     let wait = RunWait::of(gateway, method, (&request.parts.headers, &headers), request.started);
     let mut permit = gateway.acquire_call()?;
-    let mut answer = gateway.call(method, headers, deadline, encoded).await?;
+    let mut answer = gateway.call(place, method, headers, deadline, encoded).await?;
     drop(bytes_permit);
     if let Some(wait) = wait {
         Box::pin(wait.finish(gateway, &mut answer, &mut permit)).await;

@@ -63,7 +63,8 @@ pub(crate) async fn stream(
     let deadline = Instant::now() + headers.timeout;
     // The client subscribes first, so that it misses no change after the first response.
     let results = Results::of(gateway, query);
-    let answer = gateway.call(method, headers, deadline, body).await?;
+    let place = gateway.wait_for_place(method, &headers, deadline).await?;
+    let answer = gateway.call(place, method, headers, deadline, body).await?;
     let first = match text_of(gateway, method, answer.outcome) {
         Ok(text) => text,
         Err(refusal) if TEMPORARY.contains(&refusal.code) => b":\n\n".to_vec(),

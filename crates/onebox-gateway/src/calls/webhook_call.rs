@@ -20,6 +20,7 @@ use crate::request::body::BodyLimits;
 use crate::request::foreign_json::keep_known;
 use crate::request::problem::Problem;
 use crate::request::signatures::{self, GITHUB_EVENT, Signed};
+use crate::state::admission::Place;
 use crate::state::gateway::{Gateway, Reply, time_until};
 use crate::state::webhook_senders::Sender;
 
@@ -58,6 +59,7 @@ async fn receive(
         let event = signatures::header(&parts.headers, GITHUB_EVENT).map_err(Problem::invalid)?;
         json[webhook.event_field] = event.into();
     }
+    let place = Place::wait(gateway, method, &tenant, &Consistency::Linearizable, deadline).await?;
     let call = Call {
         method,
         tenant,
@@ -69,7 +71,7 @@ async fn receive(
         trace: TraceContext::of(&parts.headers),
     };
     let permit = gateway.acquire_call()?;
-    let answer = gateway.backend.call(call).await;
+    let answer = place.call(call).await;
     Ok(gateway
         .node_reply(name, answer, |response| response_json(gateway, method, &response))
         .with_call_permit(permit, false))

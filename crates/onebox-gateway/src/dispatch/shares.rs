@@ -39,9 +39,12 @@ impl Shares {
             ..Gateway::clone(&whole)
         });
         let public_responses = Limiter::new(PUBLIC_RESPONSES_MAX);
-        // The live queries of users must not wait for those of strangers, or use their limits.
-        let live_queries = Arc::default();
-        let public_methods = Arc::new(Gateway { live_queries, ..half(&half(&whole)) });
+        // The calls and live queries of users must not wait for those of strangers.
+        let public_methods = Arc::new(Gateway {
+            live_queries: Arc::default(),
+            call_queues: Arc::default(),
+            ..half(&half(&whole))
+        });
         Shares { whole, by_tenants: Mutex::default(), public, public_methods, public_responses }
     }
 

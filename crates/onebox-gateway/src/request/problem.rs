@@ -69,12 +69,13 @@ impl Problem {
     }
 
     /// Creates the error for a request that exceeds a limit on `resource`. The error states that
-    /// the request had no effect, so callers must not use it for a write that took effect.
+    /// this attempt had no effect, so callers must not use it for a write that took effect. An earlier
+    /// attempt with the same idempotency key may have had one.
     pub(crate) fn overloaded(resource: &str) -> Box<Problem> {
         let refusal = Refusal::platform(
             Code::ResourceExhausted,
             format!(
-                "the node is overloaded: too many {resource} in flight; the request had no \
+                "the node is overloaded: too many {resource} in flight; this attempt had no \
                  effect; retry later"
             ),
         );

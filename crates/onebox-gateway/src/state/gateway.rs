@@ -29,6 +29,7 @@ use crate::request::headers::{self, RequestHeaders, header_value};
 use crate::request::problem::Problem;
 use crate::request::routes::Routes;
 use crate::request::{local, longest_text};
+use crate::state::admission::{CallQueues, Place};
 use crate::state::index::index;
 use crate::state::live_queries::LiveQueries;
 use crate::state::metrics::Metrics;
@@ -56,6 +57,7 @@ pub(crate) struct Gateway {
     pub(crate) head_bytes: Arc<Limiter>,
     pub(crate) response_bytes: Arc<Limiter>,
     pub(crate) calls: Arc<Limiter>,
+    pub(crate) call_queues: Arc<CallQueues>,
     /// The streams of events and of live queries.
     pub(crate) streams: Arc<Limiter>,
     pub(crate) live_queries: Arc<LiveQueries>,
@@ -117,6 +119,7 @@ impl Gateway {
             head_bytes: Limiter::new(HEADS_IN_FLIGHT_BYTES_MAX),
             response_bytes: Limiter::new(settings.responses_in_flight_bytes_max),
             calls: Limiter::new(settings.calls_in_flight_max),
+            call_queues: Arc::default(),
             streams: Limiter::new(STREAMS_MAX),
             live_queries: Arc::default(),
             public_rate: Arc::default(),
@@ -202,7 +205,7 @@ impl Gateway {
             return Ok(parsed);
         }
         let message = format!(
-            "calls of {} without a token exceed gateway.public_requests_per_second; the request had \
+            "calls of {} without a token exceed gateway.public_requests_per_second; this attempt had \
              no effect; retry later, or send a token",
             self.schema().info(method).name
         );
@@ -318,9 +321,22 @@ impl Gateway {
         info.check_caller(caller).map_err(|refusal| Problem::from_refusal(refusal, None))
     }
 
+    /// Waits until a call with these headers may begin. See [`Place::wait`].
+    pub(crate) async fn wait_for_place(
+        &self,
+        method: MethodId,
+        headers: &RequestHeaders,
+        deadline: Instant,
+    ) -> Result<Place<'_>, Box<Problem>> {
+        let consistency =
+            headers.consistency.as_ref().map_or(&Consistency::Linearizable, |it| &it.0);
+        Place::wait(self, method, &headers.tenant, consistency, deadline).await
+    }
+
     /// Passes a call to the node.
     pub(crate) async fn call(
         &self,
+        place: Place<'_>,
         method: MethodId,
         headers: RequestHeaders,
         deadline: Instant,
@@ -335,7 +351,7 @@ impl Gateway {
         let RequestHeaders { tenant, caller, trace, .. } = headers;
         let long_request = (body.len() >= LONG_REQUEST_BYTES).then(|| body.clone());
         let call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
-        let mut answer = self.backend.call(call).await;
+        let mut answer = place.call(call).await;
         if let (Err(refusal), Some(request)) = (&mut answer.outcome, long_request) {
             longest_text::add_field(refusal, self.schema(), method, &request);
         }

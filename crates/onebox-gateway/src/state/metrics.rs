@@ -22,6 +22,8 @@ pub struct Metrics {
     streamed_calls: Family<RequestLabels, Counter>,
     import_rows: Family<OutcomeLabels, Counter>,
     webhooks: Family<OutcomeLabels, Counter>,
+    pub(crate) requests_shed: Counter,
+    pub(crate) admission_wait: Histogram,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
 }
@@ -44,6 +46,8 @@ impl Default for Metrics {
             streamed_calls: Family::default(),
             import_rows: Family::default(),
             webhooks: Family::default(),
+            requests_shed: Counter::default(),
+            admission_wait: latency_histogram(),
             connections: Gauge::default(),
             connections_refused: Counter::default(),
         }
@@ -106,6 +110,17 @@ impl Metrics {
             "incoming_webhooks",
             "Incoming webhooks, by outcome: executed, repeated, unverified or failed",
             self.webhooks.clone(),
+        );
+        registry.register(
+            "requests_shed",
+            "Calls refused because of overload",
+            self.requests_shed.clone(),
+        );
+        registry.register_with_unit(
+            "admission_wait",
+            "Waiting time of the calls that could not begin at once",
+            Unit::Seconds,
+            self.admission_wait.clone(),
         );
         registry.register("connections", "Open client connections", self.connections.clone());
         registry.register(

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::{
-    Access, AdminRequest, Answer, Backend, BatchAnswer, Call, EventsQuery, Health, Page, Pending,
-    Rejection, RequestOutcome, SpecRunner,
+    Access, AdminRequest, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health,
+    Page, Pending, Rejection, RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
 use onebox_service::delivery::{
@@ -21,6 +21,7 @@ use prost::Message;
 use tokio::time::Instant;
 
 use crate::access::authentication::{self, Authentication};
+use crate::access::client_ids::ClientIds;
 use crate::admin_api::AdminApi;
 use crate::admin_api::relay::Relay;
 use crate::outgoing_http::new_secret;
@@ -116,6 +117,14 @@ impl Backend for NodeBackend {
             return prepared_call::start(self, steps, call);
         }
         send_to_tenant(&self.partitions, call)
+    }
+
+    fn partition_for(&self, tenant: &str, consistency: &Consistency) -> Option<u32> {
+        let handle = self.partitions.of_tenant(tenant);
+        let Consistency::AtLeast(token) = consistency else { return Some(handle.partition) };
+        let position = ClientIds::read(token)?;
+        (position.partition == handle.partition && position.index <= handle.published())
+            .then_some(handle.partition)
     }
 
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {

@@ -1,0 +1,123 @@
+//! The calls of one tenant to one method: those in flight, and those that wait for the window.
+//!
+//! As in CoDel (Nichols and Jacobson, 2012), only a wait that persists is overload. As in Facebook's
+//! adaptive LIFO (Maurer, 2015), the newest call goes first once callers give up, because its
+//! caller is most likely to receive the response.
+
+use std::collections::BTreeMap;
+
+use onebox_service::mutant::mutant;
+
+use super::limits::{ALERT_FOR, BURST_MAX, LATENCY_TARGET_MIN, OUTAGE_MAX, WAIT_MAX, WAITING_MIN};
+use super::window::{Start, Window};
+use super::{Decision, Ending};
+
+/// Calls have ascending numbers.
+#[derive(Debug)]
+pub(super) struct Queue<W> {
+    window: Window,
+    in_flight: BTreeMap<u64, Start>,
+    waiting: BTreeMap<u64, Waiting<W>>,
+    /// The time from which calls have ended, and the oldest waiting call was still late.
+    standing_since: Option<u64>,
+    refuses_until: u64,
+    newest_first_until: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Waiting<W> {
+    pub(super) since: u64,
+    pub(super) deadline: u64,
+    pub(super) waiter: W,
+}
+
+type Decisions<W> = Vec<(W, Decision)>;
+
+impl<W> Queue<W> {
+    pub(super) fn new(window_min: usize) -> Queue<W> {
+        Queue {
+            window: Window::new(window_min),
+            in_flight: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            standing_since: None,
+            refuses_until: 0,
+            newest_first_until: 0,
+        }
+    }
+
+    /// Calls wait only while others are in flight.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        if mutant("all calls are admitted") {
+            return true;
+        }
+        self.in_flight.len() < self.window.size()
+    }
+
+    pub(super) fn start(&mut self, now: u64, number: u64) {
+        self.in_flight.insert(number, Start { at: now, in_flight: self.in_flight.len() + 1 });
+    }
+
+    pub(super) fn wait(&mut self, number: u64, call: Waiting<W>, decisions: &mut Decisions<W>) {
+        let now = call.since;
+        self.waiting.insert(number, call);
+        let is_overloaded = now < self.refuses_until
+            || self.standing_since.is_some_and(|since| now - since > BURST_MAX)
+            || self.longest_wait(now) > OUTAGE_MAX;
+        while is_overloaded
+            && self.waiting.len() > self.window.size().max(WAITING_MIN)
+            && let Some((_, oldest)) = self.waiting.pop_first()
+        {
+            decisions.push((oldest.waiter, Decision::Shed));
+            self.refuses_until = now + ALERT_FOR;
+            self.newest_first_until = now + ALERT_FOR;
+        }
+    }
+
+    pub(super) fn end(
+        &mut self,
+        now: u64,
+        number: u64,
+        ending: Ending,
+        decisions: &mut Decisions<W>,
+    ) {
+        // A call that has waited can also lose its caller just after its start.
+        if self.waiting.remove(&number).is_some()
+            || (ending == Ending::Unanswered && self.in_flight.contains_key(&number))
+        {
+            self.newest_first_until = now + ALERT_FOR;
+        }
+        let Some(start) = self.in_flight.remove(&number) else { return };
+        let is_given_up = ending == Ending::Unanswered && now - start.at > self.window.target();
+        if ending == Ending::Answered || is_given_up {
+            self.window.observe(now, start);
+        }
+        while self.has_room()
+            && let Some((number, call)) = self.pop(now)
+        {
+            if call.deadline > now + self.window.base() {
+                self.start(now, number);
+                decisions.push((call.waiter, Decision::Admitted));
+            } else {
+                self.newest_first_until = now + ALERT_FOR;
+                decisions.push((call.waiter, Decision::Shed));
+            }
+        }
+        let is_standing = self.longest_wait(now) > WAIT_MAX;
+        self.standing_since = is_standing.then(|| self.standing_since.unwrap_or(now));
+    }
+
+    fn pop(&mut self, now: u64) -> Option<(u64, Waiting<W>)> {
+        match now < self.newest_first_until && self.longest_wait(now) > LATENCY_TARGET_MIN {
+            true => self.waiting.pop_last(),
+            false => self.waiting.pop_first(),
+        }
+    }
+
+    fn longest_wait(&self, now: u64) -> u64 {
+        self.waiting.first_key_value().map_or(0, |(_, oldest)| now - oldest.since)
+    }
+}

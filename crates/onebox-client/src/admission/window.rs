@@ -1,0 +1,78 @@
+//! The number of calls that one queue may have in flight.
+//!
+//! By Little's law, the latency of a saturated partition is proportional to its calls in flight.
+//! After each round trip, the window becomes the number that would have met the target latency.
+
+use super::limits::{LATENCY_TARGET_MAX, LATENCY_TARGET_MIN, WINDOW_FIRST};
+
+#[derive(Debug)]
+pub(super) struct Window {
+    size: usize,
+    size_min: usize,
+    /// The latency without a backlog. Distant followers or a slow disk must not close the window.
+    base: Option<u64>,
+    round: Round,
+}
+
+/// The sums over the calls that have ended in one round trip.
+#[derive(Debug, Default)]
+struct Round {
+    began_at: u64,
+    calls: u64,
+    latency: u64,
+    in_flight: u64,
+    was_full: bool,
+}
+
+/// The start of a call.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Start {
+    pub(super) at: u64,
+    /// The calls in flight, including this one.
+    pub(super) in_flight: usize,
+}
+
+impl Window {
+    pub(super) fn new(size_min: usize) -> Window {
+        Window { size: WINDOW_FIRST.max(size_min), size_min, base: None, round: Round::default() }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Returns the time that a call needs at least, as far as it is known.
+    pub(super) fn base(&self) -> u64 {
+        self.base.unwrap_or(0).min(LATENCY_TARGET_MAX)
+    }
+
+    pub(super) fn target(&self) -> u64 {
+        (self.base() * 3 / 2).clamp(LATENCY_TARGET_MIN, LATENCY_TARGET_MAX)
+    }
+
+    /// Counts a call that has ended.
+    pub(super) fn observe(&mut self, now: u64, start: Start) {
+        self.round.calls += 1;
+        self.round.latency += (now - start.at).max(1);
+        self.round.in_flight += start.in_flight as u64;
+        self.round.was_full |= start.in_flight >= self.size;
+        if start.at >= self.round.began_at {
+            let round =
+                std::mem::replace(&mut self.round, Round { began_at: now, ..Round::default() });
+            self.resize(&round);
+        }
+    }
+
+    fn resize(&mut self, round: &Round) {
+        let latency = round.latency / round.calls;
+        let had_backlog = round.in_flight > self.size_min as u64 * round.calls;
+        self.base = Some(self.base.filter(|_| had_backlog).map_or(latency, |it| it.min(latency)));
+        let fitting = (round.in_flight * self.target() / round.latency) as usize;
+        if latency > self.target() {
+            self.size = fitting.clamp(self.size / 4, self.size).max(self.size_min);
+        } else if round.was_full {
+            // The added call lets the windows of several nodes converge to equal sizes.
+            self.size = (fitting + 1).clamp(self.size, 2 * self.size);
+        }
+    }
+}
