@@ -9,7 +9,8 @@ use onebox_service::buggify::buggify;
 
 use crate::client::{CallId, Outcome};
 use crate::{
-    ATTEMPT_TIMEOUT_MICROS, RETRY_FIRST_MICROS, STATUS_RETAINED_MAX, STATUS_RETENTION_MICROS,
+    ATTEMPT_TIMEOUT_MICROS, RESENDS_PER_TICK_MIN, RETRY_FIRST_MICROS, STATUS_RETAINED_MAX,
+    STATUS_RETENTION_MICROS,
 };
 
 /// A request in progress.
@@ -53,6 +54,10 @@ pub(crate) struct Calls {
     /// Requests with an unknown outcome, and the uptime until which they stay unacknowledged.
     retained: BTreeMap<u64, u64>,
     last_sequence: u64,
+    /// The sequence number of the last request that a replica has answered, and the uptime then.
+    last_answer: (u64, u64),
+    /// The answers since the last tick.
+    answers: usize,
 }
 
 impl Calls {
@@ -124,10 +129,21 @@ impl Calls {
         self.count
     }
 
+    /// Records that a replica has executed or refused a request.
+    pub(crate) fn count_answer(&mut self, sequence: u64, now: u64) {
+        self.last_answer = (sequence, now);
+        self.answers += 1;
+    }
+
     /// Schedules a retry of each attempt whose reply is overdue. The attempt may have taken effect.
     pub(crate) fn time_out_attempts(&mut self, now: u64) {
-        for call in self.in_progress.iter_mut().flatten() {
-            let is_overdue = call.sent_at.saturating_add(ATTEMPT_TIMEOUT_MICROS) <= now
+        let (answered, answered_at) = self.last_answer;
+        for (sequence, call) in (self.first_sequence()..).zip(&mut self.in_progress) {
+            let Some(call) = call else { continue };
+            // While the leader answers earlier requests, this one is probably in its queue.
+            let since =
+                if answered < sequence { call.sent_at.max(answered_at) } else { call.sent_at };
+            let is_overdue = since.saturating_add(ATTEMPT_TIMEOUT_MICROS) <= now
                 || buggify("an attempt is repeated early", 64);
             if call.command.is_some() && call.retry_at.is_none() && is_overdue {
                 call.is_ambiguous = true;
@@ -143,9 +159,18 @@ impl Calls {
         }
     }
 
-    /// The requests to send again now.
-    pub(crate) fn due_retries(&self, now: u64) -> Vec<u64> {
-        self.sequences_where(|call| call.retry_at.is_some_and(|at| at <= now))
+    /// The requests to send again now, in order. Above the budget, the most overdue ones go first.
+    pub(crate) fn due_retries(&mut self, now: u64) -> Vec<u64> {
+        let budget = RESENDS_PER_TICK_MIN + 2 * std::mem::take(&mut self.answers);
+        let mut due = self.sequences_where(|call| call.retry_at.is_some_and(|at| at <= now));
+        if due.len() > budget {
+            due.sort_by_cached_key(|sequence| {
+                self.get_mut(*sequence).and_then(|call| call.retry_at)
+            });
+            due.truncate(budget);
+            due.sort_unstable();
+        }
+        due
     }
 
     /// The requests whose callers stop waiting now.

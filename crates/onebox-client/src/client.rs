@@ -303,6 +303,13 @@ impl Client {
     }
 
     fn reply(&mut self, now: Now, id: RequestId, reply: Reply) {
+        if matches!(
+            reply,
+            Reply::Done { .. } | Reply::NoChange(_) | Reply::Refused(_) | Reply::RefusedEarlier(_)
+        ) && let Some(calls) = self.sessions.get_mut(&id.session)
+        {
+            calls.count_answer(id.sequence.0, now.uptime);
+        }
         match reply {
             Reply::Done { response, repeated } => {
                 // A retry of this call can return the response of its own earlier attempt. The
@@ -389,10 +396,12 @@ impl Client {
     }
 
     fn retry_later(&mut self, now: Now, id: RequestId, is_ambiguous: bool) {
+        let is_lossy = self.is_lossy;
         let Some(call) = self.call_mut(id) else { return };
         call.is_ambiguous |= is_ambiguous;
         if call.id.is_some() {
-            call.retry_at = Some(now.uptime.saturating_add(call.backoff));
+            let jitter = if is_lossy { jitter(id.session, call.backoff) } else { 0 };
+            call.retry_at = Some(now.uptime.saturating_add(call.backoff - jitter));
             call.backoff = (call.backoff * 2).min(RETRY_MAX_MICROS);
         } else if let Some(calls) = self.sessions.get_mut(&id.session) {
             calls.remove(id.sequence.0);
@@ -528,6 +537,12 @@ impl Client {
     fn complete(&mut self, call: CallId, id: Option<RequestId>, outcome: Outcome) {
         self.effects.push(Effect::Complete(call, CallResult { id, outcome }));
     }
+}
+
+/// Returns up to half of a backoff. Nodes then resend at different times, and the requests of one
+/// session keep their order.
+fn jitter(session: SessionId, backoff: u64) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&session.0.to_le_bytes(), backoff) % (backoff / 2)
 }
 
 fn unknown(why: &str) -> Outcome {

@@ -51,3 +51,6 @@ pub const SILENCE_MICROS: u64 = 200_000;
 pub const READ_TIMEOUT_MICROS: u64 = 500_000;
 /// Microseconds before the client retries a read that failed on a node.
 pub const READ_RETRY_MICROS: u64 = 20_000;
+
+/// Requests of a session that one tick sends again. Each result since the last tick allows two more.
+pub const RESENDS_PER_TICK_MIN: usize = 256;

@@ -85,8 +85,7 @@ fn check_counts(server: &Server, (product, location): (i64, i64), mut counts: Ve
 #[test]
 fn streams_on_followers_lose_and_double_nothing_when_the_leader_is_killed() {
     const CALLS: usize = 20_000;
-    // Unoptimized nodes need all processors for two full streams and their repeated attempts.
-    let _turn = exclusive_turn();
+    let _turn = turn();
     let mut cluster = Cluster::start_with("stream-kill", "50");
     let item = add_product_and_location(&mut cluster.server(0).connect(), "counted");
     let leader = cluster.leading();
