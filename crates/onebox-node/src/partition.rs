@@ -5,6 +5,7 @@ pub(crate) mod disk_faults;
 pub(crate) mod event_feed;
 pub(crate) mod handle;
 pub(crate) mod queries;
+pub(crate) mod recent_load;
 pub(crate) mod recent_syncs;
 pub(crate) mod residences;
 pub(crate) mod run_ends;

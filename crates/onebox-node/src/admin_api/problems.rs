@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::actions::is_healthy;
-use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
+use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
 use super::report::{Cluster, Member, Partition};
 use crate::partitions::node_report::Replica;
 
@@ -44,6 +44,7 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         };
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
+    problems.extend((0..cluster.partitions.len()).flat_map(|it| of_load(cluster, it, &command)));
     if cluster.partitions.iter().any(|partition| partition.voters.len() == 2) {
         let title = "Two voters tolerate no failure".to_owned();
         let join = format!("{program} serve --peer-listen ADDRESS --peers {at}");
@@ -83,6 +84,41 @@ fn of_leaders(cluster: &Cluster, program: &str, command: Command<'_>) -> Option<
         Problem::new("noLeader", title, advice, &command("cluster status"))
     };
     Some(Problem { is_critical: true, ..problem })
+}
+
+fn of_load(cluster: &Cluster, number: usize, command: Command<'_>) -> Vec<Problem> {
+    let load_of =
+        |member: &Member| Some(member.report.as_ref()?.replicas.get(number)?.load.clone());
+    let loads = Vec::from_iter(cluster.members.iter().filter_map(load_of));
+    let leader =
+        cluster.partitions[number].leader.as_ref().and_then(|id| load_of(cluster.member(id)?));
+    let costliest = leader.iter().chain(&loads).find(|it| !it.costliest.is_empty()).map_or_else(
+        String::new,
+        |load| {
+            let each = load
+                .costliest
+                .iter()
+                .map(|it| format!("{} of tenant {} ({} %)", it.method, it.tenant, it.percent));
+            format!("The costliest code is {}. ", Vec::from_iter(each).join(", "))
+        },
+    );
+    let mut problems = Vec::new();
+    if let shed @ 1.. = loads.iter().map(|load| load.shed).sum::<u64>() {
+        let title = format!("Partition {number} is overloaded: {shed} recent calls were refused");
+        let advice =
+            format!("{costliest}Give a busy tenant a quota, or move it. Compare the tenants:");
+        problems.push(Problem::new("overloaded", title, &advice, &command("tenant top")));
+    }
+    if let Some(count) =
+        loads.iter().map(|load| load.elections).max().filter(|it| *it > ELECTIONS_MAX)
+    {
+        let title = format!("Partition {number} had {count} elections in ten minutes");
+        let advice = format!(
+            "{costliest}Check the network, the disks and the processor quotas. Compare the nodes:"
+        );
+        problems.push(Problem::new("elections", title, &advice, &command("cluster status")));
+    }
+    problems
 }
 
 fn of_silent_member(cluster: &Cluster, member: &Member, command: Command<'_>) -> Problem {
@@ -218,6 +254,15 @@ mod tests {
     #[test]
     fn each_cause_is_named() {
         check(|_| {}, &[]);
+        check(|it| it.replica_mut(1).load.elections = 10, &[]);
+        check(
+            |it| it.replica_mut(1).load.elections = 45,
+            &["Partition 0 had 45 elections in ten minutes"],
+        );
+        check(
+            |it| it.replica_mut(1).load.shed = 7,
+            &["Partition 0 is overloaded: 7 recent calls were refused"],
+        );
         check(|it| it.partitions[0].voters.truncate(2), &["Two voters tolerate no failure"]);
         check(|it| it.members[1].report = None, &["Node b does not respond"]);
         check(|it| it.partitions[0].leader = None, &["Partition 0 has no leader"]);

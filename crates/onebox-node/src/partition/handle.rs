@@ -57,6 +57,7 @@ use crate::machine::mutex::lock;
 use crate::partition::bell::Bell;
 use crate::partition::disk_faults::DiskFaults;
 use crate::partition::event_feed::EventFeed;
+use crate::partition::recent_load::RecentLoad;
 use crate::partition::recent_syncs::RecentSyncs;
 use crate::partition::run_ends::RunEnds;
 use crate::partition::turn_scheduler::{InputRejected, TurnScheduler};
@@ -160,6 +161,7 @@ pub(crate) struct PartitionHandle {
     pub(crate) run_ends: RunEnds,
     /// The result of the last census.
     pub(crate) stuck: Mutex<Arc<onebox_replica::capabilities::deliveries::census::Stuck>>,
+    pub(crate) recent_load: Mutex<RecentLoad>,
     pub(crate) recent_syncs: Arc<RecentSyncs>,
     pub(crate) disk_faults: Arc<DiskFaults>,
     /// How often the leader has changed.
@@ -241,6 +243,7 @@ impl PartitionHandle {
             events: EventFeed::default(),
             run_ends: RunEnds::default(),
             stuck: Mutex::default(),
+            recent_load: Mutex::default(),
             recent_syncs: Arc::default(),
             disk_faults: Arc::default(),
             leader_changes: AtomicU64::new(0),

@@ -65,6 +65,11 @@ impl ReaderPool {
         (self.start)(reader);
     }
 
+    /// Returns the tenant and the method of each running query.
+    pub(crate) fn running(&self) -> impl Iterator<Item = (String, &'static str)> {
+        self.readers.iter().filter_map(|(reader, _)| reader.running.current())
+    }
+
     /// Replaces the threads with an endless or blocked query. Returns the reports about the endless
     /// ones.
     pub(crate) fn replace_endless(&mut self, uptime: u64) -> Vec<SlowRequest> {

@@ -11,6 +11,7 @@ use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
 use onebox_replica::{Clock, Input, SlowRequest};
 
 use crate::machine::clocks::{Clocks, micros};
+use crate::machine::mutex::lock;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::queries::ReaderPool;
@@ -53,6 +54,9 @@ impl PartitionWatchdog {
             }
             for heartbeat in watchdog.heartbeats(wall, &self.running) {
                 self.handle.send_peer_message(heartbeat);
+            }
+            for running in self.readers.running().chain(self.running.current()) {
+                lock(&self.handle.recent_load).add_sample(uptime, running);
             }
             for report in self.readers.replace_endless(uptime) {
                 self.refuse(report);

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::machine::clocks::Clocks;
 use crate::machine::mutex::lock;
 use crate::partition::handle::{PartitionHandle, PartitionStatus};
+use crate::partition::recent_load::LoadReport;
 use crate::partitions::Partitions;
 use crate::partitions::placement::Offer;
 use crate::peers::Peers;
@@ -55,6 +56,7 @@ pub(crate) struct Replica {
     pub(crate) is_disk_full: bool,
     pub(crate) archive_failures: u32,
     pub(crate) is_paused: bool,
+    pub(crate) load: LoadReport,
 }
 
 impl Report {
@@ -98,8 +100,14 @@ impl Report {
 impl Replica {
     fn of(handle: &PartitionHandle) -> Replica {
         let (health, is_remote) = (handle.replica_health(), handle.is_remote());
+        let load = lock(&handle.recent_load).report(handle.uptime());
         let Some(PartitionStatus { replica, is_paused, .. }) = handle.status() else {
-            return Replica { health: handle.health().reason, is_remote, ..Replica::default() };
+            return Replica {
+                health: handle.health().reason,
+                is_remote,
+                load,
+                ..Replica::default()
+            };
         };
         let leader = replica.leader.filter(|_| replica.is_leader || replica.has_active_leader);
         Replica {
@@ -124,6 +132,7 @@ impl Replica {
             is_disk_full: replica.disk_low,
             archive_failures: replica.archive.unwrap_or_default().failures,
             is_paused,
+            load,
         }
     }
 }

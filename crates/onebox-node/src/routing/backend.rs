@@ -24,6 +24,7 @@ use crate::access::authentication::{self, Authentication};
 use crate::access::client_ids::ClientIds;
 use crate::admin_api::AdminApi;
 use crate::admin_api::relay::Relay;
+use crate::machine::mutex::lock;
 use crate::outgoing_http::new_secret;
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::READ_ID_PREFIX;
@@ -125,6 +126,12 @@ impl Backend for NodeBackend {
         let position = ClientIds::read(token)?;
         (position.partition == handle.partition && position.index <= handle.published())
             .then_some(handle.partition)
+    }
+
+    fn count_shed(&self, partition: u32) {
+        if let Some(handle) = self.partitions.get(partition) {
+            lock(&handle.recent_load).count_shed(handle.uptime());
+        }
     }
 
     fn write_batch(&self, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {

@@ -9,9 +9,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use onebox_service::Time;
 use onebox_service::attempt::RequestId;
 use onebox_service::mutant::mutant;
+use onebox_service::{TenantId, Time};
 
 use crate::limits::{
     BLOCKED_AFTER, BLOCKED_COMPUTES_MAX, REPORT_INTERVAL, REQUEST_HELD_AFTER_HEARTBEATS,
@@ -41,6 +41,8 @@ pub struct RunningRequest {
 #[derive(Debug, Default)]
 struct Published {
     tenant: String,
+    /// The id of the last timer's tenant, as in a report, and the name of that tenant.
+    alias: (String, String),
     method: &'static str,
     body_hash: u64,
     id: Option<RequestId>,
@@ -86,7 +88,13 @@ impl RunningRequest {
     /// Returns the tenant and the method of the running request.
     pub fn current(&self) -> Option<(String, &'static str)> {
         let published = self.number().map(|_| self.lock())?;
-        Some((published.tenant.clone(), published.method))
+        let Published { tenant, alias: (id, name), method, .. } = &*published;
+        Some((if tenant == id { name } else { tenant }.clone(), *method))
+    }
+
+    /// Names a tenant for [`current`](Self::current), because a timer runs under the tenant's id.
+    pub(crate) fn name_tenant(&self, tenant: TenantId, name: &str) {
+        self.lock().alias = (tenant.to_string(), name.to_owned());
     }
 
     /// Returns a number that identifies the running request.

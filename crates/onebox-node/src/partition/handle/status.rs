@@ -29,6 +29,7 @@ impl PartitionHandle {
         health: Health,
         leader_began_serving: bool,
     ) {
+        lock(&self.recent_load).set_term(self.uptime(), status.replica.term.0);
         let previous = lock(&self.status).replace(status.clone());
         if previous.as_ref().is_none_or(|previous| previous.members != status.members)
             || !status.members.contains(PeerId(self.local_node))

@@ -139,6 +139,7 @@ pub(crate) fn fire_next(
     }
     let mut entry = leader.begin_entry()?;
     let Some(due) = entry.memory.timers.pop(tenant) else { return Ok(()) };
+    entry.writer.running.name_tenant(tenant, name);
     if timer::is_still_due(&entry.writer.state, due)?
         && let FiredTimer { method, failure: Some(refusal), .. } = fire(&mut entry, due)?
     {
