@@ -13,6 +13,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_service::attempt::WatchId;
 use onebox_service::delivery::{DeliveryCommand, DeliveryResponse, EventsPage, ReadEvents};
 use onebox_service::usage::{Quota, QuotaChange, UsageReport};
 use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service};
@@ -139,6 +140,23 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns whether the result of a query can be another one than at the position: there is a
     /// later entry, and with it another time. Returns `None` if the node stops.
     fn changed(&self, tenant: String, position: String, wait: Duration) -> Pending<Option<bool>>;
+
+    /// Like [`changed`](Self::changed), for the rows and the time that one query has read. The query
+    /// has run with [`Consistency::Rerun`], and returned this position.
+    fn query_changed(
+        &self,
+        tenant: String,
+        position: String,
+        _query: WatchId,
+        wait: Duration,
+    ) -> Pending<Option<bool>> {
+        self.changed(tenant, position, wait.min(Duration::from_secs(1)))
+    }
+
+    /// Returns true if the state at one position token is known to be older than that at another.
+    fn is_before(&self, _position: &str, _other: &str) -> bool {
+        false
+    }
 
     /// Waits for the end of a workflow's run. May complete earlier, for example without a replica.
     fn run_end(&self, _tenant: String, _run: u64) -> Pending<()> {

@@ -13,3 +13,4 @@ pub(crate) mod slow_request_file;
 pub(crate) mod threads;
 pub(crate) mod turn_scheduler;
 pub(crate) mod watchdog;
+pub(crate) mod watched_queries;

@@ -18,6 +18,7 @@
 //! | `executor` | executes calls, and applies entries |
 //! | `transfer`, `archive` | snapshots and history for peers; the upload to an object store |
 //! | `health` | clocks, disks and divergence |
+//! | `watches` | the key ranges of live queries |
 //! | `replica` | the state machine that joins them; begin at `input`, `effect` and `turn` |
 //! | `copies`, `legacy` | programs that work on a copy of the data |
 
@@ -35,6 +36,7 @@ pub mod replica;
 mod requests;
 mod tenants;
 mod transfer;
+pub mod watches;
 mod writer;
 
 pub use capabilities::PartitionCommand;

@@ -396,3 +396,12 @@ pub const CENSUS_ROWS_PER_STEP_MAX: usize = 2_000;
 /// Stuck deliveries of each kind that a [census](crate::capabilities::deliveries::census) keeps as
 /// examples.
 pub const CENSUS_EXAMPLES_MAX: usize = 10;
+
+/// Key ranges that a live query keeps. The closest ones are joined, so it may run needlessly.
+pub const WATCH_RANGES_MAX: usize = 32;
+
+/// Live queries whose key ranges a replica keeps. Further ones run again after any commit.
+pub const WATCHES_MAX: usize = 500_000;
+
+/// Bytes of the last changed keys, with which a query is compared that ran during a commit.
+pub const RECENT_KEYS_BYTES_MAX: usize = 256 * KIB;

@@ -38,7 +38,7 @@ use std::sync::Arc;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Time};
 use onebox_store::log::{LogReader, WritePosition};
-use onebox_store::state::View;
+use onebox_store::state::{ChangedKeys, View};
 use onebox_store::{LogIndex, NodeId, Term};
 
 use self::background_jobs::BackgroundJobs;
@@ -291,6 +291,7 @@ impl Replica {
         self.persist();
         self.send_messages(clock);
         self.respond();
+        self.run_reads(clock);
         self.start_jobs();
         self.finish_drain();
         Ok(())
@@ -505,6 +506,13 @@ impl Replica {
     /// [`Status::committed`] can still be replaced.
     pub fn entries(&mut self) -> LogReader {
         self.consensus.reader().fork()
+    }
+
+    /// Returns the arguments of [`Watches::commit`](crate::watches::Watches::commit) after a turn.
+    /// `collects` states whether the next call needs the keys.
+    pub fn take_changed_keys(&mut self, collects: bool) -> (LogIndex, Option<ChangedKeys>) {
+        let state = &mut self.executor.writer.state;
+        (state.applied().index, state.take_changed_keys(collects))
     }
 
     /// Returns the newest published state.

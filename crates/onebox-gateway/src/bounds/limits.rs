@@ -100,6 +100,9 @@ pub(crate) const EVENTS_PAGE_BYTES: usize = 1024 * 1024;
 pub(crate) const EVENTS_STREAM_BYTES: usize = 64 * 1024;
 /// The maximum number of streams. Each one needs a connection or an HTTP/2 stream, and a task.
 pub(crate) const STREAMS_MAX: usize = 10_000;
+/// The live queries of one tenant that run at the same time.
+pub(crate) const LIVE_RUNS_MAX: usize = 16;
+
 /// The slots for calls in flight on one stream, and on all streams of a node. A usual write takes
 /// one slot.
 pub(crate) const WINDOW_SLOTS_MAX: u32 = 16_384;

@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use http::StatusCode;
-use http::request::Parts;
 use onebox_service::MethodId;
 use tokio::time::Instant;
 
@@ -55,11 +54,11 @@ pub(crate) async fn call(
 /// Encodes a request whose fields are all in the URL.
 pub(crate) fn request_without_body(
     gateway: &Gateway,
-    parts: &Parts,
+    query: &str,
     route: &RouteMatch<'_>,
     method: MethodId,
 ) -> Result<Vec<u8>, Box<Problem>> {
-    let query = parse_query(parts.uri.query().unwrap_or_default())?;
+    let query = parse_query(query)?;
     reject_misplaced_parameters(&query, route, false)?;
     encode(gateway, route, method, &query, b"")
 }

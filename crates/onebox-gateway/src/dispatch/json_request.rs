@@ -6,7 +6,7 @@ use http::request::Parts;
 use onebox_service::Code;
 use tokio::time::Instant;
 
-use crate::calls::{call_stream, json_call, webhook_call};
+use crate::calls::{call_stream, json_call, live, webhook_call};
 use crate::platform_routes::{
     admin, basic, consumers, events, messages, specs, subscriptions, traces, usage,
 };
@@ -52,6 +52,7 @@ pub(crate) async fn handle(
         Target::ChangeQuota => Box::pin(usage::change_quota(gateway, request)).await,
         Target::RequestOutcome => basic::request_outcome(gateway, request).await,
         Target::Events => events::page(gateway, request).await,
+        Target::Watches => gateway.parse_headers(&parts.headers).and(Err(live::usage())),
         Target::Calls => {
             gateway.parse_headers(&parts.headers).and(Err(call_stream::wrong_media_type()))
         }
@@ -75,6 +76,7 @@ pub(crate) async fn handle(
         | Target::ChangeQuota
         | Target::RequestOutcome
         | Target::Events
+        | Target::Watches
         | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)

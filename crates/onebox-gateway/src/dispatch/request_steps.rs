@@ -53,6 +53,9 @@ pub(crate) async fn handle(gateway: &Arc<Gateway>, request: Request<Body>) -> Re
                 query.map_or(route.template, |method| gateway.schema().info(method).name);
             let stream = match query {
                 Some(method) => Box::pin(live::stream(gateway, &parts, &route, method, head)).await,
+                None if route.target == Target::Watches => {
+                    live::stream_of_several(gateway, &parts, head)
+                }
                 None => Box::pin(events::stream(gateway, &parts, head)).await,
             };
             match stream {
@@ -92,7 +95,7 @@ fn stream_route<'p>(
     }
     let route = gateway.routes.find(&parts.method, parts.uri.path()).ok()?;
     match route.target {
-        Target::Events => Some((route, None)),
+        Target::Events | Target::Watches => Some((route, None)),
         Target::Method { id, has_body } => {
             (!has_body && gateway.schema().info(id).read_only).then_some((route, Some(id)))
         }

@@ -86,6 +86,7 @@ impl Shares {
         let method = match gateway.routes.find(request.method(), path).map(|route| route.target) {
             Ok(Target::Method { id, .. }) if gateway.service.webhook(id).is_some() => return true,
             Ok(Target::Method { id, .. }) => Some(id),
+            Ok(Target::Watches) => return !request.headers().contains_key(AUTHORIZATION),
             Ok(_) | Err(_) => grpc_request::method_of(gateway, path),
         };
         !request.headers().contains_key(AUTHORIZATION)

@@ -50,7 +50,7 @@ pub(crate) static POSITION: HeaderName = HeaderName::from_static("onebox-positio
 pub(crate) static REPEATED: HeaderName = HeaderName::from_static("onebox-repeated");
 
 /// The parsed headers of a request.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RequestHeaders {
     pub(crate) tenant: String,
     pub(crate) key: Option<String>,

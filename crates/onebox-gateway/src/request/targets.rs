@@ -83,6 +83,8 @@ pub(crate) enum Target {
     RequestOutcome,
     /// `GET /onebox/v1/events`
     Events,
+    /// `GET /onebox/v1/watches`
+    Watches,
     /// `POST /onebox/v1/calls`
     Calls,
     /// A route of named subscriptions.
@@ -98,7 +100,7 @@ pub(crate) enum Target {
 }
 
 /// The platform routes of every node.
-const PLATFORM: [(Verb, &str, Target); 10] = [
+const PLATFORM: [(Verb, &str, Target); 11] = [
     (Verb::Get, "/", Target::Index),
     (Verb::Get, "/health/live", Target::Live),
     (Verb::Get, "/health/ready", Target::Ready),
@@ -108,6 +110,7 @@ const PLATFORM: [(Verb, &str, Target); 10] = [
     (Verb::Post, "/onebox/v1/quotas", Target::ChangeQuota),
     (Verb::Get, "/onebox/v1/requests/{id}", Target::RequestOutcome),
     (Verb::Get, EVENTS_PATH, Target::Events),
+    (Verb::Get, "/onebox/v1/watches", Target::Watches),
     (Verb::Post, CALLS_PATH, Target::Calls),
 ];
 

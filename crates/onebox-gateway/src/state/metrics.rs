@@ -24,6 +24,8 @@ pub struct Metrics {
     webhooks: Family<OutcomeLabels, Counter>,
     pub(crate) requests_shed: Counter,
     pub(crate) admission_wait: Histogram,
+    pub(crate) live_queries: Gauge,
+    pub(crate) live_query_runs: Counter,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
 }
@@ -48,6 +50,8 @@ impl Default for Metrics {
             webhooks: Family::default(),
             requests_shed: Counter::default(),
             admission_wait: latency_histogram(),
+            live_queries: Gauge::default(),
+            live_query_runs: Counter::default(),
             connections: Gauge::default(),
             connections_refused: Counter::default(),
         }
@@ -121,6 +125,16 @@ impl Metrics {
             "Waiting time of the calls that could not begin at once",
             Unit::Seconds,
             self.admission_wait.clone(),
+        );
+        registry.register(
+            "live_queries",
+            "Different queries that clients watch",
+            self.live_queries.clone(),
+        );
+        registry.register(
+            "live_query_runs",
+            "Runs of live queries after their first responses",
+            self.live_query_runs.clone(),
         );
         registry.register("connections", "Open client connections", self.connections.clone());
         registry.register(

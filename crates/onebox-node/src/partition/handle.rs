@@ -61,6 +61,7 @@ use crate::partition::recent_load::RecentLoad;
 use crate::partition::recent_syncs::RecentSyncs;
 use crate::partition::run_ends::RunEnds;
 use crate::partition::turn_scheduler::{InputRejected, TurnScheduler};
+use crate::partition::watched_queries::WatchedQueries;
 use crate::peers::Peers;
 use crate::peers::wire::{Body, Packet, ReplicaMessage};
 use crate::telemetry::traces::Tracer;
@@ -159,6 +160,7 @@ pub(crate) struct PartitionHandle {
     has_replies: tokio::sync::Notify,
     pub(crate) events: EventFeed,
     pub(crate) run_ends: RunEnds,
+    pub(crate) watched: WatchedQueries,
     /// The result of the last census.
     pub(crate) stuck: Mutex<Arc<onebox_replica::capabilities::deliveries::census::Stuck>>,
     pub(crate) recent_load: Mutex<RecentLoad>,
@@ -242,6 +244,7 @@ impl PartitionHandle {
             has_replies: tokio::sync::Notify::new(),
             events: EventFeed::default(),
             run_ends: RunEnds::default(),
+            watched: WatchedQueries::default(),
             stuck: Mutex::default(),
             recent_load: Mutex::default(),
             recent_syncs: Arc::default(),

@@ -10,10 +10,11 @@ use onebox_replica::reader_queue::ReaderQueue;
 use onebox_replica::replica::TICK_MICROS;
 use onebox_replica::samples::Unlogged;
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
+use onebox_replica::watches::RecordingReads;
 use onebox_replica::{Query, SlowRequest};
-use onebox_service::attempt::Reply;
-use onebox_service::execute::{self, Context};
-use onebox_service::{Budget, Code, Failure, Fault, Refusal, RowCounts, Service};
+use onebox_service::attempt::{Reply, WatchId};
+use onebox_service::execute::{self, Context, QueryUse};
+use onebox_service::{Budget, Code, Failure, Fault, Keyspace, Refusal, Service};
 
 use crate::machine::mutex::lock;
 use crate::machine::thread_times::ThreadTimes;
@@ -189,36 +190,51 @@ fn execute_query(
         );
         return handle.on_reply(token, Reply::Refused(refusal), position.index);
     }
-    let (outcome, rows) = run_query(query, service, budget, &reader.running, on_fault);
+    let recording = RecordingReads::of(&query.view);
+    let space: &dyn Keyspace = if query.is_watched { &recording } else { &query.view };
+    let (outcome, QueryUse { rows, has_read_time }) =
+        run_query(&query, space, service, budget, &reader.running, on_fault);
+    if query.is_watched {
+        let id = WatchId::of(
+            &query.tenant,
+            service.schema().info(query.method).name,
+            &query.caller,
+            &query.body,
+        );
+        handle.watched.add(id, position.index, recording.finish(), has_read_time);
+    }
     let execution = Execution { began_at, ended_at: handle.uptime(), rows, is_logged: false };
     handle.on_query_result(token, outcome, position.index, execution);
 }
 
-/// Runs a query on this thread. Returns its encoded response, and the rows that it has read.
+/// Runs a query on this thread, and returns its encoded response. `view` reads the query's view.
 pub(crate) fn run_query(
-    Query { tenant, method, caller, body, view, samples, .. }: Query,
+    query: &Query,
+    view: &dyn Keyspace,
     service: &dyn Service,
     budget: Budget,
     running: &RunningRequest,
     on_fault: &impl Fn(Fault),
-) -> (Result<Vec<u8>, Refusal>, RowCounts) {
-    let mut rows = RowCounts::default();
-    let outcome = match onebox_replica::tenant(&view, &tenant) {
+) -> (Result<Vec<u8>, Refusal>, QueryUse) {
+    let Query { ref tenant, method, ref caller, ref body, now, .. } = *query;
+    let mut used = QueryUse::default();
+    let outcome = match onebox_replica::tenant(view, tenant) {
         Ok(Some(id)) => {
-            running.begin(&tenant, service.schema().info(method).name, &body, None);
-            let context =
-                Context { tenant: id, now: view.position().time, seed: 0, budget, caller: &caller };
+            running.begin(tenant, service.schema().info(method).name, body, None);
+            let context = Context { tenant: id, now, seed: 0, budget, caller };
             let outcome;
-            (outcome, rows) = execute::query_and_count(service, method, &body, &view, &context);
+            (outcome, used) = execute::query_and_count(service, method, body, view, &context);
             running.end();
             // A replay would take the step `read` of a feature for the feature.
-            if let Some(samples) = samples.filter(|_| service.schema().info(method).read_only) {
-                let read = Unlogged { method, body: &body, context: &context, result: &outcome };
-                samples.offer_read(service, read, view.position().index);
+            if let Some(samples) =
+                query.samples.as_ref().filter(|_| service.schema().info(method).read_only)
+            {
+                let read = Unlogged { method, body, context: &context, result: &outcome };
+                samples.offer_read(service, read, query.view.position().index);
             }
             outcome
         }
-        Ok(None) => Err(onebox_replica::absent_tenant(&view, &tenant)
+        Ok(None) => Err(onebox_replica::absent_tenant(view, tenant)
             .map_or_else(Failure::Fault, Failure::Refused)),
         Err(fault) => Err(Failure::Fault(fault)),
     };
@@ -235,5 +251,5 @@ pub(crate) fn run_query(
             refusal
         }
     });
-    (outcome, rows)
+    (outcome, used)
 }

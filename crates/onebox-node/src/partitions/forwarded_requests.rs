@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use onebox_gateway::{AdminRequest, Backend, EventsQuery};
-use onebox_service::attempt::Reply;
+use onebox_service::attempt::{Reply, WatchId};
 use onebox_service::{Outcome, TenantId};
 use onebox_store::LogIndex;
 use tokio::runtime::Handle;
@@ -20,7 +20,7 @@ use crate::peers::placement_wire::{HolderRead, HolderRequest, NamedResidence};
 use crate::peers::wire::unsupported;
 
 /// Requests in progress, of all nodes. Most of them wait for an event.
-const REQUESTS_MAX: usize = 32_768;
+const REQUESTS_MAX: usize = 262_144;
 
 pub(crate) struct ForwardedRequests {
     /// Weak, because the backend owns the partitions, which own this value.
@@ -100,7 +100,7 @@ impl ForwardedRequests {
 
 async fn execute(backend: &dyn Backend, request: EventRequest) -> Reply {
     let kind = request.kind();
-    let EventRequest { tenant, read, bytes, .. } = request;
+    let EventRequest { tenant, read, bytes, query, .. } = request;
     let wait = Duration::from_millis(read.wait_ms.into());
     let response = match kind {
         EventRequestKind::Page => {
@@ -110,7 +110,11 @@ async fn execute(backend: &dyn Backend, request: EventRequest) -> Reply {
             backend.find_position(tenant, read.after, wait).await.map(done)
         }
         EventRequestKind::Changed => {
-            backend.changed(tenant, read.after, wait).await.map(done).ok_or_else(stopping)
+            let changed = match query.try_into().map(u128::from_le_bytes) {
+                Ok(id) => backend.query_changed(tenant, read.after, WatchId(id), wait),
+                Err(_) => backend.changed(tenant, read.after, wait),
+            };
+            changed.await.map(done).ok_or_else(stopping)
         }
         EventRequestKind::Unspecified => Ok(unsupported()),
     };

@@ -79,6 +79,9 @@ pub(crate) struct EventRequest {
     /// The receiver must hold the partition of the request. Otherwise data nodes could forward in circles.
     #[prost(bool, tag = "5")]
     pub(crate) needs_holder: bool,
+    /// With `Changed`, the 16 bytes of a `WatchId` select `Backend::query_changed`.
+    #[prost(bytes = "vec", tag = "6")]
+    pub(crate) query: Vec<u8>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]

@@ -9,6 +9,7 @@ use onebox_gateway::{
     Page, Pending, Rejection, RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
+use onebox_service::attempt::WatchId;
 use onebox_service::delivery::{
     DeliveryCommand, DeliveryResponse, EventsPage, Operation, SubscriptionAction,
     SubscriptionCommand,
@@ -27,12 +28,12 @@ use crate::admin_api::relay::Relay;
 use crate::machine::mutex::lock;
 use crate::outgoing_http::new_secret;
 use crate::partition::event_feed::EventFormat;
-use crate::partition::handle::READ_ID_PREFIX;
+use crate::partition::handle::{PartitionHandle, READ_ID_PREFIX};
 use crate::partitions::Partitions;
 use crate::partitions::tenant_search::remote_partition;
 use crate::routing::calls::{deliver, send_to_tenant};
 use crate::routing::event_reads::EventReads;
-use crate::routing::events::{changed, find_position, read_events};
+use crate::routing::events::{changed, find_position, query_changed, read_events};
 use crate::routing::metrics::NodeMetrics;
 use crate::routing::request_outcome::request_outcome;
 use crate::routing::tenant_creation::create_tenant;
@@ -279,8 +280,35 @@ impl Backend for NodeBackend {
                 Some((partitions, format)) => {
                     changed(&partitions, &format, &tenant, &position, wait).await
                 }
-                None => reads.changed(tenant, position, wait).await,
+                None => reads.changed(tenant, position, None, wait).await,
             }
+        })
+    }
+
+    fn query_changed(
+        &self,
+        tenant: String,
+        position: String,
+        query: WatchId,
+        wait: Duration,
+    ) -> Pending<Option<bool>> {
+        let at = ClientIds::read(&position);
+        let handle = at.and_then(|at| self.partitions.get(at.partition));
+        let is_local = |it: &&Arc<PartitionHandle>| {
+            !it.is_remote() && matches!(self.replicas, Replicas::Local { .. })
+        };
+        match handle.filter(is_local).zip(at) {
+            Some((handle, at)) => {
+                Box::pin(query_changed(Arc::clone(handle), at.index, query, wait))
+            }
+            None => Box::pin(self.reads.clone().changed(tenant, position, Some(query), wait)),
+        }
+    }
+
+    fn is_before(&self, position: &str, other: &str) -> bool {
+        ClientIds::read(position).zip(ClientIds::read(other)).is_some_and(|(one, other)| {
+            (one.timeline, one.partition) == (other.timeline, other.partition)
+                && one.index < other.index
         })
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::EventsQuery;
-use onebox_service::attempt::Reply;
+use onebox_service::attempt::{Reply, WatchId};
 use onebox_service::delivery::{EventsPage, ReadEvents};
 use onebox_service::{Code, Outcome, Refusal};
 use prost::Message;
@@ -68,9 +68,12 @@ impl EventReads {
         self,
         tenant: String,
         position: String,
+        query: Option<WatchId>,
         wait: Duration,
     ) -> Option<bool> {
-        let request = request(EventRequestKind::Changed, tenant, position);
+        let query = query.map_or_else(Vec::new, |id| id.0.to_le_bytes().to_vec());
+        let request =
+            EventRequest { query, ..request(EventRequestKind::Changed, tenant, position) };
         self.send(&request, Instant::now() + wait).await.ok()
     }
 
@@ -112,7 +115,14 @@ impl EventReads {
 
 fn request(kind: EventRequestKind, tenant: String, after: String) -> EventRequest {
     let read = ReadEvents { after, ..ReadEvents::default() };
-    EventRequest { tenant, kind: kind as i32, read, bytes: 0, needs_holder: false }
+    EventRequest {
+        tenant,
+        kind: kind as i32,
+        read,
+        bytes: 0,
+        needs_holder: false,
+        query: Vec::new(),
+    }
 }
 
 fn unreachable() -> Refusal {

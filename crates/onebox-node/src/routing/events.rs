@@ -6,6 +6,7 @@ use std::time::Duration;
 use onebox_gateway::EventsQuery;
 use onebox_replica::capabilities::events::EventPosition;
 use onebox_replica::capabilities::moves::{Location, Residence};
+use onebox_service::attempt::WatchId;
 use onebox_service::delivery::{DeliveryCommand, EventsPage, Operation};
 use onebox_service::{Code, Refusal, TenantId, Timestamp};
 use onebox_store::LogIndex;
@@ -19,6 +20,9 @@ use crate::partition::residences;
 use crate::partitions::Partitions;
 use crate::partitions::tenant_search::find_tenant;
 use crate::routing::calls::deliver;
+
+/// The interval at which a live query runs if this replica lacks its key ranges.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A position in the events that a tenant has under one id in one partition.
 type EventCursor = (Arc<PartitionHandle>, TenantId, EventPosition);
@@ -101,6 +105,20 @@ pub(super) async fn changed(
         tokio::time::sleep_until(wait_until).await;
     }
     (!handle.is_stopping()).then(|| handle.published() > last)
+}
+
+/// See [`Backend::query_changed`].
+pub(super) async fn query_changed(
+    handle: Arc<PartitionHandle>,
+    at: LogIndex,
+    query: WatchId,
+    wait: Duration,
+) -> Option<bool> {
+    let changed = handle.watched.changed(query, at, handle.uptime(), wait).await;
+    if changed.is_none() && handle.published() <= at && !handle.is_stopping() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    (!handle.is_stopping()).then_some(changed.unwrap_or(true))
 }
 
 /// See [`Backend::find_position`].

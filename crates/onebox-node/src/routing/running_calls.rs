@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use onebox_gateway::Call;
 use onebox_replica::request_ids::RequestOwner;
+use onebox_service::caller::needs_caller;
 
 use crate::access::client_ids::ClientIds;
 use crate::machine::mutex::lock;
@@ -23,6 +24,8 @@ pub(crate) struct RunningCalls {
     started: Arc<Started>,
     /// The request of a single call, for its trace. Copies of a batch would slow down streams.
     request: Option<Vec<u8>>,
+    /// The call is a run of a live query for several callers.
+    is_shared: bool,
     is_finished: bool,
 }
 
@@ -44,7 +47,14 @@ impl RunningCalls {
         lock(&tracer.running).insert(number, Arc::clone(&started));
         let is_kept = calls.len() == 1 && calls[0].body.len() <= BODY_BYTES_MAX;
         let request = is_kept.then(|| calls[0].body.clone());
-        RunningCalls { handle: Arc::clone(handle), number, started, request, is_finished: false }
+        RunningCalls {
+            handle: Arc::clone(handle),
+            number,
+            started,
+            request,
+            is_shared: calls[0].caller.is_withheld(),
+            is_finished: false,
+        }
     }
 
     /// Returns the owner and the method of each call.
@@ -63,6 +73,10 @@ impl RunningCalls {
     /// Keeps the traces that have a reason. The responses have the order of the calls.
     pub(crate) fn finish(&mut self, responses: &[Completed]) {
         self.is_finished = true;
+        // The gateway runs the query again for each caller.
+        if self.is_shared && responses.iter().all(|it| it.outcome == Err(needs_caller())) {
+            return;
+        }
         let (handle, took, mut counts) = (&self.handle, self.elapsed(), [0; REASONS]);
         handle.tracer().count(results(responses), Some(took));
         for (call, completed) in self.calls().zip(responses) {

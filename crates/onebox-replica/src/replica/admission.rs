@@ -92,4 +92,8 @@ impl Queued for Query {
     fn bytes(&self) -> usize {
         self.body.len()
     }
+
+    fn class(&self) -> Class {
+        if self.is_watched { Class::Background } else { Class::Requests }
+    }
 }

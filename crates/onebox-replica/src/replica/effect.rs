@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use onebox_service::MethodId;
 use onebox_service::attempt::{Reply, RequestStatus};
+use onebox_service::{MethodId, Time};
 use onebox_store::state::{Retired, View};
 use onebox_store::{LogIndex, Term};
 
@@ -113,6 +113,10 @@ pub struct Query {
     pub body: Vec<u8>,
     /// The state to read.
     pub view: View,
+    /// The present log time, which is later than that of the view if nobody writes.
+    pub now: Time,
+    /// The read is a run of a live query.
+    pub is_watched: bool,
     /// The uptime, in microseconds, after which the caller no longer waits.
     pub deadline: u64,
     /// The buffer to which the host offers the result, if the replica takes samples.

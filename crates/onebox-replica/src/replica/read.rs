@@ -88,7 +88,7 @@ impl Replica {
 
     /// Runs the reads that no longer wait for a read index or an entry. They see the published
     /// state.
-    pub(super) fn run_reads(&mut self) {
+    pub(super) fn run_reads(&mut self, clock: Clock) {
         if let Role::Leader(leader) = &mut self.role {
             while let Some(read) = leader.reads.next_runnable() {
                 self.effects.queries.push(query(read, &self.view, &self.executor.writer.sampler));
@@ -97,6 +97,10 @@ impl Replica {
         let applied = self.view.position().index;
         for read in self.position_reads.take_runnable(applied) {
             self.effects.queries.push(query(read, &self.view, &self.executor.writer.sampler));
+        }
+        if !self.effects.queries.is_empty() {
+            let now = self.log_time(clock);
+            self.effects.queries.iter_mut().for_each(|query| query.now = query.now.max(now));
         }
     }
 
@@ -161,7 +165,7 @@ impl Replica {
 }
 
 fn query(read: Read, view: &View, sampler: &Sampler) -> Query {
-    let Read { token, tenant, method, caller, body, deadline, consistency: _ } = read;
+    let Read { token, tenant, method, caller, body, deadline, consistency } = read;
     Query {
         token,
         tenant,
@@ -169,6 +173,8 @@ fn query(read: Read, view: &View, sampler: &Sampler) -> Query {
         caller,
         body,
         view: view.clone(),
+        now: view.position().time,
+        is_watched: consistency == Consistency::Rerun,
         deadline,
         samples: sampler.buffer.clone(),
     }

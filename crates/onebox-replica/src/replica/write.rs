@@ -596,7 +596,7 @@ impl Replica {
         self.effects.replies.len() > replies
     }
 
-    /// Sends the responses whose entries are acknowledged, and runs the reads that no longer wait.
+    /// Sends the responses whose entries are acknowledged.
     pub(super) fn respond(&mut self) {
         self.fail_unconfirmed_entries();
         let has_unacknowledged =
@@ -622,7 +622,6 @@ impl Replica {
             self.effects.needs_turn |=
                 was_paused && leader.reads.held() < held_max && !leader.queue.is_empty();
         }
-        self.run_reads();
     }
 
     /// Gives an error to the callers of entries that no majority confirms.

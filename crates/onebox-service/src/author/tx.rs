@@ -65,6 +65,7 @@ pub trait Read {
 pub(crate) struct Access {
     tenant: TenantId,
     now: Time,
+    has_read_time: Cell<bool>,
     meter: Meter,
     /// The active version of `apply`. `None` until the request reads it. The version cannot change
     /// during a request.
@@ -88,6 +89,7 @@ impl Access {
         Access {
             tenant: context.tenant,
             now: context.now,
+            has_read_time: Cell::new(false),
             meter,
             version: Cell::new(version),
             newest_event: Cell::new((FIRST_VERSION, EventId(0))),
@@ -130,6 +132,10 @@ impl Access {
     /// Returns the number of rows that were read, scanned and written.
     pub(crate) fn rows_used(&self) -> crate::RowCounts {
         self.meter.rows()
+    }
+
+    pub(crate) fn has_read_time(&self) -> bool {
+        self.has_read_time.get()
     }
 
     pub(crate) fn newest_event(&self) -> (u32, EventId) {
@@ -584,6 +590,7 @@ macro_rules! read_through {
                 self.access.tenant
             }
             fn now(&self) -> Time {
+                self.access.has_read_time.set(true);
                 self.access.now
             }
             fn version(&$self) -> u32 {

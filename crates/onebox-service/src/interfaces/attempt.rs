@@ -170,3 +170,22 @@ impl Reply {
         Reply::Refused(Refusal::platform(code, message))
     }
 }
+
+/// Identifies a live query on all nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct WatchId(pub u128);
+
+impl WatchId {
+    /// Hashes a request, so that no caller can choose the id of another one.
+    pub fn of(tenant: &str, method: &str, caller: &Caller, body: &[u8]) -> WatchId {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&[u8::from(caller.has_all_roles)]);
+        let parts = [tenant.as_bytes(), method.as_bytes(), body, caller.name.as_bytes()];
+        for part in parts.into_iter().chain(caller.roles.iter().map(String::as_bytes)) {
+            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+        }
+        let mut id = [0; 16];
+        hasher.finalize_xof().fill(&mut id);
+        WatchId(u128::from_le_bytes(id))
+    }
+}

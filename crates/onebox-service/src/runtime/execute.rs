@@ -165,18 +165,29 @@ pub fn query(
     query_and_count(service, method, request, keyspace, context).0
 }
 
-/// Like [`query`]. Also returns the number of rows that the query has read.
+/// The inputs that a query has used.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct QueryUse {
+    /// The number of rows.
+    pub rows: RowCounts,
+    /// True if the result can change without a write.
+    pub has_read_time: bool,
+}
+
+/// Like [`query`]. Also returns the inputs that the query has used.
 pub fn query_and_count(
     service: &dyn Service,
     method: MethodId,
     request: &[u8],
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
-) -> (Result<Vec<u8>, Failure>, RowCounts) {
+) -> (Result<Vec<u8>, Failure>, QueryUse) {
     let counted = with_reader(service, keyspace, context, |reader| {
-        (run_query(service, method, request, reader), reader.access().rows_used())
+        let result = run_query(service, method, request, reader);
+        let access = reader.access();
+        (result, QueryUse { rows: access.rows_used(), has_read_time: access.has_read_time() })
     });
-    counted.unwrap_or_else(|failure| (Err(failure), RowCounts::default()))
+    counted.unwrap_or_else(|failure| (Err(failure), QueryUse::default()))
 }
 
 /// Like [`query`], with the standby version of a rebuild. Returns `None` if the tenant has no

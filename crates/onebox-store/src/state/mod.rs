@@ -27,6 +27,7 @@
 //! checkpoint), `memtable`, `run`, `runs`, `view`, `flush`, `checkpoint` and its folder.
 
 mod cache_shares;
+mod changed_keys;
 pub(crate) mod checkpoint;
 mod digest;
 mod filter;
@@ -57,6 +58,7 @@ use std::sync::Arc;
 
 use onebox_service::{Fault, Format, Time};
 
+pub use self::changed_keys::ChangedKeys;
 pub use self::checkpoint::encoding::CHECKPOINT_FILE;
 pub use self::digest::{Chain, StateDigest};
 pub use self::flush::{FlushJob, Flushed, Retired};
@@ -156,6 +158,8 @@ pub struct State {
     is_flush_late: bool,
     replaying: bool,
     scratch: Vec<u8>,
+    /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
+    changed_keys: Option<ChangedKeys>,
 }
 
 /// The values that the next flush records in the checkpoint.
@@ -204,6 +208,7 @@ impl State {
             is_flush_late: false,
             replaying: false,
             scratch: Vec::new(),
+            changed_keys: None,
         };
         Ok((state, metadata))
     }

@@ -12,7 +12,7 @@ use super::lookup::Purpose;
 use super::memtable::Write;
 use super::merge_scan::{self, RowSource};
 use super::undo_log::{Savepoint, SealedEntry};
-use super::{Committed, State, StatePosition};
+use super::{ChangedKeys, Committed, State, StatePosition};
 use crate::{LogHash, LogIndex, Term};
 
 impl State {
@@ -127,10 +127,21 @@ impl State {
             chain: entry.chain,
             totals: entry.totals,
         };
+        if let Some(mut changed) = self.changed_keys.take().filter(|_| !self.replaying) {
+            let memtable = self.memtable(entry.memtable);
+            entry.writes.iter().for_each(|write| changed.push(memtable.row(write.row).0));
+            self.changed_keys = Some(changed);
+        }
         if let Some(writes) = entry.encoded.filter(|_| !self.replaying) {
             self.runs_mut(entry.memtable).collect(writes);
         }
         self.entry_settled(entry.memtable);
+    }
+
+    /// Returns the keys of the commits since the last call, if that call has asked to collect them.
+    /// A replay collects none.
+    pub fn take_changed_keys(&mut self, collects: bool) -> Option<ChangedKeys> {
+        std::mem::replace(&mut self.changed_keys, collects.then(ChangedKeys::default))
     }
 
     /// Moves the committed position to an entry that was never sealed in this state, because it

@@ -27,6 +27,7 @@ impl PartitionHandle {
     pub(crate) fn withdraw_view(&self) {
         self.has_withdrawn_view.store(true, Ordering::Release);
         *lock(&self.view) = None;
+        self.watched.clear();
         self.events.clear_caches();
         self.events.wake();
     }

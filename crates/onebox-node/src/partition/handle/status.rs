@@ -154,6 +154,7 @@ impl PartitionHandle {
         self.is_stopping.store(true, Ordering::Release);
         *health = Health { ready: false, reason };
         *lock(&self.view) = None;
+        self.watched.clear();
         self.events.wake();
     }
 

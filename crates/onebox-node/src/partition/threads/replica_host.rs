@@ -55,6 +55,9 @@ impl ReplicaHost {
             take_turn(&mut self.replica, clock, self.batch.drain(..), &mut self.effects);
         self.effects.handle.set_log_time_estimate(self.replica.log_time(clock), clock.uptime);
         self.effects.handle.queue_replies(&mut self.effects.replies);
+        if !self.effects.handle.is_stopping() {
+            self.effects.handle.watched.follow(&mut self.replica, clock.uptime);
+        }
         let serving = self.replica.status().serving_leader;
         if serving != self.serving {
             self.serving = serving;

@@ -193,13 +193,22 @@ impl Reads {
                 tenant,
                 method,
                 body,
+                now: view.position().time.max(Clocks::start().read().wall),
+                is_watched: false,
                 view,
                 deadline: u64::MAX,
                 samples: None,
             };
             let log = |fault: Fault| tracing::error!(%fault, "a query cannot read a row");
-            let outcome =
-                run_query(query, &*reads.service, reads.budget, &Default::default(), &log).0;
+            let outcome = run_query(
+                &query,
+                &query.view,
+                &*reads.service,
+                reads.budget,
+                &Default::default(),
+                &log,
+            )
+            .0;
             Ok(answer(position, outcome))
         });
         query.await.map_err(unavailable)?

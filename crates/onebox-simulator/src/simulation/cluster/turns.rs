@@ -290,7 +290,7 @@ impl Simulation {
     }
 
     fn execute_query(&mut self, query: Query) -> Reply {
-        let Query { tenant, method, caller, body, view, .. } = query;
+        let Query { tenant, method, caller, body, view, now, .. } = query;
         let tenant = match onebox_replica::tenant(&view, &tenant) {
             Ok(Some(tenant)) => tenant,
             Ok(None) => {
@@ -301,7 +301,7 @@ impl Simulation {
         };
         let context = Context {
             tenant,
-            now: view.position().time,
+            now,
             seed: 0,
             budget: self.plan.limits.query_budget,
             caller: &caller,

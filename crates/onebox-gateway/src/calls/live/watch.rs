@@ -1,0 +1,143 @@
+//! One client's part in a live query: the response to an ordinary request, and then the results of
+//! the runs that it shares with other clients.
+//!
+//! Invariants: no result is older than the one before. A shared run has no caller, so its result
+//! cannot contain the rows of one. If the query reads the caller, that run ends without a result,
+//! and each caller gets separate runs.
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use onebox_service::{Caller, MethodId};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::runs::{is_temporary, message_of, retry_pause, subscribe};
+use crate::calls::json_call::request_without_body;
+use crate::request::headers::RequestHeaders;
+use crate::request::problem::Problem;
+use crate::request::routes::RouteMatch;
+use crate::state::gateway::Gateway;
+use crate::state::live_queries::{Latest, Message, Query};
+
+pub(super) struct Watch {
+    gateway: Arc<Gateway>,
+    headers: RequestHeaders,
+    query: Query,
+    /// `None` until the ordinary request has succeeded. Otherwise a watch would bypass the quota.
+    results: Option<Results>,
+    /// The hash of the last message.
+    last: Option<u64>,
+}
+
+struct Results {
+    latest: watch::Receiver<Latest>,
+    is_shared: bool,
+    /// The position of the last result, and the time of the ordinary request.
+    position: String,
+    began: Instant,
+}
+
+impl Watch {
+    /// Checks a request. `parameters` is the query string of its URL.
+    pub(super) fn new(
+        gateway: &Arc<Gateway>,
+        headers: &HeaderMap,
+        route: &RouteMatch<'_>,
+        parameters: &str,
+        method: MethodId,
+    ) -> Result<Watch, Box<Problem>> {
+        let headers = gateway.admit_call(headers, method)?;
+        gateway.authorize(method, &headers.caller)?;
+        let body = request_without_body(gateway, parameters, route, method)?;
+        let query =
+            Query { tenant: headers.tenant.clone(), method, body, caller: headers.caller.clone() };
+        Ok(Watch { gateway: Arc::clone(gateway), headers, query, results: None, last: None })
+    }
+
+    pub(super) fn gateway(&self) -> &Gateway {
+        &self.gateway
+    }
+
+    pub(super) fn method(&self) -> MethodId {
+        self.query.method
+    }
+
+    /// Returns the first message: the response, or the reason why there is none yet.
+    pub(super) async fn begin(&mut self) -> Result<Message, Box<Problem>> {
+        let message = self.request().await?;
+        self.is_new(&message);
+        Ok(message)
+    }
+
+    /// Waits for a message that differs from the last one. Returns `None` if the node stops.
+    pub(super) async fn next(&mut self) -> Result<Option<Message>, Box<Problem>> {
+        loop {
+            let message = if self.results.is_some() {
+                self.next_result().await
+            } else {
+                if self.last.is_some() {
+                    tokio::time::sleep(retry_pause()).await;
+                }
+                // Without the box, an idle watch would keep the memory of this future.
+                Some(Box::pin(self.request()).await?)
+            };
+            if message.as_ref().is_none_or(|message| self.is_new(message)) {
+                return Ok(message);
+            }
+        }
+    }
+
+    fn is_new(&mut self, message: &Message) -> bool {
+        self.last.replace(message.hash) != Some(message.hash)
+    }
+
+    async fn request(&mut self) -> Result<Message, Box<Problem>> {
+        let gateway = &self.gateway;
+        let Query { method, ref body, .. } = self.query;
+        let began = Instant::now();
+        let deadline = began + self.headers.timeout;
+        let response = async {
+            let place = gateway.wait_for_place(method, &self.headers, deadline).await?;
+            let answer =
+                gateway.call(place, method, self.headers.clone(), deadline, body.clone()).await?;
+            Ok::<_, Box<Problem>>((answer.position.clone(), message_of(gateway, method, answer)?))
+        };
+        match response.await {
+            Ok((position, message)) => {
+                let is_shared = !gateway.live_queries.is_personal(method);
+                let caller = if is_shared { Caller::withheld() } else { self.query.caller.clone() };
+                let latest = subscribe(gateway, Query { caller, ..self.query.clone() });
+                self.results = Some(Results { latest, is_shared, position, began });
+                Ok(message)
+            }
+            Err(problem) if is_temporary(&problem) => {
+                Ok(Message::of_problem(gateway, "waiting", &problem))
+            }
+            Err(problem) => Err(problem),
+        }
+    }
+
+    async fn next_result(&mut self) -> Option<Message> {
+        let Gateway { backend, live_queries, .. } = &*self.gateway;
+        let results = self.results.as_mut()?;
+        loop {
+            if results.latest.changed().await.is_err() {
+                if !std::mem::take(&mut results.is_shared)
+                    || !live_queries.is_personal(self.query.method)
+                {
+                    return None;
+                }
+                results.latest = subscribe(&self.gateway, self.query.clone());
+            } else if let Some(run) = &*results.latest.borrow_and_update() {
+                let position = run.position.as_ref().unwrap_or(&results.position);
+                let is_later =
+                    run.ended >= results.began || backend.is_before(&results.position, position);
+                if is_later && !backend.is_before(position, &results.position) {
+                    results.position = position.clone();
+                    return Some(run.message.clone());
+                }
+            }
+        }
+    }
+}
