@@ -3,6 +3,7 @@
 //! Each call, body and response holds a permit of a counter while it uses memory. This layer knows
 //! no route and no protocol.
 
+pub(crate) mod connections;
 pub(crate) mod delivery;
 pub(crate) mod issuer_settings;
 pub(crate) mod limiter;

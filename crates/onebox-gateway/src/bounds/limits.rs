@@ -98,8 +98,20 @@ pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 1_024;
 pub(crate) const EVENTS_PAGE_BYTES: usize = 1024 * 1024;
 /// The same for a part of a stream. Each stream keeps one part in memory.
 pub(crate) const EVENTS_STREAM_BYTES: usize = 64 * 1024;
-/// The maximum number of streams. Each one needs a connection or an HTTP/2 stream, and a task.
-pub(crate) const STREAMS_MAX: usize = 10_000;
+/// The number of streams and watches that a node always allows.
+pub(crate) const STREAMS_MIN: usize = 10_000;
+
+/// The streams and watches for each allowed connection, if these are more.
+pub(crate) const STREAMS_PER_CONNECTION: usize = 4;
+
+/// The lowest default of `connections_max`.
+const CONNECTIONS_MIN: usize = 2_048;
+
+/// The memory of the machine for each connection that the default allows.
+const MEMORY_PER_CONNECTION_BYTES: u64 = 512 * 1024;
+
+/// The last quarter of the connections is reserved for clients without server-sent events.
+pub(crate) const CONNECTIONS_RESERVE_DIVISOR: usize = 4;
 /// The live queries of one tenant that run at the same time.
 pub(crate) const LIVE_RUNS_MAX: usize = 16;
 
@@ -129,7 +141,7 @@ pub(crate) const STREAM_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) const STREAM_STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which `Health.Watch` checks the health of the node.
 pub(crate) const HEALTH_WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of client addresses above which those without a connection are forgotten.
+/// The number of new client addresses after which those without a connection are forgotten.
 pub(crate) const ADDRESSES_MAX: usize = 8_192;
 /// The pause after an error of `accept`, such as a lack of file descriptors.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -210,12 +222,12 @@ declare_settings! {
         calls_in_flight_max: usize = 16_384,
         /// calls of one public method without a token that a node accepts per second and tenant
         public_requests_per_second: u32 = 100,
-        /// number of client connections
-        // Larger numbers of clients usually share a proxy.
-        connections_max: usize = 2_048,
-        /// number of connections from one address
+        /// number of client connections; 0 for one per 512 KiB of memory, and at least 2048; the
+        /// limit of open files applies, too
+        connections_max: usize = 0,
+        /// number of connections from one address; 0 for half of all, and at least 1024
         // One client must not take the connections of all others. A proxy may need more.
-        connections_per_address_max: usize = 1_024,
+        connections_per_address_max: usize = 0,
         /// number of requests in progress on one HTTP/2 connection
         // A proxy may send all its calls on one connection.
         streams_per_connection_max: u32 = 1_024,
@@ -248,8 +260,6 @@ impl GatewaySettings {
             ("responses_in_flight_bytes_max", self.responses_in_flight_bytes_max == 0),
             ("calls_in_flight_max", self.calls_in_flight_max == 0),
             ("public_requests_per_second", self.public_requests_per_second == 0),
-            ("connections_max", self.connections_max == 0),
-            ("connections_per_address_max", self.connections_per_address_max == 0),
             ("streams_per_connection_max", self.streams_per_connection_max == 0),
             ("request_timeout_default_ms", self.request_timeout_default_ms == 0),
             ("connection_idle_ms_max", self.connection_idle_ms_max == 0),
@@ -328,6 +338,29 @@ impl GatewaySettings {
         };
         let has_first = !(self.jwt_keys.is_empty() && self.jwt_issuer.is_empty());
         has_first.then_some(first).into_iter().chain(self.issuers.clone()).collect()
+    }
+
+    /// Limits the connections to those that fit into the memory and the open files of a machine.
+    pub fn fit_connections(&mut self, memory_bytes: u64, files: usize) {
+        if self.connections_max == 0 {
+            self.connections_max =
+                ((memory_bytes / MEMORY_PER_CONNECTION_BYTES) as usize).max(CONNECTIONS_MIN);
+        }
+        self.connections_max = self.connections_max.min(files);
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        match self.connections_max {
+            0 => CONNECTIONS_MIN,
+            max => max,
+        }
+    }
+
+    pub(crate) fn connections_per_address(&self) -> usize {
+        match self.connections_per_address_max {
+            0 => self.connections().max(CONNECTIONS_MIN) / 2,
+            max => max,
+        }
     }
 
     pub(crate) fn timeout_default(&self) -> Duration {

@@ -28,13 +28,14 @@ use tokio_rustls::TlsAcceptor;
 use tower::Service;
 
 use crate::backend::Pending;
+use crate::bounds::connections::{ConnectionLimit, ConnectionPermit};
 use crate::bounds::delivery::UnsentResponses;
-use crate::bounds::limiter::{Limiter, Permit};
 use crate::bounds::limits::{
     ACCEPT_PAUSE, ADDRESSES_MAX, GatewaySettings, H2_CONNECTION_WINDOW_BYTES, H2_PING_INTERVAL,
     H2_WINDOW_BYTES, HEAD_BYTES_MAX,
 };
 use crate::connections::tls::Tls;
+use crate::protocols::streams;
 use crate::state::metrics::Metrics;
 
 /// The first bytes of every HTTP/2 connection (RFC 9113, section 3.4).
@@ -73,6 +74,7 @@ async fn serve_until(
     let builder = builder(&settings);
     let idle_max = Duration::from_millis(settings.connection_idle_ms_max);
     let mut connections = JoinSet::new();
+    let all = ConnectionLimit::new(settings.connections());
     let mut by_address = Addresses::default();
     loop {
         metrics.connections.set(connections.len() as i64);
@@ -82,23 +84,19 @@ async fn serve_until(
             Some(ended) = connections.join_next() => log_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    let admitted = (connections.len() < settings.connections_max)
-                        .then(|| by_address.admit(from.ip(), settings.connections_per_address_max));
-                    let Some(permit) = admitted.flatten() else {
+                    let address = by_address.limit(from.ip(), settings.connections_per_address());
+                    let Some(permit) = all.admit(address).map(Arc::new) else {
                         metrics.connections_refused.inc();
                         reject_connection(&stream);
                         continue;
                     };
                     let (router, builder, stop) = (router.clone(), builder.clone(), stop.clone());
-                    let parts = ConnectionParts { router, builder, idle_max, stop };
+                    let parts = ConnectionParts { router, builder, idle_max, stop, permit };
                     let tls = match &mut tls {
                         Some(tls) => Some(tls.acceptor().await),
                         None => None,
                     };
-                    connections.spawn(async move {
-                        serve_connection(stream, tls, parts).await;
-                        drop(permit);
-                    });
+                    connections.spawn(serve_connection(stream, tls, parts));
                 }
                 Err(error) => handle_accept_error(&error).await,
             },
@@ -144,6 +142,7 @@ struct ConnectionParts {
     builder: Builder<TokioExecutor>,
     idle_max: Duration,
     stop: watch::Receiver<()>,
+    permit: Arc<ConnectionPermit>,
 }
 
 async fn serve_connection(stream: TcpStream, tls: Option<TlsAcceptor>, mut parts: ConnectionParts) {
@@ -179,7 +178,7 @@ async fn serve_connection(stream: TcpStream, tls: Option<TlsAcceptor>, mut parts
 async fn serve_stream(
     mut reader: impl AsyncRead + Unpin + Send + 'static,
     writer: impl AsyncWrite + Unpin + Send + 'static,
-    ConnectionParts { router, builder, idle_max, mut stop }: ConnectionParts,
+    ConnectionParts { router, builder, idle_max, mut stop, permit }: ConnectionParts,
 ) {
     let (read, builder) = tokio::select! {
         detected = tokio::time::timeout(idle_max, detect_protocol(&mut reader)) => match detected {
@@ -194,7 +193,8 @@ async fn serve_stream(
     };
     let stream = TokioIo::new(tokio::io::join(Cursor::new(read).chain(reader), writer));
     let unsent = Arc::new(UnsentResponses::default());
-    let service = TowerToHyperService::new(ConnectionService { router, unsent: unsent.clone() });
+    let service =
+        TowerToHyperService::new(ConnectionService { router, unsent: unsent.clone(), permit });
     let served = builder.serve_connection(stream, service);
     let mut served = std::pin::pin!(served);
     let ended = tokio::select! {
@@ -258,6 +258,7 @@ async fn detect_protocol(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<De
 struct ConnectionService {
     router: Router,
     unsent: Arc<UnsentResponses>,
+    permit: Arc<ConnectionPermit>,
 }
 
 impl<B> Service<Request<B>> for ConnectionService
@@ -275,6 +276,9 @@ where
 
     fn call(&mut self, mut request: Request<B>) -> Self::Future {
         request.extensions_mut().insert(self.unsent.clone());
+        if streams::is_accepted(request.headers()) {
+            request.extensions_mut().insert(self.permit.clone());
+        }
         self.router.call(request)
     }
 }
@@ -282,19 +286,23 @@ where
 /// The connections of each client address. An IPv6 client usually has a whole network, so these
 /// addresses are counted by their first 64 bits.
 #[derive(Default)]
-struct Addresses(HashMap<IpAddr, Arc<Limiter>>);
+struct Addresses {
+    limits: HashMap<IpAddr, ConnectionLimit>,
+    /// The number of addresses after the last removal.
+    kept: usize,
+}
 
 impl Addresses {
-    /// Counts a connection, unless the address has `max` already.
-    fn admit(&mut self, address: IpAddr, max: usize) -> Option<Permit> {
+    fn limit(&mut self, address: IpAddr, max: usize) -> &ConnectionLimit {
         let address = match address.to_canonical() {
             IpAddr::V6(address) => IpAddr::V6((address.to_bits() & !u128::from(u64::MAX)).into()),
             address @ IpAddr::V4(_) => address,
         };
-        if self.0.len() >= ADDRESSES_MAX {
-            self.0.retain(|_, connections| Arc::strong_count(connections) > 1);
+        if self.limits.len() >= self.kept + ADDRESSES_MAX {
+            self.limits.retain(|_, limit| limit.is_used());
+            self.kept = self.limits.len();
         }
-        self.0.entry(address).or_insert_with(|| Limiter::new(max)).try_acquire(1)
+        self.limits.entry(address).or_insert_with(|| ConnectionLimit::new(max))
     }
 }
 

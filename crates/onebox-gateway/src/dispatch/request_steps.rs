@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::middleware::Next;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
-use http::{Method, Request, Response, Version};
+use http::{Method, Request, Response, StatusCode, Version};
 use onebox_service::{Code, MethodId};
 use tokio::time::Instant;
 
@@ -78,6 +78,13 @@ pub(crate) async fn handle(gateway: &Arc<Gateway>, request: Request<Body>) -> Re
         Protocol::Grpc => grpc::response(reply, guard),
         Protocol::Json => json::response(gateway, reply, guard, parts.method == Method::HEAD),
     };
+    // The idle connection of a refused watcher would still take one of the last places.
+    if response.status() == StatusCode::TOO_MANY_REQUESTS
+        && parts.version < Version::HTTP_2
+        && streams::is_requested(&parts)
+    {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
     if let Some(trace) = trace {
         response.headers_mut().insert(TRACERESPONSE.clone(), trace);
     }

@@ -11,11 +11,12 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
-use http::{Method, Response};
+use http::{HeaderMap, Method, Response};
 use http_body_util::BodyExt;
 use http_body_util::channel::{Channel, Sender};
 use tokio::sync::oneshot;
 
+use crate::bounds::connections::{ConnectionPermit, Watching};
 use crate::bounds::delivery::{ResponseGuard, UnsentResponses};
 use crate::bounds::limiter::Permit;
 use crate::request::problem::Problem;
@@ -26,10 +27,15 @@ pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Returns true if the client requests a stream.
 pub(crate) fn is_requested(parts: &Parts) -> bool {
+    parts.method == Method::GET && is_accepted(&parts.headers)
+}
+
+/// Returns true if the client accepts server-sent events.
+pub(crate) fn is_accepted(headers: &HeaderMap) -> bool {
     let accepts = |value: &HeaderValue| {
         value.to_str().is_ok_and(|accept| accept.contains("text/event-stream"))
     };
-    parts.method == Method::GET && parts.headers.get(header::ACCEPT).is_some_and(accepts)
+    headers.get(header::ACCEPT).is_some_and(accepts)
 }
 
 /// The sending side of a stream.
@@ -40,6 +46,7 @@ pub(crate) struct Messages {
     /// Completes when the client has disconnected.
     closed: oneshot::Receiver<Infallible>,
     _permit: Permit,
+    _watching: Option<Watching>,
 }
 
 impl Messages {
@@ -53,6 +60,10 @@ impl Messages {
     ) -> Result<(Messages, Response<Body>), Box<Problem>> {
         let permit =
             gateway.streams.try_acquire(1).ok_or_else(|| Problem::overloaded("streams"))?;
+        let connection = parts.extensions.get::<Arc<ConnectionPermit>>();
+        let watching = connection
+            .map(|it| it.watch().ok_or_else(|| Problem::overloaded("connections with streams")))
+            .transpose()?;
         let (sender, body) = Channel::<Bytes, Infallible>::new(1);
         let (alive, closed) = oneshot::channel();
         // The body is dropped when the client disconnects.
@@ -69,7 +80,10 @@ impl Messages {
         gateway.set_standard_headers(headers);
         let unsent = parts.extensions.get().cloned();
         let gateway = Arc::clone(gateway);
-        Ok((Messages { gateway, sender, unsent, closed, _permit: permit }, response))
+        Ok((
+            Messages { gateway, sender, unsent, closed, _permit: permit, _watching: watching },
+            response,
+        ))
     }
 
     /// Sends text, which contains whole messages. Returns false if the stream must end: the client
@@ -103,7 +117,7 @@ impl Messages {
     }
 
     async fn send_status(mut self, status: tonic::Status) {
-        let mut trailers = http::HeaderMap::new();
+        let mut trailers = HeaderMap::new();
         if status.add_header(&mut trailers).is_ok() {
             // The client may have disconnected.
             let _ = self.sender.send_trailers(trailers).await;

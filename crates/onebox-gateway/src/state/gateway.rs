@@ -20,7 +20,7 @@ use crate::bounds::delivery::{ResponseGuard, UnsentResponses};
 use crate::bounds::limiter::{Limiter, Permit};
 use crate::bounds::limits::{
     FIELD_OVERHEAD_BYTES, GatewaySettings, HEADS_IN_FLIGHT_BYTES_MAX, LONG_REQUEST_BYTES,
-    RETRY_AFTER, SPECS_RUNNING_MAX, STREAMS_MAX,
+    RETRY_AFTER, SPECS_RUNNING_MAX, STREAMS_MIN, STREAMS_PER_CONNECTION,
 };
 use crate::bounds::origins::LOCAL;
 use crate::bounds::public_rate::PublicRate;
@@ -120,7 +120,9 @@ impl Gateway {
             response_bytes: Limiter::new(settings.responses_in_flight_bytes_max),
             calls: Limiter::new(settings.calls_in_flight_max),
             call_queues: Arc::default(),
-            streams: Limiter::new(STREAMS_MAX),
+            streams: Limiter::new(
+                STREAMS_MIN.max(settings.connections().saturating_mul(STREAMS_PER_CONNECTION)),
+            ),
             live_queries: Arc::default(),
             public_rate: Arc::default(),
             webhook_senders: WebhookSenders::valid(&settings, &*service).into(),

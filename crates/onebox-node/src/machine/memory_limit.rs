@@ -8,6 +8,15 @@ pub(crate) fn memory_limit() -> Option<u64> {
     lowest_limit(&fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup"))
 }
 
+/// Returns the bytes of the machine's memory, within the limit. Returns 0 if they are not known.
+pub(crate) fn usable_memory() -> u64 {
+    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let kib = text
+        .strip_prefix("MemTotal:")
+        .and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
+    (kib.unwrap_or(0) << 10).min(memory_limit().unwrap_or(u64::MAX))
+}
+
 /// Each line of `groups` has a number, the controllers and a path. Version 2 has no controllers.
 fn lowest_limit(groups: &str, mount: &Path) -> Option<u64> {
     let limit_of = |line: &str| {

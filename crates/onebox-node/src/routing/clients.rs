@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::StartError;
 use crate::access::authentication::Authentication;
+use crate::machine::memory_limit::usable_memory;
 use crate::settings::Settings;
 
 /// The number of open files that are reserved for the data and for other nodes, but at most half of
@@ -36,9 +37,10 @@ impl ClientPort {
     pub(crate) fn serve_backend(
         &self,
         backend: Arc<dyn Backend>,
-        settings: GatewaySettings,
+        mut settings: GatewaySettings,
         tls: Option<Tls>,
     ) -> Result<(oneshot::Sender<()>, JoinHandle<()>), String> {
+        settings.fit_connections(usable_memory(), connections_that_fit());
         let metrics = Metrics::default();
         let router = onebox_gateway::router(backend, settings.clone(), &metrics);
         let (close, closing) = oneshot::channel();
@@ -73,7 +75,7 @@ impl ClientPort {
     }
 }
 
-/// Serves a port, with no more connections than the limit of open files allows.
+/// Serves a port, with no more connections than the machine allows.
 fn serve_port(
     listener: TcpListener,
     router: Router,
@@ -82,7 +84,7 @@ fn serve_port(
     metrics: Metrics,
     closed: Pending<()>,
 ) -> Pending<()> {
-    settings.connections_max = settings.connections_max.min(connections_that_fit());
+    settings.fit_connections(usable_memory(), connections_that_fit());
     onebox_gateway::serve(listener, router, settings, tls, metrics, closed)
 }
 
