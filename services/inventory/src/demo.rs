@@ -6,6 +6,7 @@ use crate::*;
 
 const SHELVES: usize = 8;
 const SKUS: [&str; 4] = ["GPU", "CPU", "SSD", "RAM"];
+const CATALOGUE_SKUS: usize = 20_000;
 
 /// Every write puts one piece into stock, so that the stock on hand is the number of writes.
 #[derive(Debug, Default)]
@@ -45,5 +46,13 @@ impl Load for StockLoad {
     fn count_writes(&self, service: &ServiceClient) -> Result<u64, String> {
         let stock = service.call::<GetStock>(&GetStockRequest::default())?;
         Ok(stock.items.iter().map(|item| item.on_hand.unsigned_abs()).sum())
+    }
+
+    /// A catalogue whose last skus are taken: the service checks each sku, and stores nothing.
+    fn surge_call(&self) -> Option<Call> {
+        let mut request = AddProductsRequest::default();
+        request.skus.extend((0..CATALOGUE_SKUS).map(|number| number.to_string()));
+        request.skus.extend(SKUS.map(str::to_owned));
+        Some(Call::write::<AddProducts>(&request))
     }
 }

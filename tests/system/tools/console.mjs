@@ -90,6 +90,8 @@ async function testDemo() {
   const before = await page.locator("#acknowledged").textContent();
   await page.waitForFunction(old => window.acknowledged.textContent !== old, before);
   await inspect("chaos");
+  await click("button", "Send a surge");
+  await see(".badge", "a surge arrives");
   await click("button", "End and check");
   await see(".badge", "every write took effect once");
   assert.deepEqual(await page.locator("#lost, #doubled").allTextContents(), ["0", "0"]);

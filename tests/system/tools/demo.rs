@@ -6,11 +6,12 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use onebox_harness::http::{Connection, Request, text};
 use onebox_harness::{Process, Signal};
 
-use crate::setup::server::command;
+use crate::setup::server::{await_condition, command};
 use crate::setup::test_folder::{TestFolder, file_names};
-use crate::turn;
+use crate::{exclusive_turn, turn};
 
 #[test]
 fn a_short_demo_loses_nothing_and_leaves_nothing_behind() {
@@ -53,6 +54,34 @@ fn a_demo_that_is_interrupted_twice_leaves_nothing_behind() {
     lines.for_each(drop);
     process.wait().expect("the process ends");
     assert_nothing_remains(&folder.join(""));
+}
+
+#[test]
+fn a_surge_appears_as_a_problem_and_loses_nothing() {
+    let _turn = exclusive_turn();
+    let folder = TestFolder::new("demo-surge");
+    let mut demo = demo(&folder.join(""));
+    demo.args(["--manual", "--duration", "5m", "--rate", "20"]).stdout(Stdio::piped());
+    let mut process = Process::start(&mut demo, Signal::KILL).expect("the binary exists");
+    let output = BufReader::new(process.stdout.take().expect("standard output is piped"));
+    let mut lines = output.lines().map_while(Result::ok);
+    let page = lines.find_map(|line| Some(line.strip_prefix("Live page: http://")?.to_owned()));
+    let page = page.expect("the demo prints its page");
+    assert!(lines.any(|line| line.starts_with("   1 s  ")), "the load begins");
+    let send = |address: &str, method: &'static str, path: &str| {
+        let request = Request { method, ..Request::get(path) };
+        Connection::open(address.parse().unwrap()).unwrap().succeed(&request)
+    };
+
+    let timeline = send(&page, "PUT", "/surge");
+    let node = text(&timeline["nodes"][0]["address"]);
+    await_condition("the console shows the overload", || {
+        let cluster = send(node, "GET", "/onebox/v1/admin/cluster");
+        cluster["problems"].as_array().unwrap().iter().any(|it| it["kind"] == "overloaded")
+    });
+    send(&page, "DELETE", "/load");
+    let summary = Vec::from_iter(lines).join("\n");
+    assert!(process.wait().expect("the process ends").success(), "{summary}");
 }
 
 /// Returns the command `demo`, with `directory` for its temporary files.

@@ -25,4 +25,12 @@ pub trait Load: Send + 'static {
     /// # Errors
     /// Returns the reason if the service does not respond.
     fn count_writes(&self, service: &ServiceClient) -> Result<u64, String>;
+
+    /// Returns the call that the callers of a surge repeat. Without it, the demo has no surge.
+    ///
+    /// The call must not change [`count_writes`](Load::count_writes), and the service may refuse
+    /// it. It overloads a node if it takes about 5 ms or more.
+    fn surge_call(&self) -> Option<Call> {
+        None
+    }
 }

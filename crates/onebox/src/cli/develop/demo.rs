@@ -26,6 +26,7 @@ mod clients;
 mod nodes;
 mod page;
 pub(crate) mod services;
+mod surge;
 mod timeline;
 
 /// The number of concurrent clients.
@@ -125,13 +126,16 @@ async fn demo(
     let _cleanup = Cleanup(Arc::clone(&nodes));
     let timeline = Arc::clone(nodes.timeline());
     let kill = Arc::new(Notify::new());
+    let surge = Arc::new(Notify::new());
     let page = page::serve(page::Site::Console, {
         let (timeline, kill, is_stopped) = (timeline.clone(), kill.clone(), is_stopped.clone());
-        // Commands use DELETE, which pages of other origins cannot send.
+        let surge = Arc::clone(&surge);
+        // Commands use DELETE or PUT, which pages of other origins cannot send.
         move |verb, path| {
             match (verb, path) {
                 ("GET", "/timeline") => {}
                 ("DELETE", "/leader") => kill.notify_one(),
+                ("PUT", "/surge") => surge.notify_one(),
                 ("DELETE", "/load") => is_stopped.notify_one(),
                 _ => return None,
             }
@@ -165,6 +169,8 @@ async fn demo(
         }
     });
     let (load, service) = prepared.await.map_err(|panic| panic.to_string())??;
+    let costly =
+        load.surge_call().map(|call| codec.request(call.method, &call.body)).transpose()?;
 
     timeline.set_phase("running");
     timeline.begin();
@@ -182,6 +188,7 @@ async fn demo(
         () = is_stopped.notified() => {}
         why = clients.failure() => return Err(why),
         failed = kill_leaders(&nodes, kill_every, &kill) => failed?,
+        () = surge::send_on_request(&nodes, costly, &surge) => {}
         () = count_while_watched(&nodes, &context) => {}
         failed = print_every_second(&timeline) => failed?,
     }

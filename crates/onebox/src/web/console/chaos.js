@@ -41,6 +41,7 @@ export async function render() {
       action("Cut a link", { refusal }, () => inject("cutLink", "a link is cut")),
       action("Fill a disk", { refusal }, () => inject("fullDisk", "a disk is full")),
       action("Slow down a disk", { refusal }, () => inject("slowDisk", "a disk is slow")),
+      run.offersSurge && action("Send a surge", { refusal }, surge),
       action("End and check", { refusal: ended }, () => demo("/load", "DELETE"))),
     card([`${run.service} on three nodes`, phase()], chart(),
       toolbar(["leader", "follower", "starting", "dead"].map(role => badge(role, role)))),
@@ -74,6 +75,11 @@ async function inject(kind, text) {
   await Promise.all(targets.map(([origin, node]) =>
     post("admin/faults", { origin, node, fault: kind, seconds: String(FAULT_SECONDS) })));
   fault = { text, until: Date.now() + 1_000 * FAULT_SECONDS };
+}
+
+async function surge() {
+  await demo("/surge", "PUT");
+  fault = { text: "a surge arrives", until: Date.now() + 1_000 * FAULT_SECONDS };
 }
 
 function chart() {

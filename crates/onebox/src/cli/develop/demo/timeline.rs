@@ -57,6 +57,8 @@ struct State {
     waits: Vec<u64>,
     nodes: Vec<Node>,
     kills: Vec<Kill>,
+    /// True if the page can request a surge.
+    offers_surge: bool,
     outcome: Option<Outcome>,
     /// The last count during the load, or the first one that failed.
     count: Option<Outcome>,
@@ -144,6 +146,7 @@ impl Timeline {
                 waits: Vec::new(),
                 nodes: nodes.map(node).collect(),
                 kills: Vec::new(),
+                offers_surge: false,
                 outcome: None,
                 count: None,
             }),
@@ -167,6 +170,10 @@ impl Timeline {
 
     pub(super) fn set_phase(&self, phase: &str) {
         phase.clone_into(&mut self.state().phase);
+    }
+
+    pub(super) fn offer_surge(&self) {
+        self.state().offers_surge = true;
     }
 
     pub(super) fn set_count(&self, count: Outcome) {
