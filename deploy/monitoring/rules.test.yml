@@ -2,7 +2,7 @@
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: A healthy cluster with a failover, a restart and refusals has no alert.
+  - name: A healthy cluster with a failover, a restart, a burst and refusals has no alert.
     interval: 1m
     input_series:
       - {series: 'up{job="onebox",instance="a"}', values: 1x120}
@@ -20,6 +20,9 @@ tests:
       - {series: 'onebox_log_sync_duration_seconds_sum{job="onebox",instance="a",partition="0"}', values: 0+1x120}
       - {series: 'onebox_log_sync_duration_seconds_count{job="onebox",instance="a",partition="0"}', values: 0+1000x120}
       - {series: 'onebox_connections_refused_total{job="onebox",instance="a"}', values: 7x120}
+      - {series: 'onebox_requests_shed_total{job="onebox",instance="a"}', values: 0x115 900x4}
+      - {series: 'onebox_admission_wait_seconds_sum{job="onebox",instance="a"}', values: 0+1x120}
+      - {series: 'onebox_admission_wait_seconds_count{job="onebox",instance="a"}', values: 0+100x120}
       - {series: 'onebox_site_lag_seconds{job="onebox",instance="c",partition="0"}', values: 2x120}
       - {series: 'onebox_paused{job="onebox",instance="a",partition="0"}', values: 0x100 1x20}
       - {series: 'onebox_webhooks_stuck{job="onebox",instance="a",partition="0"}', values: 0x110 1x10}
@@ -63,6 +66,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="OneboxRequestsFail"}', value: 1}
           - {labels: '{alertname="OneboxConnectionsRefused"}', value: 1}
+  - name: An overload lasts.
+    interval: 1m
+    input_series:
+      - {series: 'onebox_requests_shed_total{job="onebox",instance="a"}', values: 0+600x20}
+      - {series: 'onebox_admission_wait_seconds_sum{job="onebox",instance="a"}', values: 0+40x20}
+      - {series: 'onebox_admission_wait_seconds_count{job="onebox",instance="a"}', values: 0+100x20}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OneboxRequestsShed"}', value: 1}
+          - {labels: '{alertname="OneboxRequestsWait"}', value: 1}
   - name: A slow disk fills.
     interval: 1m
     input_series:

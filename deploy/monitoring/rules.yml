@@ -48,6 +48,23 @@ groups:
         annotations:
           summary: "Partition {{ $labels.partition }} of {{ $labels.job }} changes its leader again and again."
           remedy: docs/operate/cluster.md#settings-that-matter
+      - alert: OneboxRequestsShed
+        # The window is shorter than `for`, so that a single burst does not fire the alert.
+        expr: rate(onebox_requests_shed_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, and refuses {{ $value | humanize }} requests per second."
+          remedy: docs/operate/overload.md
+      - alert: OneboxRequestsWait
+        expr: |
+          sum by (job, instance) (rate(onebox_admission_wait_seconds_sum[2m]))
+            / sum by (job, instance) (rate(onebox_admission_wait_seconds_count[2m])) > 0.25
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queued requests wait {{ $value | humanizeDuration }} for their admission on {{ $labels.instance }}."
+          remedy: docs/operate/overload.md
       - alert: OneboxNodeBehind
         # A node that is cut off knows of no lag. It has not reached the commit of five minutes ago.
         expr: |
