@@ -5,6 +5,7 @@
 
 pub mod capabilities;
 pub mod faults;
+pub(crate) mod load;
 
 use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
@@ -14,6 +15,7 @@ use onebox_store::log::LogOptions;
 
 use crate::plan::capabilities::{Capability, Mix};
 use crate::plan::faults::{FAULTS, Fault, Injection, OF_STORE, SPECIAL};
+use crate::plan::load::LoadPlan;
 use crate::random::Random;
 use crate::workload::{Workload, migration_of, previous_build};
 
@@ -109,6 +111,7 @@ pub(crate) struct Plan {
     pub(crate) limits: Limits,
     pub(crate) dispatcher: DispatcherConfig,
     pub(crate) mix: Mix,
+    pub(crate) load: Option<LoadPlan>,
     /// The number of tenants with few requests.
     pub(crate) crowd: usize,
     /// The time at which the cluster is lost, until that has happened.
@@ -250,6 +253,7 @@ impl Plan {
                 slow_retry_max: SECOND,
             },
             mix,
+            load: mix.has(Capability::Load).then(|| LoadPlan::draw(options, mix)),
             crowd: if mix.has(Capability::ManyTenants) {
                 random.choose(&[100, 200, 400])
             } else {
@@ -284,6 +288,11 @@ impl Plan {
             plan.limits.idempotency_retention = random.choose(&[SECOND, 3 * SECOND]);
             plan.limits.session_idle_max = 5 * SECOND;
             plan.limits.expired_per_entry_max = random.choose(&[1, 1, 4]);
+        }
+        if plan.load.as_ref().is_some_and(|load| load.is_alone) {
+            // A short queue would refuse the surge in place of the admission.
+            plan.limits.queue_requests_max = Limits::default().queue_requests_max;
+            plan.limits.queue_bytes_max = Limits::default().queue_bytes_max;
         }
         if plan.crowd > 0 || mix.has(Capability::Moves) {
             // A fill visits each tenant, and no tenant moves meanwhile.

@@ -48,6 +48,7 @@ use crate::report::trace::{Location, Trace, TraceEventKind};
 use crate::report::verdict::{FailedInvariant, Verdict, Violation};
 use crate::simulation::cluster::connections::Connections;
 use crate::simulation::cluster::operations::Ineffective;
+use crate::simulation::cluster::surge::Surge;
 use crate::simulation::copies::backups::Backup;
 use crate::simulation::copies::mirror::Mirrors;
 use crate::simulation::copies::second_site::SecondSite;
@@ -127,6 +128,7 @@ pub(crate) struct Simulation {
     /// The tenants of each partition, as the operator of a migration has last listed them.
     pub(crate) listed: Vec<Vec<ListedTenant>>,
     pub(crate) gateways: Vec<Gateway>,
+    pub(crate) surge: Surge,
     events: BinaryHeap<Reverse<Scheduled>>,
     events_scheduled: u64,
     pub(crate) events_processed: u64,

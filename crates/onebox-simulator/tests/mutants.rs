@@ -384,3 +384,32 @@ fn the_simulation_of_placement_finds_its_mutants() {
         assert_eq!(run(seed), Verdict::Passed, "seed {seed}");
     }
 }
+
+#[test]
+fn the_simulation_of_load_finds_its_mutants() {
+    panics::install_hook();
+    let run = |seed| {
+        let options = Options {
+            faults: Vec::new(),
+            micros: 12_000_000,
+            machines: Some(3),
+            partitions: Some(1),
+            ..Options::only(seed, &[Load])
+        };
+        run(&options, &mut || Box::new(RegisterWorkload::for_run(&options, None))).verdict
+    };
+    for (name, invariant) in [
+        ("no heartbeats during a long turn", "load causes no election"),
+        ("all calls are admitted", "useful work continues"),
+        ("all calls are admitted", "the cluster recovers from load"),
+        ("a watch ignores missing rows", "watches miss no change"),
+    ] {
+        enable_mutant(name);
+        let seed = (1..=40)
+            .find(|seed| matches!(run(*seed), Verdict::Violated(it) if it.invariant == invariant))
+            .expect(invariant);
+        println!("{name}: seed {seed}: {invariant}");
+        enable_mutant("");
+        assert_eq!(run(seed), Verdict::Passed, "seed {seed}");
+    }
+}

@@ -2,8 +2,6 @@
 //!
 //! Invariant: a measured time decides only when work runs, and never what an entry writes.
 
-use onebox_service::mutant::mutant;
-
 use crate::limits::TURN_MICROS_MAX;
 
 /// A kind of work whose time a [`Stopwatch`] measures.
@@ -63,9 +61,6 @@ impl TurnTime {
 
     /// Returns true if the current part must begin no further work.
     pub(crate) fn is_over(&self) -> bool {
-        if mutant("turns ignore their time") {
-            return false;
-        }
         self.used > self.limit
     }
 }

@@ -44,12 +44,14 @@ pub enum Capability {
     ManyTenants,
     /// All clocks skip days.
     SkippedDays,
+    /// Code takes processor time, callers surge, and queries are watched.
+    Load,
     /// The operator sends the commands of the capability at this position in [`SIMULATED`].
     Listed(usize),
 }
 
 /// The capabilities that the simulator itself defines, with their names.
-const OWN: [(Capability, &str); 17] = [
+const OWN: [(Capability, &str); 18] = [
     (Capability::Moves, "moves"),
     (Capability::Archive, "archive"),
     (Capability::Erasures, "erasures"),
@@ -67,6 +69,7 @@ const OWN: [(Capability, &str); 17] = [
     (Capability::Disaster, "disaster"),
     (Capability::ManyTenants, "many-tenants"),
     (Capability::SkippedDays, "skipped-days"),
+    (Capability::Load, "load"),
 ];
 
 /// Each capability that needs another one, and that one.

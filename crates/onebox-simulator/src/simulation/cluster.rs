@@ -8,6 +8,7 @@ pub(crate) mod operations;
 pub(crate) mod processes;
 pub(crate) mod state_check;
 pub(crate) mod subscriber;
+pub(crate) mod surge;
 pub(crate) mod traffic;
 pub(crate) mod turns;
 pub(crate) mod watchdog;

@@ -9,6 +9,7 @@ use onebox_service::attempt::{Attempt, RequestId};
 use onebox_service::function::registry::FunctionCommand;
 
 use crate::simulation::cluster::connections::{Link, SocketEvent};
+use crate::simulation::cluster::surge::SurgeEvent;
 use crate::simulation::operator::event_feed::Search;
 use crate::world::callers::{Mover, Origin, ReplicaReply};
 use crate::world::gateway::ReadRequest;
@@ -18,7 +19,7 @@ use crate::world::machine::ReplicaId;
 /// that process: the event is ignored after a restart.
 pub(crate) enum Event {
     Tick(usize, u64),
-    /// Checks a replica whose turn does not end.
+    /// Checks a replica whose turn has not ended.
     Watchdog(ReplicaId, u64),
     Turn(ReplicaId, u64),
     Persist(ReplicaId, u64),
@@ -34,6 +35,7 @@ pub(crate) enum Event {
     /// An event of the socket with this number.
     Socket(Link, u64, SocketEvent),
     BeginOperation(usize),
+    Surge(SurgeEvent),
     /// The client of this operation does not wait any longer.
     GiveUp(usize),
     /// The client of this operation sends it again, although it has a result.

@@ -24,6 +24,7 @@ use crate::report::verdict::Verdict;
 use crate::report::{MigrationCounts, Report};
 use crate::simulation::cluster::connections::Connections;
 use crate::simulation::cluster::operations::Ineffective;
+use crate::simulation::cluster::surge::{Surge, SurgeEvent};
 use crate::simulation::cluster::traffic::GATEWAY_TICK;
 use crate::simulation::copies::mirror::Mirrors;
 use crate::simulation::copies::second_site::SecondSite;
@@ -163,6 +164,7 @@ impl Simulation {
             gateways: (0..plan.gateways)
                 .map(|number| Gateway::new(options.seed, number, &plan, &service))
                 .collect(),
+            surge: Surge::new(seed, &plan),
             plan,
             options: options.clone(),
             events: BinaryHeap::new(),
@@ -198,6 +200,9 @@ impl Simulation {
             self.schedule_gateway_tick(gateway, GATEWAY_TICK + gateway as u64);
         }
         self.wake_gateways(500_000);
+        if let Some(load) = &self.plan.load {
+            self.at(load.surge.start, Event::Surge(SurgeEvent::Arrive));
+        }
         self.at(OPERATOR_INTERVAL, Event::Operator);
         for index in 0..self.plan.injections.len() {
             self.at(self.plan.injections[index].at, Event::InjectFault(index));
@@ -223,6 +228,7 @@ impl Simulation {
             Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
             Event::Socket(link, socket, event) => self.handle_socket_event(link, socket, event),
             Event::BeginOperation(gateway) => self.begin_operation(gateway),
+            Event::Surge(event) => self.continue_surge(event),
             Event::GiveUp(operation) => self.give_up(operation),
             Event::Repeat(operation) => self.repeat_operation(operation),
             Event::Search(search) => self.continue_search(search),

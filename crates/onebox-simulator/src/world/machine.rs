@@ -27,9 +27,11 @@ use crate::world::callers::PendingCaller;
 use crate::world::cluster_archive::ClusterArchive;
 use crate::world::folder::FolderDisk;
 use crate::world::keyring::Keyring;
+use crate::world::processor::Processor;
 use crate::world::promises_are_kept::Promises;
-use crate::world::slow_requests::{EndlessTurn, ReceivedReports};
+use crate::world::slow_requests::{LongTurn, ReceivedReports};
 use crate::world::turn_effects::TurnEffects;
+use crate::world::watchers::Watchers;
 
 /// The real time at which a run begins: a day in November 2023.
 pub(crate) const START: u64 = 1_700_000_000_000_000;
@@ -158,8 +160,11 @@ pub(crate) struct RunningReplica {
     pub(crate) callers: BTreeMap<Token, PendingCaller>,
     /// The replica reported in its last turn that it has drained.
     pub(crate) drained: bool,
-    /// The replica runs a feature that never returns.
-    pub(crate) endless_turn: Option<Box<EndlessTurn>>,
+    /// The turn that the replica has not finished.
+    pub(crate) long_turn: Option<Box<LongTurn>>,
+    /// `None` while code takes no time.
+    pub(crate) processor: Option<Processor>,
+    pub(crate) watchers: Watchers,
 }
 
 impl RunningReplica {
@@ -185,7 +190,9 @@ impl RunningReplica {
             jobs_started: 0,
             callers: BTreeMap::new(),
             drained: false,
-            endless_turn: None,
+            long_turn: None,
+            processor: None,
+            watchers: Watchers::default(),
             dispatcher: Dispatcher::new(&**service, plan.dispatcher, has_default),
         })
     }

@@ -2,13 +2,14 @@
 //! reports of its peers.
 
 use onebox_replica::SlowRequest;
-use onebox_replica::watchdog::{RunningRequest, Watchdog};
+use onebox_replica::watchdog::Watchdog;
 
 use crate::world::machine::Machine;
 
-/// A replica whose turn never ends.
-pub(crate) struct EndlessTurn {
-    pub(crate) running: RunningRequest,
+/// A turn that takes virtual time.
+pub(crate) struct LongTurn {
+    /// `None` if a feature never returns.
+    pub(crate) ends_at: Option<u64>,
     pub(crate) watchdog: Watchdog,
 }
 
@@ -42,7 +43,9 @@ impl Machine {
     /// Returns true if a feature on this machine never returns.
     pub(crate) fn is_in_endless_turn(&self) -> bool {
         self.process.as_ref().is_some_and(|process| {
-            process.replicas.values().any(|running| running.endless_turn.is_some())
+            process.replicas.values().any(|running| {
+                running.long_turn.as_ref().is_some_and(|turn| turn.ends_at.is_none())
+            })
         })
     }
 }

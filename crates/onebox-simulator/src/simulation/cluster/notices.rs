@@ -26,6 +26,7 @@ impl Simulation {
                 {
                     return self.violated(invariant, message);
                 }
+                self.check_election_has_cause(partition);
                 self.announce_leader(replica);
                 if self.now < self.leaders_fail_until && !self.omits(Fault::FailingLeaders) {
                     let operations = self.machines[machine].random.below(12);

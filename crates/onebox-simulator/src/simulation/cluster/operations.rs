@@ -95,6 +95,13 @@ impl Simulation {
             true => self.tenants.residents[self.ineffective.partition],
             false => self.tenants.draw(random),
         };
+        self.begin_operation_of(gateway, number);
+    }
+
+    /// Begins the next operation of the tenant with this number.
+    pub(crate) fn begin_operation_of(&mut self, gateway: usize, number: usize) {
+        let is_ineffective = self.is_ineffective(gateway);
+        let random = &mut self.gateways[gateway].random;
         // Some requests race with an erasure, or follow it.
         let tenant = &mut self.tenants.all[number];
         if tenant.history.ids.is_empty() {

@@ -1,5 +1,6 @@
 //! Delivers the messages between machines, and between gateways and machines.
 
+use onebox_client::admission::Ending;
 use onebox_replica::capabilities::deliveries::dispatcher::Completion;
 use onebox_replica::peer::PeerBody;
 use onebox_replica::{Input, PeerMessage, Read, Token};
@@ -380,8 +381,14 @@ impl Simulation {
                     self.require(checked);
                 }
                 GatewayAction::Complete(Purpose::Operation(sent), completion) => {
+                    let ending = if completion.result == CallResult::Unknown {
+                        Ending::Unanswered
+                    } else {
+                        Ending::Answered
+                    };
                     let checked = self.complete_operation((gateway, partition), &sent, completion);
                     self.require(checked);
+                    self.complete_surge_operation(sent.number, ending);
                 }
                 GatewayAction::Complete(Purpose::Action(origin), completion) => {
                     let completion = match completion.result {

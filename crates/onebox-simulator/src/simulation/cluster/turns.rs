@@ -11,10 +11,11 @@ use crate::plan::capabilities::Capability;
 use crate::plan::faults::Fault;
 use crate::report::panics::catch;
 use crate::report::verdict::Violation;
-use crate::simulation::Simulation;
 use crate::simulation::event::Event;
+use crate::simulation::{Phase, Simulation};
 use crate::workload::endless::take_endless_call;
 use crate::world::machine::{ReplicaId, RunningReplica};
+use crate::world::processor::{Costs, Processor};
 use crate::world::turn_effects::TurnEffects;
 
 /// Ticks between two reports of the free disk space to the replicas.
@@ -65,7 +66,12 @@ impl Simulation {
         let reports_free = process.ticks.is_multiple_of(DISK_FREE_TICKS);
         let free = if reports_free { ticking.disk.free_bytes().ok() } else { None };
         for running in process.replicas.values_mut() {
-            running.inbox.push(Input::Tick);
+            // A node takes one tick after a long turn.
+            if running.long_turn.is_none()
+                || !running.inbox.iter().any(|it| matches!(it, Input::Tick))
+            {
+                running.inbox.push(Input::Tick);
+            }
             running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
         }
         self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
@@ -98,13 +104,15 @@ impl Simulation {
         let lacks_disk = self.machines.iter().any(|machine| machine.corrupted)
             || self.partitions[partition].members.1.voters.iter().any(is_lost);
         buggify::suspend(if lacks_disk { &[LEADER_MEMORY_FAILS, "memory fails"] } else { &[] });
-        if self.machines[machine]
-            .running(partition)
-            .is_some_and(|running| running.endless_turn.is_some())
-        {
+        let now = self.now;
+        let running = self.running_mut(replica);
+        if running.long_turn.take_if(|turn| turn.ends_at.is_some_and(|end| end <= now)).is_some() {
+            running.replica.running_request().end_turn();
+        }
+        if running.long_turn.is_some() {
             return;
         }
-        let now = self.now;
+        let processor = self.prepare_processor(replica);
         let mut effects = self.effects.take().expect("turns do not nest");
         match catch(|| self.machines[machine].turn(partition, now, &mut effects)) {
             Err(message) => self.violated("nothing panics", message),
@@ -118,6 +126,14 @@ impl Simulation {
                     self.effects = Some(effects);
                     return self.begin_endless_turn(replica, call);
                 }
+                if let Some(processor) = processor {
+                    let running = self.running_mut(replica);
+                    running.watchers.follow(&mut running.replica);
+                    // The time passes after the effects, because the checkers see the state at once.
+                    if let used @ 1.. = processor.end_turn() {
+                        self.begin_long_turn(replica, Some(now + used));
+                    }
+                }
                 self.perform(replica, &mut effects);
                 if again {
                     self.schedule_turn(replica);
@@ -126,6 +142,23 @@ impl Simulation {
         }
         effects.clear();
         self.effects = Some(effects);
+    }
+
+    /// Sets the costs of the next turn. They end with the faults.
+    fn prepare_processor(&mut self, replica: ReplicaId) -> Option<Processor> {
+        let load = self.plan.load.as_ref()?;
+        let costs = match self.phase == Phase::Faults {
+            true => Costs { request: load.cost, has_long_work: load.allows_long_work(self.now) },
+            false => Costs::default(),
+        };
+        let running = self.machines[replica.machine].running_mut(replica.partition)?;
+        let processor = running.processor.get_or_insert_with(|| {
+            let processor = Processor::draw(self.options.seed, replica.machine, self.now);
+            running.replica.set_stopwatch(Box::new(processor.clone()));
+            processor
+        });
+        processor.begin_turn(costs);
+        Some(processor.clone())
     }
 
     /// Performs the effects of a turn.
@@ -177,6 +210,17 @@ impl Simulation {
         }
         for query in effects.queries.drain(..) {
             let (token, position) = (query.token, query.view.position().index);
+            if self.plan.load.is_some()
+                && !self.may_have_wrong_rows()
+                && let Some(running) = self.machines[machine].running_mut(partition)
+            {
+                let checked = running.watchers.check_and_add(
+                    &*self.service,
+                    self.plan.limits.query_budget,
+                    &query,
+                );
+                self.require(checked);
+            }
             let reply = self.execute_query(query);
             self.reply(replica, token, reply, position);
         }
@@ -220,7 +264,10 @@ impl Simulation {
     }
 
     /// Returns the replica that has just taken a turn.
-    fn running_mut(&mut self, ReplicaId { machine, partition }: ReplicaId) -> &mut RunningReplica {
+    pub(crate) fn running_mut(
+        &mut self,
+        ReplicaId { machine, partition }: ReplicaId,
+    ) -> &mut RunningReplica {
         self.machines[machine].running_mut(partition).expect("only a running replica takes turns")
     }
 

@@ -1,7 +1,9 @@
-//! Runs the watchdog of a replica whose turn never ends, and delivers its reports to the peers.
+//! Runs the watchdog of a replica whose turn takes time or never ends, and delivers its reports and
+//! heartbeats to the peers.
 
-use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
+use onebox_replica::watchdog::{Action, Watchdog};
 use onebox_replica::{Input, SlowRequest};
+use onebox_service::Time;
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
 
 use crate::report::trace::TraceEventKind;
@@ -9,31 +11,24 @@ use crate::simulation::Simulation;
 use crate::simulation::event::{Event, Packet};
 use crate::workload::endless::EndlessCall;
 use crate::world::machine::ReplicaId;
-use crate::world::slow_requests::EndlessTurn;
+use crate::world::slow_requests::LongTurn;
 
 impl Simulation {
     /// Stops the turns of a replica that runs a call which never returns.
     pub(crate) fn begin_endless_turn(&mut self, replica: ReplicaId, call: EndlessCall) {
         let (method, body, is_timer) = call;
-        let id = RequestId {
-            session: SessionId(1),
-            sequence: Sequence(1),
-            not_after: onebox_service::Time(0),
-        };
+        let id = RequestId { session: SessionId(1), sequence: Sequence(1), not_after: Time(0) };
         let method = self.service.schema().info(method).name;
-        let turn = EndlessTurn {
-            running: RunningRequest::default(),
-            watchdog: Watchdog::new(self.plan.tick),
-        };
+        let running = self.running_mut(replica).replica.running_request();
         let tenant = &self.tenants.all[self.tenants.residents[replica.partition]];
         match is_timer {
-            true => turn.running.begin(&tenant.history.ids[0].1.to_string(), method, &body, None),
-            false => turn.running.begin(&tenant.name, method, &body, Some(id)),
+            true => running.begin(&tenant.history.ids[0].1.to_string(), method, &body, None),
+            false => running.begin(&tenant.name, method, &body, Some(id)),
         }
         let note = TraceEventKind::Note(format!("a call of {method} never returns"));
         self.trace.add(self.now, self.location(replica), note);
         let machine = &mut self.machines[replica.machine];
-        let request = turn.running.describe();
+        let request = running.describe();
         if machine.received_reports.has(self.now, &request) {
             let message = format!(
                 "machine {} runs a call of {method} although another node reported it",
@@ -41,9 +36,25 @@ impl Simulation {
             );
             return self.violated("slow requests are refused", message);
         }
-        let running = machine.running_mut(replica.partition).expect("only a process takes turns");
-        running.endless_turn = Some(Box::new(turn));
-        self.tick_watchdog(replica, self.machines[replica.machine].incarnation);
+        self.begin_long_turn(replica, None);
+    }
+
+    /// Keeps a replica from its next turn until a time, or for ever.
+    pub(crate) fn begin_long_turn(&mut self, replica: ReplicaId, ends_at: Option<u64>) {
+        let watchdog = Watchdog::new(self.plan.tick);
+        let incarnation = self.machines[replica.machine].incarnation;
+        // The ticks of a real watchdog do not coincide with the beginning of a turn.
+        let first_tick = self.now.next_multiple_of(watchdog.tick_interval());
+        let running = self.running_mut(replica);
+        running.replica.running_request().begin_turn();
+        running.long_turn = Some(Box::new(LongTurn { ends_at, watchdog }));
+        running.turn_scheduled = true;
+        if ends_at.is_none_or(|end| first_tick < end) {
+            self.at(first_tick, Event::Watchdog(replica, incarnation));
+        }
+        if let Some(end) = ends_at {
+            self.at(end, Event::Turn(replica, incarnation));
+        }
     }
 
     pub(crate) fn tick_watchdog(&mut self, replica: ReplicaId, incarnation: u64) {
@@ -55,14 +66,21 @@ impl Simulation {
             return self.at(until, Event::Watchdog(replica, incarnation));
         }
         let uptime = self.machines[machine].uptime(self.now);
-        let Some(turn) = self.machines[machine]
-            .running_mut(partition)
-            .and_then(|running| running.endless_turn.as_mut())
-        else {
-            return;
-        };
-        let interval = turn.watchdog.tick_interval();
-        match turn.watchdog.tick(uptime, &turn.running, || None) {
+        let wall = Time(self.machines[machine].wall_time(self.now));
+        let Some(running) = self.machines[machine].running_mut(partition) else { return };
+        let Some(turn) = &mut running.long_turn else { return };
+        let request = running.replica.running_request();
+        let next_tick = Some(self.now + turn.watchdog.tick_interval())
+            .filter(|next| turn.ends_at.is_none_or(|end| *next < end));
+        if turn.ends_at.is_some() {
+            // Each piece of its work is within the limit.
+            request.advance();
+        }
+        let action = turn.watchdog.tick(uptime, &request, || None);
+        for heartbeat in turn.watchdog.heartbeats(wall, &request) {
+            self.send_to_peer(replica, heartbeat);
+        }
+        match action {
             Some(Action::Report(report)) => self.send_report(replica, &report),
             Some(Action::Refuse(report)) => {
                 self.machines[machine].received_reports.add(self.now, &report);
@@ -74,7 +92,9 @@ impl Simulation {
             }
             None => {}
         }
-        self.at(self.now + interval, Event::Watchdog(replica, incarnation));
+        if let Some(when) = next_tick {
+            self.at(when, Event::Watchdog(replica, incarnation));
+        }
     }
 
     fn send_report(&mut self, ReplicaId { machine, partition }: ReplicaId, report: &SlowRequest) {
