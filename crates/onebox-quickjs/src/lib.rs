@@ -14,6 +14,7 @@
 //!
 //! The safe crate `rquickjs` meets neither the first nor the third condition.
 
+mod escape;
 mod heap;
 mod machine;
 mod meters;

@@ -16,6 +16,7 @@ use std::{ptr, slice};
 use rquickjs_sys as js;
 
 use self::callbacks::Shared;
+use crate::escape::Escape;
 use crate::heap::Heap;
 use crate::meters::Countdown;
 use crate::value::{Name, Value};
@@ -37,7 +38,8 @@ const TOO_LARGE: [&str; 3] = [
 pub struct Limits {
     /// Calls and branches. Allocations count, too.
     pub steps: u64,
-    /// Processor time. It bounds loops over slow built-in functions, but not a single call of one.
+    /// Processor time. On Linux, it also ends a single call of a built-in function, once the machine
+    /// is saved.
     pub time: Duration,
     /// The growth of the heap.
     pub memory_bytes: usize,
@@ -86,7 +88,7 @@ pub struct Bytecode(Vec<u8>);
 
 /// A runtime with one context, in use by the current thread.
 pub struct Machine {
-    pub(crate) context: *mut js::JSContext,
+    context: *mut js::JSContext,
     runtime: *mut js::JSRuntime,
     /// QuickJS has a pointer to it, which a `Box` would not allow.
     shared: Rc<Shared>,
@@ -125,6 +127,7 @@ impl Machine {
             steps: Cell::new(0),
             stopwatch: Cell::default(),
             countdown: Countdown::default(),
+            escape: Escape::default(),
             unhandled: RefCell::default(),
             no_promises: Cell::new(None),
             stop: RefCell::new(None),
@@ -175,8 +178,14 @@ impl Machine {
         }
     }
 
-    /// Sets the limits, counts steps and time from zero, and ends a stop.
+    /// Sets the limits, counts steps and time from zero, and ends a stop, unless a call was abandoned.
     pub fn renew(&self, limits: Limits) {
+        if self.is_abandoned() {
+            return;
+        }
+        if self.is_saved {
+            self.shared.escape.limit(limits.time);
+        }
         self.shared.limits.set(limits);
         self.shared.stop.take();
         self.shared.steps.set(0);
@@ -206,6 +215,7 @@ impl Machine {
     pub fn reset(mut self) -> Idle {
         if std::mem::replace(&mut self.is_saved, true) {
             self.shared.heap.borrow_mut().restore();
+            self.shared.escape.forget();
         } else {
             // A request collects garbage only after it has allocated much.
             let threshold = self.grown_bytes() + (2 << 20);
@@ -237,14 +247,14 @@ impl Machine {
         // SAFETY: Both texts end with a zero, and QuickJS returns `length` bytes or null.
         unsafe {
             let function = self.own(js::JS_Eval(
-                self.context,
+                self.context(),
                 text.as_ptr().cast(),
                 source.len() as _,
                 file.as_ptr(),
                 flags,
             ))?;
             let mut length = 0;
-            let bytes = js::JS_WriteObject(self.context, &raw mut length, function.raw, form);
+            let bytes = js::JS_WriteObject(self.context(), &raw mut length, function.raw, form);
             self.check(!bytes.is_null())?;
             Ok(Bytecode(slice::from_raw_parts(bytes, length as usize).to_vec()))
         }
@@ -260,10 +270,9 @@ impl Machine {
         // SAFETY: This build of QuickJS has written the bytes. The evaluation owns the function.
         unsafe {
             let function =
-                self.own(js::JS_ReadObject(self.context, code.as_ptr(), code.len() as _, form))?;
-            self.own(
-                self.with_host(host, || js::JS_EvalFunction(self.context, function.into_raw())),
-            )
+                self.own(js::JS_ReadObject(self.context(), code.as_ptr(), code.len() as _, form))?;
+            let function = function.into_raw();
+            self.own(self.with_host(host, || js::JS_EvalFunction(self.context, function))?)
         }
     }
 
@@ -289,7 +298,7 @@ impl Machine {
         unsafe {
             self.own(self.with_host(host, || {
                 js::JS_Invoke(self.context, self.root.get(), name, N as c_int, raw.as_mut_ptr())
-            }))
+            })?)
         }
     }
 
@@ -309,6 +318,9 @@ impl Machine {
         });
         let result = calls();
         self.shared.limits.set(outer);
+        if self.is_abandoned() {
+            return Err(Stopped);
+        }
         let is_local =
             |stop: &mut Stop| matches!(stop.cause, Cause::Steps | Cause::Time | Cause::Unwound(_));
         let stop = self.shared.stop.borrow_mut().take_if(is_local);
@@ -325,9 +337,9 @@ impl Machine {
         loop {
             let mut context = ptr::null_mut();
             // SAFETY: The runtime is valid.
-            let ran = self.with_host(host, || unsafe {
-                js::JS_ExecutePendingJob(self.runtime, &raw mut context)
-            });
+            let ran = unsafe {
+                self.with_host(host, || js::JS_ExecutePendingJob(self.runtime, &raw mut context))
+            }?;
             self.check(ran >= 0)?;
             if ran == 0 {
                 if let Some((_, error)) = self.shared.unhandled.take().first() {
@@ -347,7 +359,7 @@ impl Machine {
                 callbacks::call_host,
             ));
             self.own(js::JS_NewCFunction2(
-                self.context,
+                self.context(),
                 function,
                 c"onebox".as_ptr(),
                 0,
@@ -374,7 +386,7 @@ impl Machine {
     pub(crate) fn check(&self, has_succeeded: bool) -> Result<(), Stopped> {
         if !has_succeeded {
             // SAFETY: The context is valid.
-            self.stop_at(unsafe { js::JS_GetException(self.context) });
+            self.stop_at(unsafe { js::JS_GetException(self.context()) });
         }
         if self.shared.stop.borrow().is_some() { Err(Stopped) } else { Ok(()) }
     }
@@ -387,7 +399,7 @@ impl Machine {
             unsafe {
                 let is_absent = js::JS_IsException(value) || js::JS_IsUninitialized(value);
                 let text =
-                    if is_absent { ptr::null() } else { js::JS_ToCString(self.context, value) };
+                    if is_absent { ptr::null() } else { js::JS_ToCString(self.context(), value) };
                 if text.is_null() {
                     String::new()
                 } else {
@@ -402,7 +414,7 @@ impl Machine {
         let stack = unsafe {
             js::JS_SetMaxStackSize(self.runtime, stack_bytes as _);
             js::JS_IsObject(exception)
-                .then(|| text(js::JS_GetPropertyStr(self.context, exception, c"stack".as_ptr())))
+                .then(|| text(js::JS_GetPropertyStr(self.context(), exception, c"stack".as_ptr())))
         };
         self.shared.stop(match text(exception) {
             message if message == "RangeError: Maximum call stack size exceeded" => Cause::Stack,
@@ -415,7 +427,27 @@ impl Machine {
         }
     }
 
-    fn with_host<'m, T>(&'m self, host: &mut Host<'_, 'm>, run: impl FnOnce() -> T) -> T {
+    /// Returns true if the heap is inconsistent until the next reset.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.shared.escape.has_happened()
+    }
+
+    #[inline]
+    pub(crate) fn context(&self) -> *mut js::JSContext {
+        assert!(!self.is_abandoned(), "the script has exceeded its processor time");
+        self.context
+    }
+
+    /// # Safety
+    /// `run` only calls QuickJS.
+    unsafe fn with_host<'m, T: Copy>(
+        &'m self,
+        host: &mut Host<'_, 'm>,
+        run: impl FnMut() -> T,
+    ) -> Result<T, Stopped> {
+        if self.is_abandoned() {
+            return Err(Stopped);
+        }
         let mut raw_host: RawHost<'_> = &mut |number, raw| {
             let argument = |position| raw.get(position).copied().unwrap_or(js::JS_UNDEFINED);
             // The caller owns the arguments.
@@ -429,25 +461,27 @@ impl Machine {
             }));
             match result.unwrap_or_else(|payload| Err(self.shared.stop(Cause::Unwound(payload)))) {
                 Ok(value) => value.into_raw(),
+                Err(Stopped) if self.is_abandoned() => js::JS_UNDEFINED,
                 Err(Stopped) => self.throw_uncatchable(),
             }
         };
         let outer = self.shared.host.replace((&raw mut raw_host).cast());
-        let result = run();
+        // SAFETY: The caller ensures it.
+        let result = unsafe { self.shared.escape.call(run) };
         self.shared.host.set(outer);
-        result
+        result.ok_or_else(|| self.shared.stop(Cause::Time))
     }
 
     fn throw_uncatchable(&self) -> js::JSValue {
         // SAFETY: The context is valid, and the throw owns the error.
         unsafe {
-            let error = js::JS_NewError(self.context);
+            let error = js::JS_NewError(self.context());
             if js::JS_IsException(error) {
                 return error;
             }
             self.stop_at(error);
-            js::JS_SetUncatchableError(self.context, error);
-            js::JS_Throw(self.context, error)
+            js::JS_SetUncatchableError(self.context(), error);
+            js::JS_Throw(self.context(), error)
         }
     }
 }

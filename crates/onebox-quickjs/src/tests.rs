@@ -99,3 +99,29 @@ fn a_machine_continues_after_a_try_has_used_up_its_time() {
     };
     assert_eq!(["for (;;);", "1"].map(fits), [false, true]);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn time_ends_a_single_call_of_a_built_in_function() {
+    let limits = Limits { steps: u64::MAX, time: Duration::from_millis(10), ..LIMITS };
+    let mut idle = start();
+    for code in [
+        "'0'.repeat(1e6).includes('0'.repeat(5e5) + '1')",
+        "try { [].indexOf.call({ length: 2 ** 53 }, 1); } catch {}",
+        "(async () => { await 0; new Array(4e9).reverse(); })()",
+    ] {
+        let (used, result) = run(idle, limits, &format!("count++; {code}"));
+        assert_eq!(result, "Time", "{code}");
+        let (used, count) = run(used, LIMITS, "count");
+        assert_eq!(count, "0");
+        idle = used;
+    }
+    let machine = idle.wake(limits);
+    let [outer, inner] = ["try { host(); } finally { for (;;); }", "new Array(4e9).reverse()"]
+        .map(|code| machine.string(code).unwrap());
+    let host = machine.host_function(0).unwrap();
+    let nested = machine.call(Name(0), [&outer, &host], &mut |_, _| {
+        machine.call(Name(0), [&inner], &mut |_, _| unreachable!())
+    });
+    assert_eq!(format!("{:?}", machine.take_stop(nested.err().unwrap()).cause), "Time");
+}

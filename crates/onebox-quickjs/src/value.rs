@@ -73,12 +73,12 @@ impl Machine {
         // SAFETY: The context is valid, and the literal ends with a zero.
         unsafe {
             self.own(match (i64::try_from(value), u64::try_from(value)) {
-                (Ok(signed), _) => js::JS_NewBigInt64(self.context, signed),
-                (_, Ok(unsigned)) => js::JS_NewBigUint64(self.context, unsigned),
+                (Ok(signed), _) => js::JS_NewBigInt64(self.context(), signed),
+                (_, Ok(unsigned)) => js::JS_NewBigUint64(self.context(), unsigned),
                 (Err(_), Err(_)) => {
                     let literal = format!("{value}n\0");
                     js::JS_Eval(
-                        self.context,
+                        self.context(),
                         literal.as_ptr().cast(),
                         (literal.len() - 1) as _,
                         c"".as_ptr(),
@@ -93,7 +93,7 @@ impl Machine {
     pub fn string(&self, text: &str) -> Result<Value<'_>, Stopped> {
         // SAFETY: QuickJS copies this number of bytes.
         unsafe {
-            self.own(js::JS_NewStringLen(self.context, text.as_ptr().cast(), text.len() as _))
+            self.own(js::JS_NewStringLen(self.context(), text.as_ptr().cast(), text.len() as _))
         }
     }
 
@@ -101,14 +101,14 @@ impl Machine {
     pub fn bytes(&self, bytes: &[u8]) -> Result<Value<'_>, Stopped> {
         // SAFETY: QuickJS copies this number of bytes.
         unsafe {
-            self.own(js::JS_NewUint8ArrayCopy(self.context, bytes.as_ptr(), bytes.len() as _))
+            self.own(js::JS_NewUint8ArrayCopy(self.context(), bytes.as_ptr(), bytes.len() as _))
         }
     }
 
     /// Creates an empty object.
     pub fn object(&self) -> Result<Value<'_>, Stopped> {
         // SAFETY: The context is valid.
-        unsafe { self.own(js::JS_NewObject(self.context)) }
+        unsafe { self.own(js::JS_NewObject(self.context())) }
     }
 
     /// Creates an array.
@@ -120,7 +120,7 @@ impl Machine {
         let items = items.into_iter().map(|item| item.map(take)).collect::<Result<Vec<_>, _>>()?;
         let count = c_int::try_from(items.len()).map_err(|_| self.fail("an array is too long"))?;
         // SAFETY: The array takes the references of the items.
-        unsafe { self.own(js::JS_NewArrayFrom(self.context, count, items.as_ptr())) }
+        unsafe { self.own(js::JS_NewArrayFrom(self.context(), count, items.as_ptr())) }
     }
 }
 
@@ -155,16 +155,20 @@ impl<'m> Value<'m> {
         let (machine, mut low) = (self.machine, 0);
         // SAFETY: The value belongs to the context.
         let is_exact = unsafe {
-            machine.check(js::JS_ToBigInt64(machine.context, &raw mut low, self.raw) == 0)?;
+            machine.check(js::JS_ToBigInt64(machine.context(), &raw mut low, self.raw) == 0)?;
             self.tag() == js::JS_TAG_SHORT_BIG_INT
-                || js::JS_IsStrictEqual(machine.context, self.raw, machine.bigint(low.into())?.raw)
+                || js::JS_IsStrictEqual(
+                    machine.context(),
+                    self.raw,
+                    machine.bigint(low.into())?.raw,
+                )
         };
         Ok(if is_exact { Some(low.into()) } else { self.to_text()?.and_then(|it| it.parse().ok()) })
     }
 
     /// Converts the value to a string. Returns `None` if that has half of a surrogate pair.
     pub fn to_text(&self) -> Result<Option<String>, Stopped> {
-        let (context, mut length) = (self.machine.context, 0);
+        let (context, mut length) = (self.machine.context(), 0);
         // SAFETY: QuickJS returns `length` bytes or null.
         unsafe {
             let text = js::JS_ToCStringLen2(context, &raw mut length, self.raw, false);
@@ -180,7 +184,7 @@ impl<'m> Value<'m> {
         let mut length = 0;
         // SAFETY: QuickJS returns `length` bytes or null.
         unsafe {
-            let bytes = js::JS_GetUint8Array(self.machine.context, &raw mut length, self.raw);
+            let bytes = js::JS_GetUint8Array(self.machine.context(), &raw mut length, self.raw);
             self.machine.check(!bytes.is_null())?;
             Ok(slice::from_raw_parts(bytes, length as usize).to_vec())
         }
@@ -192,7 +196,7 @@ impl<'m> Value<'m> {
     ) -> Result<impl ExactSizeIterator<Item = Result<Value<'m>, Stopped>>, Stopped> {
         let mut length = 0;
         // SAFETY: The value belongs to the context.
-        let status = unsafe { js::JS_GetLength(self.machine.context, self.raw, &raw mut length) };
+        let status = unsafe { js::JS_GetLength(self.machine.context(), self.raw, &raw mut length) };
         self.machine.check(status == 0)?;
         Ok((0..u32::try_from(length).unwrap_or(u32::MAX)).map(|position| self.item(position)))
     }
@@ -201,7 +205,7 @@ impl<'m> Value<'m> {
     pub fn item(&self, position: u32) -> Result<Value<'m>, Stopped> {
         // SAFETY: The value belongs to the context.
         unsafe {
-            self.machine.own(js::JS_GetPropertyUint32(self.machine.context, self.raw, position))
+            self.machine.own(js::JS_GetPropertyUint32(self.machine.context(), self.raw, position))
         }
     }
 
@@ -210,7 +214,9 @@ impl<'m> Value<'m> {
     pub fn get(&self, name: Name) -> Result<Value<'m>, Stopped> {
         let machine = self.machine;
         // SAFETY: The value and the name belong to the context.
-        unsafe { machine.own(js::JS_GetProperty(machine.context, self.raw, machine.names[name.0])) }
+        unsafe {
+            machine.own(js::JS_GetProperty(machine.context(), self.raw, machine.names[name.0]))
+        }
     }
 
     /// Defines a property.
@@ -220,7 +226,7 @@ impl<'m> Value<'m> {
         let (name, value) = (machine.names[name.0], ManuallyDrop::new(value).raw_in(machine));
         // SAFETY: All belong to the context, and the object takes the reference of the value.
         machine.check(
-            unsafe { js::JS_DefinePropertyValue(machine.context, self.raw, name, value, flags) }
+            unsafe { js::JS_DefinePropertyValue(machine.context(), self.raw, name, value, flags) }
                 >= 0,
         )
     }
@@ -245,9 +251,9 @@ impl Drop for Value<'_> {
     #[inline]
     fn drop(&mut self) {
         // Only the negative tags count references.
-        if self.tag() < 0 {
+        if self.tag() < 0 && !self.machine.is_abandoned() {
             // SAFETY: The value owns one reference.
-            unsafe { js::JS_FreeValue(self.machine.context, self.raw) };
+            unsafe { js::JS_FreeValue(self.machine.context(), self.raw) };
         }
     }
 }

@@ -3,16 +3,24 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{Error, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmState};
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::{ScriptError, convert};
 
 /// The largest number of steps in a run of a script. Each function call, each return and each
 /// repetition of a loop is a step. A library function takes more steps if its arguments are large.
 pub(crate) const STEPS_MAX: usize = 20_000;
+/// The processor time of a run. Operators take no steps, and are slow on long texts.
+const TIME_MAX: Duration = Duration::from_millis(500);
+
+/// The time between two readings of the processor time, each of which is a system call.
+const TIME_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
 /// The size of the arguments for which a library function takes one more step: the bytes of texts,
 /// and the elements of tables.
 const SIZE_PER_STEP: usize = 64;
@@ -62,6 +70,36 @@ struct Steps {
     /// Added to each step of the interpreter. One step of pattern matching can compare the whole
     /// text with the whole pattern. The iterator of `gmatch` does so at any later time.
     surcharge: Cell<usize>,
+    check_time_at: Cell<Duration>,
+    /// The processor time of the thread at the first check.
+    first_time: Cell<Option<Duration>>,
+    is_late: Cell<bool>,
+}
+
+impl Steps {
+    fn restart(&self) {
+        self.taken.set(0);
+        self.surcharge.set(0);
+        self.check_time_at.set(read(ClockId::Monotonic) + TIME_CHECK_INTERVAL);
+        self.first_time.set(None);
+        self.is_late.set(false);
+    }
+
+    fn check_time(&self) -> mlua::Result<()> {
+        let now = read(ClockId::Monotonic);
+        if now >= self.check_time_at.get() {
+            let time = read(ClockId::ThreadCPUTime);
+            let first = self.first_time.get().unwrap_or(time);
+            self.first_time.set(Some(first));
+            self.check_time_at.set(now + TIME_CHECK_INTERVAL);
+            self.is_late.set(time - first > TIME_MAX);
+        }
+        if self.is_late.get() { Err(Error::runtime("too much time")) } else { Ok(()) }
+    }
+}
+
+fn read(clock: ClockId) -> Duration {
+    clock_gettime(clock).try_into().expect("these clocks are not negative")
 }
 
 pub(crate) struct Engine {
@@ -123,8 +161,7 @@ impl Engine {
         input: &DynamicMessage,
         output: &MessageDescriptor,
     ) -> Result<Option<DynamicMessage>, ScriptError> {
-        self.steps.taken.set(0);
-        self.steps.surcharge.set(0);
+        self.steps.restart();
         self.refusal.take();
         self.lua.gc_stop();
         let result = self.call(source, input);
@@ -137,8 +174,11 @@ impl Engine {
         if let Some(text) = self.refusal.take() {
             return Err(ScriptError::Refused(text));
         }
-        if self.steps.taken.get() > STEPS_MAX {
-            let message = format!("it took more than {STEPS_MAX} steps");
+        if self.steps.taken.get() > STEPS_MAX || self.steps.is_late.get() {
+            let message = match self.steps.is_late.get() {
+                true => format!("it took more than {} ms of processor time", TIME_MAX.as_millis()),
+                false => format!("it took more than {STEPS_MAX} steps"),
+            };
             let line = result.err().and_then(|error| failure(&error).0);
             return Err(ScriptError::Failed { line, message });
         }
@@ -231,6 +271,7 @@ fn interpreter(
     let steps = Rc::clone(steps);
     lua.set_interrupt(move |_| {
         count_steps(&steps, 1 + steps.surcharge.get())?;
+        steps.check_time()?;
         Ok(VmState::Continue)
     });
     let metatable = lua.create_table()?;

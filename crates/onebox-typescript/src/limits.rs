@@ -10,7 +10,7 @@ pub(crate) const BUNDLE_CONTENT_BYTES_MAX: usize = 16 << 20;
 const STEPS_MAX: u64 = 5_000_000;
 /// Steps of a dry run. They also count for its request, which may need ten dry runs.
 pub(crate) const DRY_RUN_STEPS_MAX: u64 = 300_000;
-/// Processor time of one request. It ends a loop over slow built-in functions.
+/// Processor time of one request. It ends slow built-in functions.
 const TIME_MAX: Duration = Duration::from_millis(500);
 /// Bytes that one request allocates at the same time.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -38,7 +38,7 @@ pub(crate) const START: Limits = Limits { time: Duration::from_secs(10), ..REQUE
 /// The limits of work that must not be refused: a committed event without rows, and a workload.
 pub(crate) const GENEROUS: Limits = Limits {
     steps: 100 * STEPS_MAX,
-    time: Duration::from_secs(60),
+    time: Duration::MAX,
     memory_bytes: usize::MAX,
     stack_bytes: 2 * STACK_BYTES_MAX,
 };

@@ -7,6 +7,7 @@ use std::{ptr, slice};
 use rquickjs_sys as js;
 
 use super::{Cause, Limits, RawHost, STEPS_PER_CHECK, Stop, Stopped};
+use crate::escape::Escape;
 use crate::heap::Heap;
 use crate::meters::{Countdown, Stopwatch};
 
@@ -22,6 +23,7 @@ pub(super) struct Shared {
     pub(super) steps: Cell<u64>,
     pub(super) stopwatch: Cell<Stopwatch>,
     pub(super) countdown: Countdown,
+    pub(super) escape: Escape,
     /// The errors of rejected promises that have no handler, by the address of the promise.
     pub(super) unhandled: RefCell<Vec<(*mut c_void, js::JSValue)>>,
     /// The error for a new promise.
@@ -33,10 +35,14 @@ pub(super) struct Shared {
 
 impl Shared {
     /// # Safety
-    /// `opaque` is the pointer that `Machine::new` has passed to QuickJS.
-    unsafe fn of<'s>(opaque: *mut c_void) -> &'s Shared {
+    /// `opaque` is the pointer that `Machine::new` has passed to QuickJS, and QuickJS has called the
+    /// caller.
+    unsafe fn with<T: Copy>(opaque: *mut c_void, callback: impl FnOnce(&Shared) -> T) -> T {
         // SAFETY: QuickJS runs only while its machine exists.
-        unsafe { &*opaque.cast() }
+        unsafe {
+            let shared = &*opaque.cast::<Shared>();
+            shared.escape.shield(|| callback(shared))
+        }
     }
 
     pub(super) fn stop(&self, cause: Cause) -> Stopped {
@@ -73,25 +79,29 @@ pub(super) unsafe extern "C" fn call_host(
     // SAFETY: `with_host` keeps the host alive while it is set. It is unset while it runs, so no
     // getter of the script can borrow it a second time. QuickJS passes `count` arguments.
     unsafe {
-        let shared = Shared::of(js::JS_GetContextOpaque(context));
-        let host = shared.host.replace(ptr::null_mut());
-        if host.is_null() {
-            return js::JS_ThrowTypeError(
-                context,
-                c"a getter of a message cannot call onebox".as_ptr(),
-            );
-        }
-        let arguments =
-            if count > 0 { slice::from_raw_parts(arguments, count as usize) } else { &[] };
-        let result = (*host.cast::<RawHost<'_>>())(number as u8, arguments);
-        shared.host.set(host);
-        result
+        Shared::with(js::JS_GetContextOpaque(context), |shared| {
+            let host = shared.host.replace(ptr::null_mut());
+            if host.is_null() {
+                return js::JS_ThrowTypeError(
+                    context,
+                    c"a getter of a message cannot call onebox".as_ptr(),
+                );
+            }
+            let arguments =
+                if count > 0 { slice::from_raw_parts(arguments, count as usize) } else { &[] };
+            let result = (*host.cast::<RawHost<'_>>())(number as u8, arguments);
+            shared.host.set(host);
+            result
+        })
     }
 }
 
 pub(super) unsafe extern "C" fn check_limits(_: *mut js::JSContext, opaque: *mut c_void) -> c_int {
     // SAFETY: QuickJS passes the pointer unchanged.
-    let shared = unsafe { Shared::of(opaque) };
+    unsafe { Shared::with(opaque, must_stop) }.into()
+}
+
+fn must_stop(shared: &Shared) -> bool {
     let (mut stopwatch, limits) = (shared.stopwatch.get(), shared.limits.get());
     shared.steps.set(shared.steps.get().saturating_add(STEPS_PER_CHECK as u64));
     if shared.steps.get() > limits.steps {
@@ -102,7 +112,7 @@ pub(super) unsafe extern "C" fn check_limits(_: *mut js::JSContext, opaque: *mut
     shared.stopwatch.set(stopwatch);
     let is_stopped = shared.stop.borrow().is_some();
     shared.countdown.set(if is_stopped { 1 } else { STEPS_PER_CHECK });
-    is_stopped.into()
+    is_stopped
 }
 
 pub(super) unsafe extern "C" fn check_promise(
@@ -112,11 +122,11 @@ pub(super) unsafe extern "C" fn check_promise(
     _: js::JSValue,
     opaque: *mut c_void,
 ) {
+    let check = |shared: &Shared| {
+        shared.no_promises.get().map(|error| shared.stop(Cause::Error(error.to_owned())))
+    };
     // SAFETY: QuickJS passes the pointer unchanged.
-    let shared = unsafe { Shared::of(opaque) };
-    if let Some(error) = shared.no_promises.get() {
-        shared.stop(Cause::Error(error.to_owned()));
-    }
+    unsafe { Shared::with(opaque, check) };
 }
 
 pub(super) unsafe extern "C" fn track_rejection(
@@ -128,19 +138,21 @@ pub(super) unsafe extern "C" fn track_rejection(
 ) {
     // SAFETY: QuickJS passes valid values. The added references keep them until the next reset.
     unsafe {
-        let mut unhandled = Shared::of(opaque).unhandled.borrow_mut();
-        if is_handled {
-            unhandled.retain(|it| it.0 != js::JS_VALUE_GET_PTR(promise));
-        } else if js::JS_IsError(reason) {
-            let [promise, reason] = [promise, reason].map(|it| js::JS_DupValue(context, it));
-            unhandled.push((js::JS_VALUE_GET_PTR(promise), reason));
-        }
+        Shared::with(opaque, |shared| {
+            let mut unhandled = shared.unhandled.borrow_mut();
+            if is_handled {
+                unhandled.retain(|it| it.0 != js::JS_VALUE_GET_PTR(promise));
+            } else if js::JS_IsError(reason) {
+                let [promise, reason] = [promise, reason].map(|it| js::JS_DupValue(context, it));
+                unhandled.push((js::JS_VALUE_GET_PTR(promise), reason));
+            }
+        });
     }
 }
 
 pub(super) unsafe extern "C" fn malloc(opaque: *mut c_void, bytes: js::size_t) -> *mut c_void {
     // SAFETY: QuickJS passes the pointer unchanged.
-    unsafe { Shared::of(opaque) }.allocate(bytes as usize)
+    unsafe { Shared::with(opaque, |shared| shared.allocate(bytes as usize)) }
 }
 
 pub(super) unsafe extern "C" fn calloc(
@@ -162,7 +174,7 @@ pub(super) unsafe extern "C" fn calloc(
 pub(super) unsafe extern "C" fn free(opaque: *mut c_void, block: *mut c_void) {
     if !block.is_null() {
         // SAFETY: QuickJS frees only its own blocks, and each once.
-        unsafe { Shared::of(opaque).heap.borrow_mut().free(block.cast()) };
+        unsafe { Shared::with(opaque, |shared| shared.heap.borrow_mut().free(block.cast())) };
     }
 }
 
