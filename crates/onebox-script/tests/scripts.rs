@@ -274,3 +274,12 @@ fn a_script_sees_only_its_input() {
         assert!(run(source, &input()).is_err(), "{source}");
     }
 }
+
+#[test]
+fn processor_time_ends_a_loop_over_slow_operators() {
+    let comparisons = "x = a < b ".repeat(1_000);
+    let (_, message) = failure(&format!(
+        "local a = ('a'):rep(200000) local b = a .. 'b' while true do {comparisons} end"
+    ));
+    assert_eq!(message, "it took more than 500 ms of processor time");
+}

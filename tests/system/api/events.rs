@@ -253,3 +253,32 @@ fn a_live_query_returns_each_new_response() {
     assert_eq!(connection.request(&stream("/v1/locations/x/stock")).status, 400);
     server.stop();
 }
+
+#[test]
+fn one_stream_carries_several_watches_and_only_the_touched_one_runs_again() {
+    let folder = TestFolder::new("watches");
+    let server = Server::start(&folder.join("data"), &[]);
+    let mut connection = server.connect();
+    let [(product, busy), (_, quiet)] =
+        ["GPU", "CPU"].map(|sku| add_product_and_location(&mut connection, sku));
+    let paths = [busy, quiet, 999].map(|location| format!("path=/v1/locations/{location}/stock"));
+    let mut stream = Stream::open(
+        server.address(),
+        &format!("/onebox/v1/watches?{}&path=/", paths.join("&")),
+        "",
+    );
+    let mut first =
+        [(); 4].map(|()| stream.next()).map(|(id, data)| format!("{id} {}", data["status"]));
+    first.sort();
+    assert_eq!(first, ["0 null", "1 null", "2 404", "3 400"]);
+    for count in 1..=10 {
+        put(&mut connection, busy, product, 1);
+        let (id, stock) = stream.next();
+        assert_eq!((&id[..], &stock["items"][0]["onHand"]), ("0", &Value::from(count.to_string())));
+    }
+    let metrics = connection.request(&Request::get("/metrics")).text();
+    let runs = metrics.lines().find_map(|line| line.strip_prefix("onebox_live_query_runs_total "));
+    // The first commit after the first watch of a node wakes all watches.
+    assert!((10..=14).contains(&runs.unwrap().parse::<u64>().unwrap()), "{runs:?} runs");
+    server.stop();
+}

@@ -4,7 +4,7 @@ use onebox_gateway::GatewaySettings;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-use crate::client::{Gateway, gateway, gateway_with_node};
+use crate::client::{Gateway, gateway, gateway_with, gateway_with_node};
 use crate::fake::{Node, success};
 
 async fn watch(gateway: &Gateway, token: &str) -> BufReader<TcpStream> {
@@ -75,4 +75,18 @@ async fn the_key_of_a_public_write_is_never_that_of_a_user() {
     }
     let keys = Vec::from_iter(gateway.node.calls().into_iter().skip(3).filter_map(|it| it.key));
     assert_eq!(keys, ["other"]);
+}
+
+#[tokio::test]
+async fn watchers_leave_the_last_connections_to_calls() {
+    let gateway =
+        gateway_with(GatewaySettings { connections_max: 8, ..GatewaySettings::default() }).await;
+    let mut streams = Vec::new();
+    for status in [200, 200, 200, 200, 200, 200, 429] {
+        let (mut stream, mut line) = (watch(&gateway, "clerk@acme").await, String::new());
+        stream.read_line(&mut line).await.expect("the gateway responds");
+        assert!(line.starts_with(&format!("HTTP/1.1 {status}")), "{line}");
+        streams.push(stream);
+    }
+    assert!(gateway.request("GET /v1/shelves/5").await.starts_with("200"));
 }

@@ -107,7 +107,12 @@ fn of_load(cluster: &Cluster, number: usize, command: Command<'_>) -> Vec<Proble
         let title = format!("Partition {number} is overloaded: {shed} recent calls were refused");
         let advice =
             format!("{costliest}Give a busy tenant a quota, or move it. Compare the tenants:");
-        problems.push(Problem::new("overloaded", title, &advice, &command("tenant top")));
+        problems.push(Problem::new(
+            "overloaded",
+            title,
+            &advice,
+            &command("tenant list --busiest"),
+        ));
     }
     if let Some(count) =
         loads.iter().map(|load| load.elections).max().filter(|it| *it > ELECTIONS_MAX)

@@ -106,6 +106,9 @@ pub(crate) async fn listen(at: SocketAddr) -> Result<(TcpListener, String), Star
     let listener = TcpListener::bind(at)
         .await
         .map_err(|error| format!("cannot listen on {at}: {error}; use another --listen"))?;
+    // With the default backlog, a surge of connections would wait for retransmissions. The system
+    // lowers this number to its own limit, and keeps the default after an error.
+    let _ = rustix::net::listen(&listener, i32::from(u16::MAX));
     let address =
         listener.local_addr().map_or_else(|_| at.to_string(), |address| address.to_string());
     Ok((listener, address))

@@ -9,3 +9,4 @@ mod property_checks;
 mod replication;
 mod requests;
 mod service;
+mod watches;

@@ -15,7 +15,7 @@ use crate::harness::{
 use crate::service::{LARGE_RESPONSE, NEW_ID, PANIC, Request, SET};
 
 const MINUTE: u64 = 60 * SECOND;
-const TENANTS: [&str; 3] = ["default", "second", "third"];
+pub(crate) const TENANTS: [&str; 3] = ["default", "second", "third"];
 
 /// Returns a replica with three tenants, and a session.
 pub(crate) fn with_tenants(limits: Limits) -> (Harness, u64) {

@@ -1,15 +1,15 @@
 //! Tenants share the leader by cost, and each tenant keeps the order of its requests.
 
-use onebox_replica::Limits;
 use onebox_replica::fair_queue::{FairQueue, Queued, Size};
 use onebox_replica::limits::{DEBT_MAX, QUANTUM, READER_RESERVE_MICROS, SHARED_TURN_COST_MAX};
 use onebox_replica::reader_queue::ReaderQueue;
+use onebox_replica::{Limits, Stopwatch, Work};
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 
-use crate::capabilities::tenants::with_tenants;
-use crate::harness::{call, of_tenant, response_of, set, was_repeated, with_key};
-use crate::service::{NEW_ID, Request, USE_BUDGET};
+use crate::capabilities::tenants::{TENANTS, with_tenants};
+use crate::harness::{SECOND, call, of_tenant, response_of, set, was_repeated, with_key};
+use crate::service::{NEW_ID, Request, SCHEDULE, USE_BUDGET};
 
 struct Item(&'static str);
 
@@ -124,4 +124,43 @@ fn rows_and_bytes_decide_the_shares_and_the_length_of_a_turn() {
         let is_half = |cost: &u64| cost.abs_diff(SHARED_TURN_COST_MAX / 2) < QUANTUM as u64;
         assert!(costs.iter().all(is_half), "{costs:?}");
     }
+}
+
+/// Each timer takes 10 ms.
+struct CostlyTimers;
+
+impl Stopwatch for CostlyTimers {
+    fn lap(&mut self, work: Work) -> u64 {
+        if work == Work::Timer { 10_000 } else { 0 }
+    }
+}
+
+#[test]
+fn costly_timers_end_their_turns_and_leave_room_for_requests_and_other_tenants() {
+    let (mut harness, session) = with_tenants(Limits::default());
+    harness.replica.set_stopwatch(Box::new(CostlyTimers));
+    // The timer of the second tenant is due last.
+    for number in 1..=101 {
+        let request =
+            Request { key: number.to_string(), steps: SECOND + number, ..Request::default() };
+        harness.execute(of_tenant(
+            TENANTS[number as usize / 101],
+            call(session, number, SCHEDULE, &request),
+        ));
+    }
+    let before = harness.event_counts();
+    harness.advance_clock(2 * SECOND);
+    harness.tick();
+    harness.turn();
+    let write = harness.send(set(session, 102, "own", b"write"));
+    while harness.reply(write).is_none() {
+        if harness.host.batch.is_some() {
+            harness.sync_frame();
+        }
+        harness.turn();
+    }
+    assert!(harness.timers().len() > 90, "{} timers are left", harness.timers().len());
+    assert!(harness.event_counts()[&TenantId(2)] > before[&TenantId(2)]);
+    harness.run_until_idle();
+    assert_eq!(harness.timers().len(), 0);
 }

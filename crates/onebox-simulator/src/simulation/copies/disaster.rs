@@ -174,6 +174,7 @@ impl Simulation {
             Event::BeginOperation(_)
             | Event::GatewayTick(_)
             | Event::Repeat(_)
+            | Event::Surge(_)
             | Event::Socket(..)
             | Event::Operator
             | Event::InjectFault(_)
