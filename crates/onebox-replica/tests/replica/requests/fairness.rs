@@ -154,7 +154,7 @@ fn costly_timers_end_their_turns_and_leave_room_for_requests_and_other_tenants()
     harness.turn();
     let write = harness.send(set(session, 102, "own", b"write"));
     while harness.reply(write).is_none() {
-        if harness.host.batch.is_some() {
+        if harness.host.frame.is_some() {
             harness.sync_frame();
         }
         harness.turn();
