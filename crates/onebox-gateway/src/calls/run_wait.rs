@@ -93,7 +93,8 @@ impl RunWait {
         gateway.backend.run_end(self.tenant.clone(), run.parse().ok()?).await;
         let began = Instant::now();
         while gateway.backend.accepts_streams() {
-            let running = gateway.live_queries.running.acquire().await;
+            let slots = gateway.live_queries.slots_of(&self.tenant);
+            let running = slots.acquire().await;
             let answer = gateway.backend.call(call.clone()).await;
             drop(running);
             if self.progress(gateway, &answer).is_some_and(|progress| progress.done) {

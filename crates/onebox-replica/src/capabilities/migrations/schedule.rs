@@ -15,7 +15,7 @@ use crate::capabilities::seam::{EntryContext, LeaderContext};
 use crate::limits::REPLAY_EVENTS_MAX;
 use crate::protocol::notice::Notice;
 use crate::tenants::directory;
-use crate::writer::turn_time::Work;
+use crate::writer::turn_time;
 
 /// The tenants that a pass visits in one tick.
 const VISITS_PER_TICK: u64 = 256;
@@ -141,7 +141,7 @@ impl Schedule {
             match next_action(entry, current, tenant, quantum)? {
                 Some(action) => {
                     rows += (take_migration_step(entry, tenant, action)? as u64).max(STEP_ROWS_MIN);
-                    entry.writer.time.add(Work::Platform);
+                    entry.writer.time.add(turn_time::Work::Platform);
                 }
                 None => drop(self.busy.remove(&tenant)),
             }
