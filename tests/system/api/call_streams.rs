@@ -12,7 +12,7 @@ use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, number};
 use crate::setup::server::{Server, await_condition, command};
 use crate::setup::test_folder::TestFolder;
-use crate::{exclusive_turn, turn};
+use crate::turn;
 
 /// A stream whose request body stays open.
 pub(crate) struct Stream {

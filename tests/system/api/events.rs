@@ -276,7 +276,7 @@ fn one_stream_carries_several_watches_and_only_the_touched_one_runs_again() {
         let (id, stock) = stream.next();
         assert_eq!((&id[..], &stock["items"][0]["onHand"]), ("0", &Value::from(count.to_string())));
     }
-    let metrics = connection.request(&Request::get("/metrics")).text();
+    let metrics = String::from_utf8(connection.request(&Request::get("/metrics")).body).unwrap();
     let runs = metrics.lines().find_map(|line| line.strip_prefix("onebox_live_query_runs_total "));
     // The first commit after the first watch of a node wakes all watches.
     assert!((10..=14).contains(&runs.unwrap().parse::<u64>().unwrap()), "{runs:?} runs");
