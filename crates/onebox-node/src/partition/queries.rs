@@ -71,8 +71,7 @@ impl ReaderPool {
         self.readers.iter().filter_map(|(reader, _)| reader.running.current())
     }
 
-    /// Replaces the threads with an endless or blocked query. Returns the reports about the endless
-    /// ones.
+    /// Replaces the threads with an endless or blocked query. Returns the reports about them.
     pub(crate) fn replace_endless(&mut self, uptime: u64) -> Vec<SlowRequest> {
         let mut reports = Vec::new();
         let count = self.readers.len();
@@ -82,7 +81,9 @@ impl ReaderPool {
                 Some(Action::Refuse(report)) => {
                     reports.push(SlowRequest { held_micros: 0, ..report })
                 }
-                _ if watchdog.is_blocked() => {}
+                _ if let Some(report) = watchdog.refuse_if_blocked(&reader.running) => {
+                    reports.push(report)
+                }
                 Some(Action::Report(_) | Action::Restart(_)) | None => return true,
             }
             reader.is_replaced.store(true, Ordering::Release);

@@ -210,8 +210,15 @@ impl Watchdog {
     }
 
     /// Returns true if the work has not used the processor for a while.
-    pub fn is_blocked(&self) -> bool {
+    fn is_blocked(&self) -> bool {
         self.work.waiting_for >= BLOCKED_AFTER
+    }
+
+    /// Returns the refusal of a query that is blocked for long. Each retry would block another thread.
+    pub fn refuse_if_blocked(&self, running: &RunningRequest) -> Option<SlowRequest> {
+        let report = (self.work.waiting_for >= REQUEST_REFUSED_AFTER)
+            .then(|| running.report(0, REQUEST_REFUSED_FOR));
+        report.filter(|_| running.number() == Some(self.changes))
     }
 
     /// Returns the messages that the host must send after a tick, in place of the busy replica.
