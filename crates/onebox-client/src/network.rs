@@ -233,6 +233,11 @@ impl<R: Clone> NetworkClient<R> {
         self.step(now, Input::Reply(id, Reply::Retry("the queue is full")))
     }
 
+    /// The node that gets a read with [`ReadTarget::Nearest`] first.
+    pub fn nearest(&self) -> u64 {
+        self.routes.nearest()
+    }
+
     /// The node for the next attempt: the leader, if it is known.
     pub fn target(&self) -> u64 {
         self.routes.target()

@@ -115,13 +115,18 @@ impl Runs {
                 live_queries.stop_sharing(method);
                 return None;
             }
+            // The limit of time can be exceeded once, for example with a cold cache.
+            let is_over_limit =
+                answer.outcome.as_ref().is_err_and(|it| it.code == Code::ResourceExhausted);
             let Some(position) = self.publish(answer) else {
                 sleep(retry_pause()).await;
                 backend.accepts_streams().then_some(())?;
                 continue;
             };
             let next_run = Instant::now() + RUN_INTERVAL.max(started.elapsed() * PAUSE_PER_RUN);
-            while !backend.query_changed(tenant.clone(), position.clone(), id, WAIT_MAX).await? {}
+            while !backend.query_changed(tenant.clone(), position.clone(), id, WAIT_MAX).await?
+                && !is_over_limit
+            {}
             tokio::time::sleep_until(next_run).await;
         }
     }

@@ -36,6 +36,8 @@ struct Results {
     /// The position of the last result, and the time of the ordinary request.
     position: String,
     began: Instant,
+    /// The last result. It ends a wait if the next run is older.
+    result: Message,
 }
 
 impl Watch {
@@ -78,6 +80,9 @@ impl Watch {
             } else {
                 if self.last.is_some() {
                     tokio::time::sleep(retry_pause()).await;
+                    if !self.gateway.backend.accepts_streams() {
+                        return Ok(None);
+                    }
                 }
                 // Without the box, an idle watch would keep the memory of this future.
                 Some(Box::pin(self.request()).await?)
@@ -108,7 +113,8 @@ impl Watch {
                 let is_shared = !gateway.live_queries.is_personal(method);
                 let caller = if is_shared { Caller::withheld() } else { self.query.caller.clone() };
                 let latest = subscribe(gateway, Query { caller, ..self.query.clone() });
-                self.results = Some(Results { latest, is_shared, position, began });
+                self.results =
+                    Some(Results { latest, is_shared, position, began, result: message.clone() });
                 Ok(message)
             }
             Err(problem) if is_temporary(&problem) => {
@@ -130,13 +136,17 @@ impl Watch {
                 }
                 results.latest = subscribe(&self.gateway, self.query.clone());
             } else if let Some(run) = &*results.latest.borrow_and_update() {
-                let position = run.position.as_ref().unwrap_or(&results.position);
+                let Some(position) = &run.position else { return Some(run.message.clone()) };
                 let is_later =
                     run.ended >= results.began || backend.is_before(&results.position, position);
                 if is_later && !backend.is_before(position, &results.position) {
                     results.position = position.clone();
-                    return Some(run.message.clone());
+                    results.result = run.message.clone();
+                } else if run.message.hash == results.result.hash {
+                    // Clients share the bytes of equal results.
+                    results.result = run.message.clone();
                 }
+                return Some(results.result.clone());
             }
         }
     }

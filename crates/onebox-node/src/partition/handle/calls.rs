@@ -72,6 +72,11 @@ impl PartitionHandle {
         receiver
     }
 
+    /// Returns the node that runs the live queries of this one, and thus has their key ranges.
+    pub(crate) fn nearest(&self) -> u64 {
+        lock(&self.requests).client.nearest()
+    }
+
     /// Completes a read that is refused before it is sent.
     pub(crate) fn refuse_read(&self, refusal: Refusal) -> oneshot::Receiver<Completed> {
         let (sender, receiver) = oneshot::channel();
