@@ -176,8 +176,8 @@ pub const TIMERS_DUE_MAX: usize = 1_000_000;
 pub const REQUEST_COST: u64 = 8;
 /// The credit that a tenant receives per round of a fair queue: about ten small requests.
 pub const QUANTUM: i64 = 256;
-/// The highest debt of a tenant in a fair queue. It exceeds the cost of a whole default budget.
-pub const DEBT_MAX: i64 = 1_000 * QUANTUM;
+/// The highest debt of a tenant in a fair queue. It exceeds the cost of the longest request.
+pub const DEBT_MAX: i64 = 8_000 * QUANTUM;
 
 /// The time after queries of different tenants in which no tenant receives all readers.
 pub const READER_RESERVE_MICROS: u64 = 60_000_000;

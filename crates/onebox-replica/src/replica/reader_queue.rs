@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use crate::limits::READER_RESERVE_MICROS;
-use crate::tenants::fair_queue::{FairQueue, Queued, Size};
+use crate::tenants::fair_queue::{Class, FairQueue, Queued, Size};
 
 /// See the module's documentation. Readers have unique numbers. Times are in microseconds.
 #[derive(Debug)]
 pub struct ReaderQueue<T> {
     waiting: FairQueue<T>,
     readers: usize,
-    /// The tenant of each busy reader.
-    running: BTreeMap<usize, String>,
+    /// The tenant and the class of each busy reader.
+    running: BTreeMap<usize, (String, Class)>,
     last_tenant: Option<String>,
     /// One reader is reserved for other tenants until this time.
     shared_until: u64,
@@ -46,17 +46,17 @@ impl<T: Queued> ReaderQueue<T> {
     /// calls this method again after [`end`](Self::end).
     pub fn begin(&mut self, now: u64, reader: usize) -> Option<T> {
         let is_reserved = now < self.shared_until && self.running.len() + 1 >= self.readers;
-        let mut tenants = self.running.values();
+        let mut tenants = self.running.values().map(|(tenant, _)| tenant);
         let excluded = tenants.next().filter(|first| is_reserved && tenants.all(|it| it == *first));
         let query = self.waiting.pop_except(excluded.map(String::as_str))?;
-        self.running.insert(reader, query.tenant().to_owned());
+        self.running.insert(reader, (query.tenant().to_owned(), query.class()));
         Some(query)
     }
 
     /// Charges the tenant of a reader whose query has ended, or that was replaced.
     pub fn end(&mut self, reader: usize, micros: u64) {
-        if let Some(tenant) = self.running.remove(&reader) {
-            self.waiting.charge(&tenant, micros);
+        if let Some((tenant, class)) = self.running.remove(&reader) {
+            self.waiting.charge(&tenant, class, micros);
         }
     }
 }

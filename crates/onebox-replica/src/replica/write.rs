@@ -130,7 +130,7 @@ impl Replica {
     /// Executes a task, and charges it to its tenant. Returns the cost.
     fn run_task(&mut self, clock: Clock, task: &Task) -> Result<u64, StopReason> {
         let counted_before = self.executor.writer.cost();
-        let used_before = self.executor.writer.time.used();
+        self.executor.writer.time.begin_task();
         match task {
             Task::Attempt(token, attempt) => self.execute(clock, *token, attempt)?,
             Task::Timer(tenant, name) => {
@@ -145,10 +145,10 @@ impl Replica {
         });
         let counted =
             REQUEST_COST + task.bytes() as u64 / BYTES_PER_COST + writer.cost() - counted_before;
-        let cost = counted.max(writer.time.used() - used_before);
+        let cost = counted.max(writer.time.of_task());
         writer.activity.count_cost(task.tenant(), cost);
         if let Role::Leader(leader) = &mut self.role {
-            leader.queue.charge(task.tenant(), cost);
+            leader.queue.charge(task.tenant(), task.class(), cost);
         }
         Ok(cost)
     }

@@ -37,7 +37,7 @@ struct Lane<T> {
     items: [VecDeque<T>; CLASSES],
     /// The cost by which each class is ahead of the one that was served last.
     ahead: [u64; CLASSES],
-    last_class: usize,
+
     bytes: usize,
     credit: i64,
 }
@@ -62,10 +62,10 @@ impl<T> Lane<T> {
 
     fn pop(&mut self) -> Option<T> {
         let waiting = (0..CLASSES).filter(|class| !self.items[*class].is_empty());
-        self.last_class = waiting.min_by_key(|class| self.ahead[*class])?;
-        let least = self.ahead[self.last_class];
+        let class = waiting.min_by_key(|class| self.ahead[*class])?;
+        let least = self.ahead[class];
         self.ahead = self.ahead.map(|cost| cost.saturating_sub(least));
-        self.items[self.last_class].pop_front()
+        self.items[class].pop_front()
     }
 }
 
@@ -142,10 +142,10 @@ impl<T: Queued> FairQueue<T> {
     }
 
     /// Subtracts the cost of an executed item from the credit of its tenant.
-    pub fn charge(&mut self, tenant: &str, cost: u64) {
+    pub fn charge(&mut self, tenant: &str, class: Class, cost: u64) {
         let lane = self.lane(tenant);
         lane.credit = lane.credit.saturating_sub_unsigned(cost.max(1)).max(-DEBT_MAX);
-        let ahead = &mut lane.ahead[lane.last_class];
+        let ahead = &mut lane.ahead[class as usize];
         *ahead = ahead.saturating_add(cost).min(DEBT_MAX as u64);
     }
 
@@ -190,8 +190,7 @@ impl<T: Queued> FairQueue<T> {
             let tenant = Arc::<str>::from(tenant);
             self.round.push_back(Arc::clone(&tenant));
             let items = Default::default();
-            let lane =
-                Lane { items, ahead: [0; CLASSES], last_class: 0, bytes: 0, credit: QUANTUM };
+            let lane = Lane { items, ahead: [0; CLASSES], bytes: 0, credit: QUANTUM };
             self.lanes.insert(tenant, lane);
         }
         self.lanes.get_mut(tenant).expect("the lane was inserted")

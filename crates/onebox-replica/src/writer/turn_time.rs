@@ -29,6 +29,7 @@ pub(crate) struct TurnTime {
     stopwatch: Option<Box<dyn Stopwatch>>,
     used: u64,
     limit: u64,
+    used_before_task: u64,
 }
 
 impl TurnTime {
@@ -54,9 +55,13 @@ impl TurnTime {
         self.used += self.stopwatch.as_mut().map_or(0, |stopwatch| stopwatch.lap(work));
     }
 
-    /// Returns the microseconds of the current part.
-    pub(crate) fn used(&self) -> u64 {
-        self.used
+    pub(crate) fn begin_task(&mut self) {
+        self.used_before_task = self.used;
+    }
+
+    /// Returns the microseconds of the current task of the queue.
+    pub(crate) fn of_task(&self) -> u64 {
+        self.used.saturating_sub(self.used_before_task)
     }
 
     /// Returns true if the current part must begin no further work.

@@ -24,7 +24,7 @@ use prost::Message;
 use super::inboxes::OpenInbox;
 use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
-use crate::limits::SUBSCRIPTIONS_MAX;
+use crate::limits::{SUBSCRIPTIONS_MAX, TURN_MICROS_MAX};
 use crate::log::entry::NewRecord;
 use crate::log::record_kind::RecordKind;
 use crate::log::row_changes::{LoggedKeyspace, RowChanges};
@@ -267,7 +267,7 @@ fn follow(
 /// Returns true if the entry is full, or if the batch has used the time or the rows of a turn.
 pub(super) fn must_end_batch(entry: &EntryContext<'_>, rows_before: u64) -> bool {
     entry.writer.open_bytes() >= entry.writer.limits.entry_bytes_max
-        || entry.writer.time.is_over()
+        || entry.writer.time.of_task() > TURN_MICROS_MAX
         || entry.writer.rows_used - rows_before > entry.writer.limits.turn_rows_max
 }
 

@@ -1,6 +1,6 @@
 //! Tenants share the leader by cost, and each tenant keeps the order of its requests.
 
-use onebox_replica::fair_queue::{FairQueue, Queued, Size};
+use onebox_replica::fair_queue::{Class, FairQueue, Queued, Size};
 use onebox_replica::limits::{DEBT_MAX, QUANTUM, READER_RESERVE_MICROS, SHARED_TURN_COST_MAX};
 use onebox_replica::reader_queue::ReaderQueue;
 use onebox_replica::{Limits, Stopwatch, Work};
@@ -26,13 +26,13 @@ impl Queued for Item {
 fn a_debt_outlasts_the_items_of_its_tenant_and_is_limited() {
     for (cost, rounds) in [(10 * QUANTUM, 10), (i64::MAX, DEBT_MAX / QUANTUM + 1)] {
         let mut queue = FairQueue::default();
-        queue.charge("costly", cost as u64);
+        queue.charge("costly", Class::Requests, cost as u64);
         assert!(queue.pop().is_none());
         queue.push(Item("costly"));
-        (0..2_000).for_each(|_| queue.push(Item("cheap")));
+        (0..10_000).for_each(|_| queue.push(Item("cheap")));
         let mut served = 0;
         while let Some(Item("cheap")) = queue.pop() {
-            queue.charge("cheap", QUANTUM as u64);
+            queue.charge("cheap", Class::Requests, QUANTUM as u64);
             served += 1;
         }
         assert_eq!(served, rounds);
