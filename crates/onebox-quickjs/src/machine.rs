@@ -438,6 +438,19 @@ impl Machine {
         self.context
     }
 
+    /// Runs a function of QuickJS that can reach code of the script, within the limit of time.
+    ///
+    /// # Safety
+    /// `run` only calls QuickJS.
+    #[inline]
+    pub(crate) unsafe fn within_time<T: Copy>(&self, run: impl FnMut() -> T) -> Result<T, Stopped> {
+        if self.is_abandoned() {
+            return Err(Stopped);
+        }
+        // SAFETY: The caller ensures it.
+        unsafe { self.shared.escape.call(run) }.ok_or_else(|| self.shared.stop(Cause::Time))
+    }
+
     /// # Safety
     /// `run` only calls QuickJS.
     unsafe fn with_host<'m, T: Copy>(
@@ -445,9 +458,6 @@ impl Machine {
         host: &mut Host<'_, 'm>,
         run: impl FnMut() -> T,
     ) -> Result<T, Stopped> {
-        if self.is_abandoned() {
-            return Err(Stopped);
-        }
         let mut raw_host: RawHost<'_> = &mut |number, raw| {
             let argument = |position| raw.get(position).copied().unwrap_or(js::JS_UNDEFINED);
             // The caller owns the arguments.
@@ -467,9 +477,9 @@ impl Machine {
         };
         let outer = self.shared.host.replace((&raw mut raw_host).cast());
         // SAFETY: The caller ensures it.
-        let result = unsafe { self.shared.escape.call(run) };
+        let result = unsafe { self.within_time(run) };
         self.shared.host.set(outer);
-        result.ok_or_else(|| self.shared.stop(Cause::Time))
+        result
     }
 
     fn throw_uncatchable(&self) -> js::JSValue {

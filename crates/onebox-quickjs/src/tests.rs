@@ -108,6 +108,8 @@ fn time_ends_a_single_call_of_a_built_in_function() {
     for code in [
         "'0'.repeat(1e6).includes('0'.repeat(5e5) + '1')",
         "try { [].indexOf.call({ length: 2 ** 53 }, 1); } catch {}",
+        "host({ get run() { return new Array(4e9).reverse(); } })",
+        "({ toString: () => new Array(4e9).reverse() })",
         "(async () => { await 0; new Array(4e9).reverse(); })()",
     ] {
         let (used, result) = run(idle, limits, &format!("count++; {code}"));

@@ -171,7 +171,9 @@ impl<'m> Value<'m> {
         let (context, mut length) = (self.machine.context(), 0);
         // SAFETY: QuickJS returns `length` bytes or null.
         unsafe {
-            let text = js::JS_ToCStringLen2(context, &raw mut length, self.raw, false);
+            let text = self
+                .machine
+                .within_time(|| js::JS_ToCStringLen2(context, &raw mut length, self.raw, false))?;
             self.machine.check(!text.is_null())?;
             let copy = slice::from_raw_parts(text.cast(), length as usize).to_vec();
             js::JS_FreeCString(context, text);
@@ -205,7 +207,9 @@ impl<'m> Value<'m> {
     pub fn item(&self, position: u32) -> Result<Value<'m>, Stopped> {
         // SAFETY: The value belongs to the context.
         unsafe {
-            self.machine.own(js::JS_GetPropertyUint32(self.machine.context(), self.raw, position))
+            self.machine.own(self.machine.within_time(|| {
+                js::JS_GetPropertyUint32(self.machine.context(), self.raw, position)
+            })?)
         }
     }
 
@@ -215,7 +219,9 @@ impl<'m> Value<'m> {
         let machine = self.machine;
         // SAFETY: The value and the name belong to the context.
         unsafe {
-            machine.own(js::JS_GetProperty(machine.context(), self.raw, machine.names[name.0]))
+            machine.own(machine.within_time(|| {
+                js::JS_GetProperty(machine.context(), self.raw, machine.names[name.0])
+            })?)
         }
     }
 
