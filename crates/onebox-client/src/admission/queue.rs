@@ -4,7 +4,7 @@
 //! adaptive LIFO (Maurer, 2015), the newest call goes first once callers give up, because its
 //! caller is most likely to receive the response.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_service::mutant::mutant;
 
@@ -17,6 +17,8 @@ use super::{Decision, Ending};
 pub(super) struct Queue<W> {
     window: Window,
     in_flight: BTreeMap<u64, Start>,
+    /// The time and the number of each of these starts.
+    starts: BTreeSet<(u64, u64)>,
     waiting: BTreeMap<u64, Waiting<W>>,
     /// The time from which calls have ended, and the oldest waiting call was still late.
     standing_since: Option<u64>,
@@ -38,6 +40,7 @@ impl<W> Queue<W> {
         Queue {
             window: Window::new(window_min),
             in_flight: BTreeMap::new(),
+            starts: BTreeSet::new(),
             waiting: BTreeMap::new(),
             standing_since: None,
             refuses_until: 0,
@@ -58,6 +61,7 @@ impl<W> Queue<W> {
     }
 
     pub(super) fn start(&mut self, now: u64, number: u64) {
+        self.starts.insert((now, number));
         self.in_flight.insert(number, Start { at: now, in_flight: self.in_flight.len() + 1 });
     }
 
@@ -91,9 +95,11 @@ impl<W> Queue<W> {
             self.newest_first_until = now + ALERT_FOR;
         }
         let Some(start) = self.in_flight.remove(&number) else { return };
+        self.starts.remove(&(start.at, number));
         let is_given_up = ending == Ending::Unanswered && now - start.at > self.window.target();
         if ending == Ending::Answered || is_given_up {
-            self.window.observe(now, start);
+            let oldest = self.starts.first().map_or(now, |(at, _)| *at);
+            self.window.observe(now, start, oldest);
         }
         while self.has_room()
             && let Some((number, call)) = self.pop(now)

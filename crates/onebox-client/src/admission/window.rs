@@ -50,13 +50,16 @@ impl Window {
         (self.base() * 3 / 2).clamp(LATENCY_TARGET_MIN, LATENCY_TARGET_MAX)
     }
 
-    /// Counts a call that has ended.
-    pub(super) fn observe(&mut self, now: u64, start: Start) {
+    /// Counts a call that has ended. `oldest` is the start of the oldest call that is still in flight.
+    pub(super) fn observe(&mut self, now: u64, start: Start, oldest: u64) {
         self.round.calls += 1;
         self.round.latency += (now - start.at).max(1);
         self.round.in_flight += start.in_flight as u64;
         self.round.was_full |= start.in_flight >= self.size;
-        if start.at >= self.round.began_at {
+        // Fast calls overtake slow ones, and must not open the window before those have ended.
+        let Round { began_at, .. } = self.round;
+        if start.at >= began_at && (oldest >= began_at || now - began_at > self.target()) {
+            self.round.was_full &= now - oldest < 2 * self.target();
             let round =
                 std::mem::replace(&mut self.round, Round { began_at: now, ..Round::default() });
             self.resize(&round);

@@ -144,3 +144,16 @@ fn a_call_does_not_begin_after_its_caller_has_left_or_too_late_for_its_deadline(
     node.end(50 * MS, running[0], Ending::Answered);
     assert_eq!(node.take_decisions(), [("late", Decision::Shed), ("patient", Decision::Admitted)]);
 }
+
+#[test]
+fn fast_calls_do_not_open_the_window_for_slow_ones() {
+    let (mut node, mut slow) = (Admission::new(2), 0);
+    for now in (0..1_000 * MS).step_by(100) {
+        let mut waits = false;
+        let fast = node.arrive(now, arrival("a", 0, u64::MAX), || waits = true);
+        node.end(now + 10, fast, Ending::Answered);
+        node.arrive(now + 20, arrival("a", 0, u64::MAX), || waits = true);
+        slow += usize::from(!waits);
+    }
+    assert_eq!(slow, 32);
+}
