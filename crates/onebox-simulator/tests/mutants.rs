@@ -401,7 +401,7 @@ fn the_simulation_of_load_finds_its_mutants() {
     for (name, invariant) in [
         ("no heartbeats during a long turn", "load causes no election"),
         ("all calls are admitted", "useful work continues"),
-        ("all calls are admitted", "the cluster recovers from load"),
+        ("the place of a call is lost after a surge", "the cluster recovers from load"),
         ("a watch ignores missing rows", "watches miss no change"),
     ] {
         enable_mutant(name);

@@ -94,6 +94,11 @@ impl<W> Queue<W> {
         {
             self.newest_first_until = now + ALERT_FOR;
         }
+        if mutant("the place of a call is lost after a surge")
+            && (1..now).contains(&self.refuses_until)
+        {
+            return;
+        }
         let Some(start) = self.in_flight.remove(&number) else { return };
         self.starts.remove(&(start.at, number));
         let is_given_up = ending == Ending::Unanswered && now - start.at > self.window.target();

@@ -29,7 +29,8 @@ pub(crate) struct LoadPlan {
     pub(crate) surge: Range<u64>,
     /// The mean time between two new callers of the surge.
     pub(crate) arrival_interval: u64,
-    /// True if nothing but load disturbs the cluster, so that the invariants of load apply.
+    /// True if the options ask for load, and nothing else disturbs the cluster. The invariants of load
+    /// apply only then.
     pub(crate) is_alone: bool,
 }
 
@@ -43,7 +44,8 @@ impl LoadPlan {
             cost,
             surge: begin..end,
             arrival_interval: cost / random.choose(&[2, 5, 10]),
-            is_alone: options.is_without_faults()
+            is_alone: options.with.has(Capability::Load)
+                && options.is_without_faults()
                 && options.replicas.is_none()
                 && !DISTURBING.iter().any(|it| mix.has(*it)),
         }

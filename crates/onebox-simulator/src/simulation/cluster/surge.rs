@@ -16,6 +16,9 @@ use crate::simulation::{Phase, Simulation};
 /// Microseconds for which a caller waits.
 const PATIENCE: u64 = 1_000_000;
 
+/// The operations that a caller begins to find a write.
+const DRAWS_MAX: usize = 8;
+
 /// Microseconds between two callers after the surge.
 const CALM_INTERVAL: u64 = 100_000;
 
@@ -156,8 +159,14 @@ impl Simulation {
         {
             self.tally.meet(Capability::Load);
             self.count_caller(self.now, |counts| counts.admitted += 1);
-            self.surge.operations.insert(self.tenants.operations.len(), number);
-            self.begin_operation_of(gateway, tenant);
+            // Reads take no time, so the caller waits for the next write of the workload.
+            for _ in 0..DRAWS_MAX {
+                self.begin_operation_of(gateway, tenant);
+                if self.tenants.operations.last().is_some_and(|it| !it.call.read_only) {
+                    break;
+                }
+            }
+            self.surge.operations.insert(self.tenants.operations.len() - 1, number);
         }
     }
 
@@ -203,10 +212,10 @@ impl Simulation {
         self.tally.reach("load: judged surges");
         let needed =
             (during.admitted * USEFUL_PERCENT_MIN).max(capacity * CAPACITY_PERCENT_MIN) / 100;
-        if after.answered < after.arrived {
-            self.violated("the cluster recovers from load", format!("after the surge: {after:?}"));
-        } else if during.answered < needed {
+        if during.answered < needed {
             self.violated("useful work continues", format!("during the surge: {during:?}"));
+        } else if after.answered < after.arrived {
+            self.violated("the cluster recovers from load", format!("after the surge: {after:?}"));
         }
     }
 }
