@@ -68,6 +68,9 @@ impl Watch {
     /// Returns the first message: the response, or the reason why there is none yet.
     pub(super) async fn begin(&mut self) -> Result<Message, Box<Problem>> {
         let message = self.request().await?;
+        if self.results.is_none() && self.gateway.response_bytes.is_exhausted() {
+            return Err(Problem::overloaded("response bytes"));
+        }
         self.is_new(&message);
         Ok(message)
     }
