@@ -69,6 +69,7 @@ impl<W> Queue<W> {
         let now = call.since;
         self.waiting.insert(number, call);
         let is_overloaded = now < self.refuses_until
+            || self.window.time_for(self.waiting.len()) > WAIT_MAX + BURST_MAX
             || self.standing_since.is_some_and(|since| now - since > BURST_MAX)
             || self.longest_wait(now) > OUTAGE_MAX;
         while is_overloaded

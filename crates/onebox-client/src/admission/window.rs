@@ -12,6 +12,8 @@ pub(super) struct Window {
     /// The latency without a backlog. Distant followers or a slow disk must not close the window.
     base: Option<u64>,
     round: Round,
+    /// The time between two responses in each of the last two rounds. 0 unless they had a backlog.
+    intervals: [u64; 2],
 }
 
 /// The sums over the calls that have ended in one round trip.
@@ -34,7 +36,13 @@ pub(super) struct Start {
 
 impl Window {
     pub(super) fn new(size_min: usize) -> Window {
-        Window { size: WINDOW_FIRST.max(size_min), size_min, base: None, round: Round::default() }
+        Window {
+            size: WINDOW_FIRST.max(size_min),
+            size_min,
+            base: None,
+            round: Round::default(),
+            intervals: [0; 2],
+        }
     }
 
     pub(super) fn size(&self) -> usize {
@@ -48,6 +56,12 @@ impl Window {
 
     pub(super) fn target(&self) -> u64 {
         (self.base() * 3 / 2).clamp(LATENCY_TARGET_MIN, LATENCY_TARGET_MAX)
+    }
+
+    /// Returns the time that a saturated partition needs for so many calls, and otherwise 0. A single
+    /// slow round, as in a failover, does not count.
+    pub(super) fn time_for(&self, calls: usize) -> u64 {
+        self.intervals[0].min(self.intervals[1]) * calls as u64
     }
 
     /// Counts a call that has ended. `oldest` is the start of the oldest call that is still in flight.
@@ -70,6 +84,9 @@ impl Window {
         let latency = round.latency / round.calls;
         let had_backlog = round.in_flight > self.size_min as u64 * round.calls;
         self.base = Some(self.base.filter(|_| had_backlog).map_or(latency, |it| it.min(latency)));
+        let is_saturated = latency > self.base() + LATENCY_TARGET_MIN / 3;
+        self.intervals =
+            [self.intervals[1], if is_saturated { round.latency / round.in_flight } else { 0 }];
         let fitting = (round.in_flight * self.target() / round.latency) as usize;
         if latency > self.target() {
             self.size = fitting.clamp(self.size / 4, self.size).max(self.size_min);

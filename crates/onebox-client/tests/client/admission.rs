@@ -157,3 +157,9 @@ fn fast_calls_do_not_open_the_window_for_slow_ones() {
     }
     assert_eq!(slow, 32);
 }
+
+#[test]
+fn a_backlog_that_would_take_too_long_is_refused_before_its_callers_give_up() {
+    let results = run(USUAL, |ms| if ms < 700 { 10 } else { 0 });
+    assert!(results.shed > 6_000, "{} of 7,000 calls were refused", results.shed);
+}
