@@ -33,7 +33,9 @@ impl Program {
     }
 
     fn command(&self, words: &str) -> Command {
-        let mut command = Command::new(&self.binary);
+        // With an equal priority, the generator would send its requests late.
+        let mut command = Command::new("nice");
+        command.arg(&self.binary);
         let is_setting = |name: &[u8]| name.starts_with(b"ONEBOX_");
         command.args(words.split(' ')).env_clear().env("ONEBOX_LOG_LEVEL", "error");
         command.envs(std::env::vars_os().filter(|(name, _)| !is_setting(name.as_encoded_bytes())));
