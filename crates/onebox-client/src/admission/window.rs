@@ -77,6 +77,11 @@ impl Window {
             let round =
                 std::mem::replace(&mut self.round, Round { began_at: now, ..Round::default() });
             self.resize(&round);
+            // Unlike the others of its round, this call has not waited through an earlier stall.
+            let latency = now - start.at;
+            let is_saturated = latency > self.base() + LATENCY_TARGET_MIN / 3;
+            let interval = if is_saturated { latency / start.in_flight as u64 } else { 0 };
+            self.intervals = [self.intervals[1], interval];
         }
     }
 
@@ -84,9 +89,7 @@ impl Window {
         let latency = round.latency / round.calls;
         let had_backlog = round.in_flight > self.size_min as u64 * round.calls;
         self.base = Some(self.base.filter(|_| had_backlog).map_or(latency, |it| it.min(latency)));
-        let is_saturated = latency > self.base() + LATENCY_TARGET_MIN / 3;
-        self.intervals =
-            [self.intervals[1], if is_saturated { round.latency / round.in_flight } else { 0 }];
+
         let fitting = (round.in_flight * self.target() / round.latency) as usize;
         if latency > self.target() {
             self.size = fitting.clamp(self.size / 4, self.size).max(self.size_min);
