@@ -31,8 +31,8 @@ const SECTIONS: [(&str, &[(&str, &str)]); 9] = [
     (
         "Events, subscriptions and messages",
         &[
-            ("gateway", "EVENTS_MAX EVENTS_WAIT_SECONDS_MAX STREAMS_MAX LEASE_SECONDS_MAX"),
-            ("gateway", "WEBHOOK_URL_BYTES_MAX"),
+            ("gateway", "EVENTS_MAX EVENTS_WAIT_SECONDS_MAX LEASE_SECONDS_MAX"),
+            ("gateway", "STREAMS_MIN STREAMS_PER_CONNECTION WEBHOOK_URL_BYTES_MAX"),
             ("replica", "SUBSCRIPTIONS_MAX PARKED_EVENTS_MAX RETRY_AFTER_MAX"),
             ("replica", "OPEN_VALUES_MAX PARALLEL_ACTIONS_MAX"),
             ("service", "message:MESSAGE_BYTES_MAX OUTBOX_MESSAGES_MAX OUTBOXES_MAX"),
