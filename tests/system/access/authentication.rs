@@ -88,7 +88,7 @@ fn required_role(path: &str) -> Option<&'static str> {
         _ if begins(&["/console", "/docs/"]) => None,
         _ if begins(&["/health/", "/web"]) => None,
         _ if begins(&["/v1/", "/inventory.", "/onebox/v1/requests/"]) => Some(""),
-        "/onebox/v1/calls" | "/onebox.v1.Calls/Stream" => Some(""),
+        "/onebox/v1/watches" | "/onebox/v1/calls" | "/onebox.v1.Calls/Stream" => Some(""),
         _ if begins(&["/onebox/v1/specs", "/onebox.spec."]) => Some(""),
         _ if begins(&["/onebox/v1/events", "/onebox.v1.Events/"]) => Some("events"),
         _ if path.ends_with(":pull") || path.ends_with(":ack") => Some("events"),

@@ -60,7 +60,7 @@ fn a_long_built_in_call_is_refused_and_watches_see_the_time_and_their_limits() {
     let mut size = Stream::open(server.address(), "/show/size", "");
     assert_eq!(size.next().1["text"], "small");
     let refused = server.connect().request(&Request::post("/add", &json!({ "searches": true })));
-    assert!(refused.status == 429 && refused.to_string().contains("500 ms"), "{refused}");
+    assert!(refused.status == 429 && refused.to_string().contains("processor time"), "{refused}");
     server.connect().succeed(&Request::post("/add", &json!({})));
     assert_eq!(size.next().1["code"], "RESOURCE_EXHAUSTED");
     let watch = Request::get("/show/size").with("Accept", "text/event-stream");
