@@ -49,7 +49,7 @@ async fn the_index_lists_methods_and_routes() {
                     "POST /onebox/v1/quotas",
                     "GET /onebox/v1/requests/{id}",
                     "GET /onebox/v1/events",
-            "GET /onebox/v1/watches",
+                    "GET /onebox/v1/watches",
                     "POST /onebox/v1/calls",
                     "GET /onebox/v1/subscriptions",
                     "PUT /onebox/v1/subscriptions/{name}",
