@@ -147,7 +147,7 @@ pub const BLOCKED_AFTER: u64 = SECOND;
 /// Microseconds of processor time that a blocked thread stays below in that time.
 pub const BLOCKED_COMPUTES_MAX: u64 = 5_000;
 
-/// Microseconds of processor time after which a request counts as endless. All nodes then refuse
+/// Microseconds on a processor after which a request counts as endless. All nodes then refuse
 /// it, and its node sends no further heartbeats.
 pub const REQUEST_REFUSED_AFTER: u64 = 2 * SECOND;
 /// Microseconds for which all nodes refuse an endless request.
