@@ -22,6 +22,8 @@ pub(super) struct Queue<W> {
     waiting: BTreeMap<u64, Waiting<W>>,
     /// The time from which calls have ended, and the oldest waiting call was still late.
     standing_since: Option<u64>,
+    /// The callers that have left their wait since the queue became alert.
+    given_up: usize,
     refuses_until: u64,
     newest_first_until: u64,
 }
@@ -43,6 +45,7 @@ impl<W> Queue<W> {
             starts: BTreeSet::new(),
             waiting: BTreeMap::new(),
             standing_since: None,
+            given_up: 0,
             refuses_until: 0,
             newest_first_until: 0,
         }
@@ -89,10 +92,16 @@ impl<W> Queue<W> {
         ending: Ending,
         decisions: &mut Decisions<W>,
     ) {
+        let was_waiting = self.waiting.remove(&number).is_some();
+        if was_waiting {
+            // Callers that give up together empty the queue, which then never stands for long.
+            self.given_up = if now < self.newest_first_until { self.given_up + 1 } else { 1 };
+            if self.given_up > WAITING_MIN {
+                self.refuses_until = now + ALERT_FOR;
+            }
+        }
         // A call that has waited can also lose its caller just after its start.
-        if self.waiting.remove(&number).is_some()
-            || (ending == Ending::Unanswered && self.in_flight.contains_key(&number))
-        {
+        if was_waiting || (ending == Ending::Unanswered && self.in_flight.contains_key(&number)) {
             self.newest_first_until = now + ALERT_FOR;
         }
         if mutant("the place of a call is lost after a surge")

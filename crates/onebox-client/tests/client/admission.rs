@@ -163,3 +163,19 @@ fn a_backlog_that_would_take_too_long_is_refused_before_its_callers_give_up() {
     let results = run(USUAL, |ms| if ms < 700 { 10 } else { 0 });
     assert!(results.shed > 6_000, "{} of 7,000 calls were refused", results.shed);
 }
+
+#[test]
+fn calls_are_refused_after_many_callers_have_given_up_together() {
+    for (left, pause_ms, refused) in [(200, 100, 200 - 64), (10, 100, 0), (200, 2_000, 0)] {
+        let mut node = Admission::new(2);
+        let call = arrival("a", 0, u64::MAX);
+        let tickets = Vec::from_iter((0..32 + left).map(|_| node.arrive(0, call, || ())));
+        for ticket in &tickets[32..] {
+            node.end(1_000 * MS, *ticket, Ending::Unanswered);
+        }
+        for _ in 0..200 {
+            node.arrive((1_000 + pause_ms) * MS, call, || ());
+        }
+        assert_eq!(node.take_decisions(), vec![((), Decision::Shed); refused], "{left} have left");
+    }
+}
