@@ -123,7 +123,7 @@ impl<W> Admission<W> {
         Ticket { queue: id, number: self.last_number }
     }
 
-    /// Removes a call in any state.
+    /// Removes a call in any state. A call that was sent ends with its result, even without a caller.
     pub fn end(&mut self, now: u64, ticket: Ticket, ending: Ending) {
         let Some(queue) = self.queues.get_mut(&ticket.queue).filter(|it| it.is_busy()) else {
             return;

@@ -6,8 +6,8 @@ pub const LATENCY_TARGET_MIN: u64 = 150_000;
 /// The same target for the slowest calls.
 pub const LATENCY_TARGET_MAX: u64 = 600_000;
 
-/// Calls in flight with which a queue begins.
-pub const WINDOW_FIRST: usize = 32;
+/// Calls in flight with which a queue begins, while their cost is unknown.
+pub const WINDOW_FIRST: usize = 16;
 
 /// Writes in flight that a queue always allows.
 pub const WINDOW_MIN: usize = 2;

@@ -111,6 +111,7 @@ impl<W> Queue<W> {
         }
         let Some(start) = self.in_flight.remove(&number) else { return };
         self.starts.remove(&(start.at, number));
+        // A call that loses its caller before it is sent has no latency.
         let is_given_up = ending == Ending::Unanswered && now - start.at > self.window.target();
         if ending == Ending::Answered || is_given_up {
             let oldest = self.starts.first().map_or(now, |(at, _)| *at);

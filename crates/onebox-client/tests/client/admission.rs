@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use onebox_client::admission::limits::WINDOW_FIRST;
 use onebox_client::admission::{Admission, Arrival, CallKind, Decision, Ending};
 use onebox_service::MethodId;
 
@@ -46,6 +47,7 @@ fn run(model: Model, load: impl Fn(u64) -> u64) -> Results {
     let mut nodes = [(); 3].map(|()| Admission::new(2));
     let (mut open, mut responses, mut results) =
         (BTreeMap::new(), VecDeque::new(), Results::default());
+    let mut sent = BTreeMap::new();
     let (mut number, mut writer_free_at) = (0, model.outage_ms * MS);
     for ms in 0..12_000 {
         let (now, mut decisions) = (ms * MS, Vec::new());
@@ -63,23 +65,26 @@ fn run(model: Model, load: impl Fn(u64) -> u64) -> Results {
         while let Some((_, number)) =
             responses.pop_front_if(|(at, _): &mut (u64, usize)| *at <= now)
         {
-            if let Some((arrived, ticket)) = open.remove(&number) {
-                nodes[number % 3].end(now, ticket, Ending::Answered);
-                results.answered.push((arrived, ms - arrived));
-            }
+            let caller = open.remove(&number);
+            let ending = if caller.is_some() { Ending::Answered } else { Ending::Unanswered };
+            nodes[number % 3].end(now, sent.remove(&number).unwrap(), ending);
+            results.answered.extend(caller.map(|(arrived, _)| (arrived, ms - arrived)));
         }
         while let Some(oldest) =
             open.first_entry().filter(|it| it.get().0 + model.patience_ms <= ms)
         {
             let (number, (_, ticket)) = oldest.remove_entry();
-            nodes[number % 3].end(now, ticket, Ending::Unanswered);
+            if !sent.contains_key(&number) {
+                nodes[number % 3].end(now, ticket, Ending::Unanswered);
+            }
         }
         decisions.extend(nodes.iter_mut().flat_map(Admission::take_decisions));
         for (number, decision) in decisions {
             if decision == Decision::Shed {
                 open.remove(&number);
                 results.shed += 1;
-            } else {
+            } else if let Some((_, ticket)) = open.get(&number) {
+                sent.insert(number, *ticket);
                 writer_free_at = writer_free_at.max(now) + model.cost;
                 responses.push_back((writer_free_at + model.distance, number));
             }
@@ -126,7 +131,7 @@ fn a_partition_without_a_leader_delays_no_other_and_keeps_few_calls() {
     for ms in 0..5_000 {
         node.arrive(ms * MS, arrival("stuck", 0, u64::MAX), || ());
     }
-    assert_eq!(5_000 - node.take_decisions().len(), 32 + 64);
+    assert_eq!(5_000 - node.take_decisions().len(), WINDOW_FIRST + 64);
     for tenant in 0..1_000 {
         node.arrive(5_000 * MS, arrival(&tenant.to_string(), 0, u64::MAX), || ());
     }
@@ -136,7 +141,8 @@ fn a_partition_without_a_leader_delays_no_other_and_keeps_few_calls() {
 #[test]
 fn a_call_does_not_begin_after_its_caller_has_left_or_too_late_for_its_deadline() {
     let mut node = Admission::new(2);
-    let running = [(); 32].map(|()| node.arrive(0, arrival("a", 0, u64::MAX), || "running"));
+    let running =
+        [(); WINDOW_FIRST].map(|()| node.arrive(0, arrival("a", 0, u64::MAX), || "running"));
     let left = node.arrive(0, arrival("a", 0, u64::MAX), || "left");
     node.arrive(0, arrival("a", 0, 60 * MS), || "late");
     node.arrive(0, arrival("a", 0, u64::MAX), || "patient");
@@ -155,7 +161,7 @@ fn fast_calls_do_not_open_the_window_for_slow_ones() {
         node.arrive(now + 20, arrival("a", 0, u64::MAX), || waits = true);
         slow += usize::from(!waits);
     }
-    assert_eq!(slow, 32);
+    assert_eq!(slow, WINDOW_FIRST);
 }
 
 #[test]
@@ -169,8 +175,8 @@ fn calls_are_refused_after_many_callers_have_given_up_together() {
     for (left, pause_ms, refused) in [(200, 100, 200 - 64), (10, 100, 0), (200, 2_000, 0)] {
         let mut node = Admission::new(2);
         let call = arrival("a", 0, u64::MAX);
-        let tickets = Vec::from_iter((0..32 + left).map(|_| node.arrive(0, call, || ())));
-        for ticket in &tickets[32..] {
+        let tickets = Vec::from_iter((0..WINDOW_FIRST + left).map(|_| node.arrive(0, call, || ())));
+        for ticket in &tickets[WINDOW_FIRST..] {
             node.end(1_000 * MS, *ticket, Ending::Unanswered);
         }
         for _ in 0..200 {

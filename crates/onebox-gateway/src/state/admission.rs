@@ -1,13 +1,14 @@
 //! Lets calls wait for their admission. `onebox_client::admission` makes the decisions.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use onebox_client::admission::{Admission, Arrival, CallKind, Decision, Ending, Ticket};
 use onebox_service::MethodId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::backend::{Answer, Call, Consistency};
+use crate::backend::{Answer, Call, Consistency, Pending};
+use crate::erased;
 use crate::request::problem::Problem;
 use crate::state::gateway::Gateway;
 
@@ -19,11 +20,13 @@ pub(crate) struct CallQueues {
     admission: Mutex<Admission<Waiter>>,
 }
 
-/// The place of a call in its queue, until this value is dropped.
+/// The place of a call in its queue, until this value is dropped and the call has ended.
 pub(crate) struct Place<'g> {
     gateway: &'g Gateway,
     ticket: Option<Ticket>,
     ending: Ending,
+    waits_since: Option<Instant>,
+    running: Option<Pending<Answer>>,
 }
 
 impl Default for CallQueues {
@@ -58,7 +61,13 @@ impl<'g> Place<'g> {
         consistency: &Consistency,
         deadline: Instant,
     ) -> Result<Place<'g>, Box<Problem>> {
-        let mut place = Place { gateway, ticket: None, ending: Ending::Unanswered };
+        let mut place = Place {
+            gateway,
+            ticket: None,
+            ending: Ending::Unanswered,
+            waits_since: None,
+            running: None,
+        };
         let Some(partition) = gateway.backend.partition_for(tenant, consistency) else {
             return Ok(place);
         };
@@ -74,9 +83,9 @@ impl<'g> Place<'g> {
         };
         place.ticket = Some(queues.step(|admission, now| admission.arrive(now, arrival, waiter)));
         if let Some(decided) = decided {
-            let arrived = Instant::now();
+            place.waits_since = Some(Instant::now());
             let decision = timeout_at(deadline, decided).await;
-            gateway.metrics.admission_wait.observe(arrived.elapsed().as_secs_f64());
+            place.count_wait();
             if !matches!(decision, Ok(Ok(Decision::Admitted))) {
                 gateway.metrics.requests_shed.inc();
                 gateway.backend.count_shed(partition);
@@ -89,22 +98,35 @@ impl<'g> Place<'g> {
 
     /// Passes the call to the node.
     pub(crate) async fn call(mut self, call: Call) -> Answer {
-        self.ending = Ending::Unanswered;
-        let answer = self.gateway.backend.call(call).await;
-        self.end(Ending::Answered);
+        let answer = self.running.insert(self.gateway.backend.call(call)).await;
+        (self.running, self.ending) = (None, Ending::Answered);
         answer
     }
 
-    fn end(&mut self, ending: Ending) {
-        if let Some(ticket) = self.ticket.take() {
-            self.gateway.call_queues.step(|admission, now| admission.end(now, ticket, ending));
+    fn count_wait(&mut self) {
+        if let Some(since) = self.waits_since.take() {
+            self.gateway.metrics.admission_wait.observe(since.elapsed().as_secs_f64());
         }
     }
 }
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.end(self.ending);
+        self.count_wait();
+        let Some(ticket) = self.ticket else { return };
+        let queues = &self.gateway.call_queues;
+        if let Some(running) = self.running.take()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            // Callers that leave early would otherwise fill the leader's queue without a limit.
+            let queues = Arc::clone(queues);
+            runtime.spawn(erased::task(async move {
+                running.await;
+                queues.step(|admission, now| admission.end(now, ticket, Ending::Unanswered));
+            }));
+        } else {
+            queues.step(|admission, now| admission.end(now, ticket, self.ending));
+        }
     }
 }
 

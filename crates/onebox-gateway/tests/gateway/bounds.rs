@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use expect_test::expect;
+use onebox_client::admission::limits::WINDOW_FIRST;
 use onebox_gateway::GatewaySettings;
 
 use crate::client::{Gateway, gateway_with};
@@ -154,4 +155,22 @@ fn settings_are_parsed_from_toml() {
         toml::from_str::<GatewaySettings>("calls_in_fligth_max = 5").is_err(),
         "a misspelled setting must be rejected"
     );
+}
+
+#[tokio::test]
+async fn a_call_keeps_its_place_after_its_caller_has_left() {
+    let gateway = gateway_with(GatewaySettings::default()).await;
+    gateway.node.hold_calls();
+    for _ in 0..WINDOW_FIRST {
+        let mut leaving = gateway.connect().await;
+        leaving.send("POST /v1/shelves/5:put").await;
+        gateway.node.next_call().await;
+    }
+    let waiting = gateway.request("POST /v1/shelves/5:put\nonebox-timeout: 500ms");
+    tokio::select! {
+        response = waiting => assert!(response.starts_with("429"), "{response}"),
+        () = gateway.node.next_call() => panic!("the call has begun"),
+    }
+    (0..=WINDOW_FIRST).for_each(|_| gateway.node.release_call());
+    assert!(gateway.request("POST /v1/shelves/5:put").await.starts_with("200"));
 }

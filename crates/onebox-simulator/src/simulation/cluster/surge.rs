@@ -56,6 +56,8 @@ struct Caller {
     ticket: Ticket,
     /// The time of the arrival, and then that of the admission.
     since: u64,
+    is_sent: bool,
+    has_left: bool,
 }
 
 #[derive(Debug, Default)]
@@ -96,7 +98,10 @@ impl Simulation {
                 self.add_caller();
             }
             SurgeEvent::Retry if self.now < load.surge.end => self.add_caller(),
-            SurgeEvent::GiveUp(caller) => self.end_caller(caller, Ending::Unanswered),
+            SurgeEvent::GiveUp(number) => match self.surge.callers.get_mut(&number) {
+                Some(caller) if caller.is_sent => caller.has_left = true,
+                Some(_) | None => self.end_caller(number, Ending::Unanswered),
+            },
             SurgeEvent::Judge if load.judges_surge() => {
                 self.judge_surge((load.surge.end - load.surge.start) / 2 / load.cost)
             }
@@ -139,7 +144,10 @@ impl Simulation {
             waits = true;
             number
         });
-        self.surge.callers.insert(number, Caller { gateway, ticket, since: self.now });
+        self.surge.callers.insert(
+            number,
+            Caller { gateway, ticket, since: self.now, is_sent: false, has_left: false },
+        );
         self.count_caller(self.now, |counts| counts.arrived += 1);
         self.at(self.now + PATIENCE, Event::Surge(SurgeEvent::GiveUp(number)));
         if !waits {
@@ -167,13 +175,17 @@ impl Simulation {
                 }
             }
             self.surge.operations.insert(self.tenants.operations.len() - 1, number);
+            self.surge.callers.entry(number).and_modify(|caller| caller.is_sent = true);
         }
     }
 
     fn end_caller(&mut self, number: u64, ending: Ending) {
-        let Some(Caller { gateway, ticket, since }) = self.surge.callers.remove(&number) else {
+        let Some(Caller { gateway, ticket, since, has_left, .. }) =
+            self.surge.callers.remove(&number)
+        else {
             return;
         };
+        let ending = if has_left { Ending::Unanswered } else { ending };
         self.surge.admissions[gateway].end(self.now, ticket, ending);
         if ending == Ending::Answered {
             self.count_caller(since, |counts| counts.answered += 1);
