@@ -214,7 +214,8 @@ pub const PARALLEL_ACTIONS_MAX: usize = 512;
 pub const RETRY_AFTER_MAX: u64 = 3_600 * SECOND;
 /// Bytes of an error in the row of a subscription, an outbox or a receipt.
 pub const DELIVERY_ERROR_BYTES_MAX: usize = 300;
-/// Actions that the dispatcher of a partition has in progress, for each kind of task.
+/// Outboxes that a partition delivers at a time. Webhooks, followed services and consumers each have
+/// twice as many actions in progress.
 pub const ACTIONS_IN_PROGRESS_MAX: usize = 128;
 /// Rows in the index of active outboxes and webhooks that one poll of the dispatcher reads.
 pub const ACTIVE_ROWS_PER_POLL_MAX: usize = 64;

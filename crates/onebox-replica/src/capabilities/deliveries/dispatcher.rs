@@ -109,10 +109,13 @@ pub enum TaskKind {
 impl TaskKind {
     /// Returns the number of slots that the tasks of this kind share.
     fn actions_max(self) -> usize {
-        if self == TaskKind::ParallelWebhook {
-            PARALLEL_ACTIONS_MAX
-        } else {
-            ACTIONS_IN_PROGRESS_MAX
+        match self {
+            TaskKind::ParallelWebhook => PARALLEL_ACTIONS_MAX,
+            TaskKind::Outbox | TaskKind::Call => ACTIONS_IN_PROGRESS_MAX,
+            // These tasks keep their slots while they wait for events, and may all have one tenant.
+            TaskKind::Webhook | TaskKind::Follow | TaskKind::Consumer => {
+                2 * ACTIONS_IN_PROGRESS_MAX
+            }
         }
     }
 }
@@ -358,10 +361,7 @@ impl Dispatcher {
         for (kind, Queue { tasks, slots, alarms }) in &mut self.queues {
             let is_parallel = *kind == TaskKind::ParallelWebhook;
             let is_crowded = tasks.len() > ACTIONS_IN_PROGRESS_MAX;
-            // The tasks of the other kinds keep their slots while they wait for events.
-            while let Some(id) =
-                slots.take(now, is_crowded || is_parallel || *kind == TaskKind::Outbox)
-            {
+            while let Some(id) = slots.take(now) {
                 let mut step = || {
                     let tenant = &directory::tenant_name(state, id.tenant)?;
                     let context = TaskContext {

@@ -1,6 +1,6 @@
 //! Decides which task takes the next step, so that tenants share the actions in progress fairly.
 //!
-//! Invariant: tenants take turns, and a limited tenant takes no further slot while it has as many as
+//! Invariant: tenants take turns, and a tenant takes no further slot while it has as many as
 //! are free. One tenant therefore leaves half of the slots, even if all its actions hang.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -34,8 +34,8 @@ impl Slots {
         }
     }
 
-    /// Gives a slot to the next task that is due. Unless `limits_tenants`, one tenant can take all.
-    pub(super) fn take(&mut self, now: u64, limits_tenants: bool) -> Option<TaskId> {
+    /// Gives a slot to the next task that is due.
+    pub(super) fn take(&mut self, now: u64) -> Option<TaskId> {
         while self.sleeping.first().is_some_and(|(due, _)| *due <= now) {
             let (_, id) = self.sleeping.pop_first()?;
             self.due.entry(id.tenant).or_default().push_back(id);
@@ -43,7 +43,7 @@ impl Slots {
         let kind = self.due.values().next()?.front()?.kind;
         let free = kind.actions_max().checked_sub(self.taken_total).filter(|it| *it > 0)?;
         let later = self.due.range((self.last_tenant.map_or(Unbounded, Excluded), Unbounded));
-        let has_room = |tenant: &TenantId| !limits_tenants || self.taken.get(tenant) < Some(&free);
+        let has_room = |tenant: &TenantId| self.taken.get(tenant) < Some(&free);
         let tenant = later.chain(&self.due).map(|(tenant, _)| *tenant).find(has_room)?;
         let tasks = self.due.get_mut(&tenant)?;
         let id = tasks.pop_front();
@@ -76,7 +76,7 @@ mod tests {
     }
 
     fn take_all(slots: &mut Slots) -> Vec<u64> {
-        std::iter::from_fn(|| Some(slots.take(0, true)?.tenant.0)).collect()
+        std::iter::from_fn(|| Some(slots.take(0)?.tenant.0)).collect()
     }
 
     #[test]
@@ -87,6 +87,20 @@ mod tests {
         add(&mut slots, 1, 2);
         add(&mut slots, 3, 2);
         assert_eq!(take_all(&mut slots), [3, 1, 3, 1]);
+    }
+
+    #[test]
+    fn hanging_webhooks_of_two_tenants_leave_slots_for_a_third() {
+        let mut slots = Slots::default();
+        for tenant in 1..=3 {
+            for name in (0..ACTIONS_IN_PROGRESS_MAX / 2).map(|number| number.to_string()) {
+                slots.sleep_until(
+                    0,
+                    TaskId { kind: TaskKind::Webhook, tenant: TenantId(tenant), name },
+                );
+            }
+            assert_eq!(take_all(&mut slots), [tenant; ACTIONS_IN_PROGRESS_MAX / 2]);
+        }
     }
 
     #[test]
