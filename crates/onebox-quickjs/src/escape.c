@@ -59,7 +59,12 @@ bool onebox_escape_start_ticks(void **timer, uint32_t nanoseconds) {
     struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGURG};
     struct itimerspec interval = {{0, nanoseconds}, {0, nanoseconds}};
     event.sigev_notify_thread_id = syscall(SYS_gettid);
+    // A process inherits the blocked signals of its parent.
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGURG);
     return sigaction(SIGURG, &action, NULL) == 0
+        && pthread_sigmask(SIG_UNBLOCK, &signals, NULL) == 0
         && timer_create(CLOCK_THREAD_CPUTIME_ID, &event, timer) == 0
         && timer_settime(*timer, 0, &interval, NULL) == 0;
 }

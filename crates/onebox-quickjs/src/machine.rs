@@ -398,8 +398,12 @@ impl Machine {
             // SAFETY: The value belongs to this machine. The result is null or ends with a zero.
             unsafe {
                 let is_absent = js::JS_IsException(value) || js::JS_IsUninitialized(value);
-                let text =
-                    if is_absent { ptr::null() } else { js::JS_ToCString(self.context(), value) };
+                let convert = || js::JS_ToCString(self.context, value);
+                let text = if is_absent {
+                    ptr::null()
+                } else {
+                    self.within_time(convert).unwrap_or(ptr::null())
+                };
                 if text.is_null() {
                     String::new()
                 } else {
@@ -413,8 +417,8 @@ impl Machine {
         // SAFETY: The exception belongs to this machine.
         let stack = unsafe {
             js::JS_SetMaxStackSize(self.runtime, stack_bytes as _);
-            js::JS_IsObject(exception)
-                .then(|| text(js::JS_GetPropertyStr(self.context(), exception, c"stack".as_ptr())))
+            let read = || js::JS_GetPropertyStr(self.context, exception, c"stack".as_ptr());
+            js::JS_IsObject(exception).then(|| self.within_time(read).map_or(String::new(), text))
         };
         self.shared.stop(match text(exception) {
             message if message == "RangeError: Maximum call stack size exceeded" => Cause::Stack,
@@ -490,6 +494,9 @@ impl Machine {
                 return error;
             }
             self.stop_at(error);
+            if self.is_abandoned() {
+                return js::JS_UNDEFINED;
+            }
             js::JS_SetUncatchableError(self.context(), error);
             js::JS_Throw(self.context(), error)
         }

@@ -110,6 +110,8 @@ fn time_ends_a_single_call_of_a_built_in_function() {
         "try { [].indexOf.call({ length: 2 ** 53 }, 1); } catch {}",
         "host({ get run() { return new Array(4e9).reverse(); } })",
         "({ toString: () => new Array(4e9).reverse() })",
+        "throw { toString: () => new Array(4e9).reverse() }",
+        "throw { get stack() { return new Array(4e9).reverse(); } }",
         "(async () => { await 0; new Array(4e9).reverse(); })()",
     ] {
         let (used, result) = run(idle, limits, &format!("count++; {code}"));

@@ -7,7 +7,7 @@ const SystemDate = Date;
 const { parse: systemParse, prototype: dates } = SystemDate;
 
 SystemDate.now = () => Number(host.Now() / 1_000_000n);
-const ISO_DATE = /^(\d{4}|[+-]\d{6})(-\d\d){0,2}$/;
+const ISO_DATE = /^(?!-0{6})(\d{4}|[+-]\d{6})(-(?!00)\d\d){0,2}$/;
 const ISO_TIME = /^([-+\d]+)[T ](\d\d:[\d:.]+)(?:Z|([+-]\d\d):?(\d\d)?)?$/i;
 const TEXT_TIME = /^\w{3},? \w+ \w+ \d+ [\d:]{8} GMT([+-]\d{4})?( \(.*\))?$/;
 // QuickJS would read other forms in the zone of the machine.
@@ -43,6 +43,9 @@ dates.constructor = globalThis.Date = new Proxy(SystemDate, {
 });
 
 Math.random = () => Number(host.Random() >> 11n) / 2 ** 53;
+
+// Nothing can wait. QuickJS would take a lock, which a call at its time limit would never release.
+Atomics.notify = () => 0;
 
 // QuickJS would follow a long chain of helpers without a check of the stack.
 const helpers = Object.getPrototypeOf([].values().drop(0));
