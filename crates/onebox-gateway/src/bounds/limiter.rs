@@ -48,8 +48,12 @@ impl Limiter {
     /// Streams of calls pause while this is true, which leaves room for plain requests.
     pub(crate) fn pauses_streams(&self) -> bool {
         // One tenant can fill half of the whole, which must not pause the streams of other tenants.
-        let is_nearly_full = |whole: &Limiter| whole.in_use() > whole.max / 4 * 3;
-        self.in_use() > self.max / 2 || self.whole.as_deref().is_some_and(is_nearly_full)
+        self.in_use() > self.max / 2 || self.whole.as_deref().is_some_and(Limiter::is_nearly_full)
+    }
+
+    /// Returns true if less than a quarter of this limit, or of the whole, is free.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.with_whole().any(|limiter| limiter.in_use() > limiter.max / 4 * 3)
     }
 
     pub(crate) fn in_use(&self) -> usize {

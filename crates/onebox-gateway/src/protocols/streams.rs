@@ -58,6 +58,10 @@ impl Messages {
         gateway: &Arc<Gateway>,
         parts: &Parts,
     ) -> Result<(Messages, Response<Body>), Box<Problem>> {
+        // A stream keeps its head, and must leave room for the heads of calls.
+        if gateway.head_bytes.is_nearly_full() {
+            return Err(Problem::overloaded("headers of streams"));
+        }
         let permit =
             gateway.streams.try_acquire(1).ok_or_else(|| Problem::overloaded("streams"))?;
         let connection = parts.extensions.get::<Arc<ConnectionPermit>>();

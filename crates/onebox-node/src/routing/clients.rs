@@ -17,8 +17,8 @@ use crate::access::authentication::Authentication;
 use crate::machine::memory_limit::usable_memory;
 use crate::settings::Settings;
 
-/// The number of open files that are reserved for the data and for other nodes, but at most half of
-/// all.
+/// A quarter of the open files is reserved for data, other nodes and outside calls: at least this
+/// number, but at most half of all.
 const FILES_OF_DATA: usize = 512;
 
 /// The port for the requests of clients.
@@ -98,7 +98,7 @@ fn connections_that_fit() -> usize {
         limit.current = current;
     }
     let files = limit.current.map_or(usize::MAX, |files| files as usize);
-    files - FILES_OF_DATA.min(files / 2)
+    files - FILES_OF_DATA.max(files / 4).min(files / 2)
 }
 
 /// Opens the port for clients. Returns the listener and its address.
