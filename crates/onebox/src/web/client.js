@@ -251,7 +251,10 @@ export class SERVICE_CLASSClient {
         const url = this.#urls[node % this.#urls.length] + path;
         const response = await (this.#options.fetch ?? fetch)(url, { method: verb, headers, body, signal: stop.signal });
         const text = await response.text();
-        const retryAfter = response.status === 429 && response.headers.get("Retry-After");
+        // A node without a free connection sends 503 without a body.
+        const isShed = response.status === 429 || (response.status === 503 && !text);
+        const retryAfter = isShed && response.headers.get("Retry-After");
+        attempts.mayHaveEffect ||= isShed && response.status === 503;
         if (!retryAfter && response.status <= 501) attempts.recordAnswer();
         if (response.ok) {
           this.#position = response.headers.get("Onebox-Position") ?? this.#position;

@@ -135,6 +135,10 @@ class _Attempts:
         detail = problem.get("detail", "")
         if status == 429 and "Retry-After" in headers:
             return self._record_overload(detail, headers["Retry-After"])
+        # A node without a free connection sends 503 without a body.
+        if status == 503 and "Retry-After" in headers and headers.get("Content-Length") == "0":
+            self._may_have_effect = True
+            return self._record_overload(detail, headers["Retry-After"])
         if status > 501 or status == 408:
             return self.record_failure(detail, may_have_effect=problem.get("code") != "UNAVAILABLE")
         self.record_answer()

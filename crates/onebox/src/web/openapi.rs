@@ -287,6 +287,11 @@ impl Describer<'_> {
                     "examples": returned,
                 } },
             },
+            "429": problem(
+                "This attempt exceeded a limit, and had no effect. If the header Retry-After is \
+                 present, retry after that time with the same Idempotency-Key.",
+                Map::new()
+            ),
             "4XX": problem("The request is invalid or was refused. It had no effect.", refused),
             "5XX": problem(
                 "The node cannot answer now. Retry with the same Idempotency-Key.",
