@@ -16,6 +16,10 @@ use crate::http::Connection;
 /// After this time, a caller gives up and closes its connection.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 
+/// Above this rate, the generator wakes only once per tick, and sends all calls that are due.
+const EXACT_RATE_MAX: f64 = 500.0;
+const TICK: Duration = Duration::from_millis(10);
+
 pub(crate) struct Call {
     pub(crate) number: u64,
     pub(crate) due: Instant,
@@ -125,7 +129,7 @@ impl Generator {
             (0..).map_while(|call| Duration::try_from_secs_f64(f64::from(call) / rate).ok());
         for due in offsets.map(|offset| start + offset).take_while(|due| continues(*due)) {
             if due > Instant::now() {
-                sleep_until(due).await;
+                sleep_until(if rate > EXACT_RATE_MAX { due + TICK } else { due }).await;
             }
             tasks.spawn_local(Rc::clone(self).call(due));
         }

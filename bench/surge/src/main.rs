@@ -49,6 +49,9 @@ struct Options {
     /// surge: multiples of the peak [default: 2,5,10, and in the plain variant also 0.5,1]
     #[arg(long, value_delimiter = ',')]
     factors: Option<Vec<f64>>,
+    /// surge: transfers in each request
+    #[arg(long, default_value_t = ledger::BATCH_TRANSFERS, value_parser = value_parser!(u64).range(1..))]
+    transfers: u64,
     /// surge: file for the chart
     #[arg(long, default_value = "bench/surge.svg")]
     chart: PathBuf,

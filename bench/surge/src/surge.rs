@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::chart::{self, Curve, Point};
 use crate::cluster::{Cluster, Program};
 use crate::generator::{Call, Generator, Outcome, answer_rate, count, offered_rate};
-use crate::ledger::{self, ACCOUNTS, BATCH_TRANSFERS};
+use crate::ledger::{self, ACCOUNTS};
 use crate::peak::{Load, Peak};
 use crate::usage::Meter;
 use crate::{Options, Result, begin_table, percentile};
@@ -77,6 +77,7 @@ pub(crate) async fn run(options: &Options) -> Result {
 struct Scenario {
     variant: Variant,
     program: Program,
+    transfers: u64,
     duration: Duration,
 }
 
@@ -87,7 +88,12 @@ impl Scenario {
             Variant::Plain | Variant::Kill | Variant::Gateway => Program::ledger(binaries),
             Variant::Typescript => Program::typescript(binaries, "services/ledger/typescript")?,
         };
-        Ok(Scenario { variant, program, duration: options.duration_or(8) })
+        Ok(Scenario {
+            variant,
+            program,
+            transfers: options.transfers,
+            duration: options.duration_or(8),
+        })
     }
 
     async fn start(&self) -> Result<Cluster> {
@@ -101,7 +107,7 @@ impl Scenario {
     async fn peak(&self) -> Result<Peak> {
         let mut peak = Peak::default();
         for callers in [8, 64] {
-            let load = Load { transfers: BATCH_TRANSFERS, callers, duration: self.duration };
+            let load = Load { transfers: self.transfers, callers, duration: self.duration };
             peak = peak.max(Peak::measure(self.start().await?, load).await);
         }
         if peak.rate > 0.0 { Ok(peak) } else { Err("the ledger answers no batch in time".into()) }
@@ -111,7 +117,7 @@ impl Scenario {
     async fn surge(&self, peak: Peak, factor: f64) -> Result<Point> {
         let mut cluster = self.start().await?;
         let term = cluster.term().await?;
-        let generator = Generator::new(&cluster.addresses(), ledger::requests(BATCH_TRANSFERS));
+        let generator = Generator::new(&cluster.addresses(), ledger::requests(self.transfers));
         let before = generator.open_loop(CALM_SHARE * peak.rate, Instant::now(), CALM_BEFORE).await;
         let start = Instant::now();
         let end = start + self.duration;
