@@ -2,7 +2,7 @@
 //! replica. Tenants share the readers by the time that their queries take.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use crossbeam_channel::{Sender, bounded};
 use onebox_replica::fair_queue::Size;
@@ -46,6 +46,8 @@ pub(crate) struct ReaderPool {
     readers: Vec<(Arc<Reader>, Watchdog)>,
     /// Readers with an endless query, which other threads have replaced.
     endless: Vec<Arc<Reader>>,
+    /// Those of them that are blocked, each with the hold of its method.
+    blocked: Vec<(Weak<Reader>, SlowRequest)>,
 }
 
 /// A thread that runs queries.
@@ -71,9 +73,12 @@ impl ReaderPool {
         self.readers.iter().filter_map(|(reader, _)| reader.running.current())
     }
 
-    /// Replaces the threads with an endless or blocked query. Returns the reports about them.
+    /// Replaces the threads with an endless or blocked query. Returns the reports about them,
+    /// and about blocked queries that have ended.
     pub(crate) fn replace_endless(&mut self, uptime: u64) -> Vec<SlowRequest> {
-        let mut reports = Vec::new();
+        let ended = self.blocked.extract_if(.., |(reader, _)| reader.strong_count() == 0);
+        let mut reports =
+            Vec::from_iter(ended.map(|(_, hold)| SlowRequest { held_micros: 0, ..hold }));
         let count = self.readers.len();
         self.readers.retain_mut(|(reader, watchdog)| {
             match watchdog.tick(uptime, &reader.running, || reader.thread.charged()) {
@@ -81,7 +86,10 @@ impl ReaderPool {
                 Some(Action::Refuse(report)) => {
                     reports.push(SlowRequest { held_micros: 0, ..report })
                 }
-                _ if let Some(report) = watchdog.refuse_if_blocked(&reader.running) => {
+                _ if let Some(report) = watchdog.hold_if_blocked(&reader.running) => {
+                    let SlowRequest { tenant, method, .. } = &report;
+                    tracing::warn!(tenant, method, "a query is blocked; check the disk");
+                    self.blocked.push((Arc::downgrade(reader), report.clone()));
                     reports.push(report)
                 }
                 Some(Action::Report(_) | Action::Restart(_)) | None => return true,
@@ -148,6 +156,7 @@ impl Readers {
             start: Box::new(start),
             readers: Vec::new(),
             endless: Vec::new(),
+            blocked: Vec::new(),
         };
         (0..threads).for_each(|_| pool.add_reader());
         (Readers { queue, wake, handle: Arc::clone(handle) }, pool)

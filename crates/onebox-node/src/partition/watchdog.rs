@@ -59,7 +59,11 @@ impl PartitionWatchdog {
                 lock(&self.handle.recent_load).add_sample(uptime, running);
             }
             for report in self.readers.replace_endless(uptime) {
-                self.refuse(report);
+                if report.refused_micros > 0 {
+                    self.refuse(report);
+                } else {
+                    let _ = self.scheduler.submit_internal(Input::SlowRequest(report));
+                }
             }
             if self.readers.has_too_many_endless() {
                 tracing::error!(

@@ -214,10 +214,11 @@ impl Watchdog {
         self.work.waiting_for >= BLOCKED_AFTER
     }
 
-    /// Returns the refusal of a query that is blocked for long. Each retry would block another thread.
-    pub fn refuse_if_blocked(&self, running: &RunningRequest) -> Option<SlowRequest> {
+    /// Returns the hold of a query that is blocked for long, because each retry would block another
+    /// thread. It is only for the local replica, whose disk is the likely cause.
+    pub fn hold_if_blocked(&self, running: &RunningRequest) -> Option<SlowRequest> {
         let report = (self.work.waiting_for >= REQUEST_REFUSED_AFTER)
-            .then(|| running.report(0, REQUEST_REFUSED_FOR));
+            .then(|| running.report(REQUEST_REFUSED_FOR, 0));
         report.filter(|_| running.number() == Some(self.changes))
     }
 
@@ -397,6 +398,20 @@ mod tests {
         assert_eq!(run_with_share(100), (20, Some(20)));
         assert_eq!(run_with_share(5), (400, Some(400)), "a throttled container");
         assert_eq!(run_with_share(0), (9, None), "a disk that hangs");
+    }
+
+    #[test]
+    fn a_blocked_query_is_held_and_not_refused() {
+        let (running, mut watchdog) = (RunningRequest::default(), Watchdog::new(HEARTBEAT));
+        running.begin("acme", "GetStock", b"body", None);
+        let held = (0..200).find_map(|tick| {
+            watchdog.tick(tick * watchdog.tick_interval(), &running, || Some(1));
+            watchdog.hold_if_blocked(&running)
+        });
+        assert_eq!(
+            held.map(|it| (it.held_micros, it.refused_micros)),
+            Some((REQUEST_REFUSED_FOR, 0))
+        );
     }
 
     #[test]
