@@ -1,20 +1,24 @@
 //! The processor time of threads. It distinguishes a request that computes from one that waits for
 //! the disk.
 
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicI32, Ordering};
 
 use crate::machine::held_abort;
-use crate::machine::mutex::lock;
 
-/// The threads that run the turns of a replica, or the thread of a reader.
+/// The thread that runs the turn of a replica, or the thread of a reader.
 #[derive(Debug, Default)]
-pub(crate) struct ThreadTimes(Mutex<Vec<i32>>);
+pub(crate) struct ThreadTimes(AtomicI32);
+
+#[cfg(target_os = "linux")]
+thread_local! {
+    static CURRENT: i32 = rustix::thread::gettid().as_raw_nonzero().get();
+}
 
 impl ThreadTimes {
-    /// Adds the thread that calls this function.
-    pub(crate) fn add_current(&self) {
+    /// Selects the thread that calls this function.
+    pub(crate) fn set_current(&self) {
         #[cfg(target_os = "linux")]
-        lock(&self.0).push(rustix::thread::gettid().as_raw_nonzero().get());
+        CURRENT.with(|thread| self.0.store(*thread, Ordering::Release));
     }
 
     /// Returns the processor time for a watchdog. A thread that has overflowed its stack uses none,
@@ -23,13 +27,13 @@ impl ThreadTimes {
         self.used().filter(|_| !held_abort::is_aborting())
     }
 
-    /// Returns the processor time that all threads have used, in microseconds. `None` if the system
+    /// Returns the processor time that the thread has used, in microseconds. `None` if the system
     /// does not report it.
     fn used(&self) -> Option<u64> {
         if !cfg!(target_os = "linux") {
             return None;
         }
-        lock(&self.0).iter().map(|thread| used_by(*thread)).sum()
+        used_by(self.0.load(Ordering::Acquire))
     }
 }
 
@@ -48,7 +52,7 @@ mod tests {
     #[test]
     fn computing_uses_processor_time() {
         let times = ThreadTimes::default();
-        times.add_current();
+        times.set_current();
         let Some(before) = times.used() else {
             return eprintln!("not tested: this system does not report the time of threads");
         };

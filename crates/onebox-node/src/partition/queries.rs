@@ -133,7 +133,7 @@ impl Readers {
                 let (wakes, handle, service, on_fault) =
                     (wakes.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
                 let run = move || {
-                    reader.thread.add_current();
+                    reader.thread.set_current();
                     let next = || lock(&queue).begin(handle.uptime(), reader.number);
                     // A replaced thread can leave queries without a message.
                     for () in std::iter::once(()).chain(wakes) {

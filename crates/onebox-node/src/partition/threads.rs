@@ -151,6 +151,7 @@ pub(crate) fn start(parts: PartitionParts) {
         effects,
         disk,
         clocks,
+        threads,
         ticks: 0,
         serving: None,
         span,
@@ -159,9 +160,7 @@ pub(crate) fn start(parts: PartitionParts) {
     scheduler.set_replica(host);
     spawn("log", &events, {
         let (scheduler, mut writer) = (Arc::clone(&scheduler), opened.writer);
-        let threads = Arc::clone(&threads);
         move || {
-            threads.add_current();
             scheduler.run_log_thread(|frame| {
                 let started = Instant::now();
                 let last = frame.batch.entries.last().map(|entry| entry.index);
@@ -176,10 +175,7 @@ pub(crate) fn start(parts: PartitionParts) {
             })
         }
     });
-    spawn("ticks", &events, move || {
-        threads.add_current();
-        scheduler.run_tick_thread(tick)
-    });
+    spawn("ticks", &events, move || scheduler.run_tick_thread(tick));
 }
 
 /// Starts a thread. If it panics, reports [`PartitionReport::Panicked`].

@@ -13,6 +13,7 @@ use onebox_store::{Disk, Term};
 use super::PartitionReport;
 use super::effect_host::EffectHost;
 use crate::machine::clocks::Clocks;
+use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionStatus;
 
 /// Ticks between two checks of the free disk space.
@@ -28,6 +29,7 @@ pub(crate) struct ReplicaHost {
     pub(super) effects: EffectHost,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) clocks: Clocks,
+    pub(super) threads: Arc<ThreadTimes>,
     pub(super) ticks: u64,
     /// The leader that accepts requests, and its term, as of the last turn.
     pub(super) serving: Option<(PeerId, Term)>,
@@ -51,6 +53,7 @@ impl ReplicaHost {
     pub(crate) fn take_turn(&mut self) -> bool {
         let _span = self.span.clone().entered();
         let clock = self.clocks.read();
+        self.threads.set_current();
         let needs_turn =
             take_turn(&mut self.replica, clock, self.batch.drain(..), &mut self.effects);
         self.effects.handle.set_log_time_estimate(self.replica.log_time(clock), clock.uptime);
