@@ -49,6 +49,9 @@ pub const CALLS_MAX: usize = 32_768;
 pub const SILENCE_MICROS: u64 = 200_000;
 /// Microseconds without a reply after which a read is sent again.
 pub const READ_TIMEOUT_MICROS: u64 = 500_000;
+
+/// The same while the node answers other reads.
+pub const BUSY_READ_TIMEOUT_MICROS: u64 = 2_000_000;
 /// Microseconds before the client retries a read that failed on a node.
 pub const READ_RETRY_MICROS: u64 = 20_000;
 

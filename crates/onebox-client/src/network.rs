@@ -7,8 +7,8 @@ use onebox_service::Time;
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId};
 
 use crate::{
-    CallId, CallResult, Client, Effect, Input, Now, READ_RETRY_MICROS, READ_TIMEOUT_MICROS, Routes,
-    SILENCE_MICROS,
+    BUSY_READ_TIMEOUT_MICROS, CallId, CallResult, Client, Effect, Input, Now, READ_RETRY_MICROS,
+    READ_TIMEOUT_MICROS, Routes, SILENCE_MICROS,
 };
 
 /// An effect for the host to perform. `R` is the type of a read.
@@ -50,6 +50,8 @@ struct PendingRead<R> {
     /// The node to which the read was sent last.
     node: u64,
     deadline: u64,
+    /// The uptime at which the read was sent last.
+    sent_at: u64,
     /// The uptime at which the read is sent again.
     send_at: u64,
     /// The time to wait for a reply before the read is sent again, in microseconds. The timeout
@@ -68,6 +70,8 @@ pub struct NetworkClient<R> {
     /// The uptime at which the client sent the first attempt after the last reply. `None` if it has
     /// sent no attempt since that reply.
     unanswered_since: Option<u64>,
+    /// The uptime of the last result of a read from each node.
+    read_result_at: BTreeMap<u64, u64>,
     log_time: Time,
 }
 
@@ -83,6 +87,7 @@ impl<R: Clone> NetworkClient<R> {
             calls: 0,
             reads: BTreeMap::new(),
             unanswered_since: None,
+            read_result_at: BTreeMap::new(),
             log_time: Time(0),
         }
     }
@@ -131,6 +136,7 @@ impl<R: Clone> NetworkClient<R> {
             read: read.clone(),
             node: to,
             deadline,
+            sent_at: now.uptime,
             send_at: now.uptime + READ_TIMEOUT_MICROS,
             timeout: READ_TIMEOUT_MICROS,
             is_unanswered: true,
@@ -171,6 +177,7 @@ impl<R: Clone> NetworkClient<R> {
         for number in late {
             effects.extend(self.complete_read(number, None));
         }
+        self.wait_for_busy_nodes(now.uptime);
         let target = self.routes.target();
         let is_silent = self
             .reads
@@ -187,6 +194,7 @@ impl<R: Clone> NetworkClient<R> {
                 (read.send_at, read.is_unanswered) =
                     (now.uptime.saturating_add(read.timeout), true);
                 read.node = self.routes.target();
+                read.sent_at = now.uptime;
                 effects.push(NetworkEffect::SendRead {
                     to: read.node,
                     number: *number,
@@ -195,6 +203,17 @@ impl<R: Clone> NetworkClient<R> {
             }
         }
         effects
+    }
+
+    /// Postpones the copies of reads whose node answers other reads, and so is only busy.
+    fn wait_for_busy_nodes(&mut self, uptime: u64) {
+        self.read_result_at.retain(|_, at| uptime < *at + READ_TIMEOUT_MICROS);
+        for read in self.reads.values_mut().filter(|read| read.is_unanswered) {
+            if let Some(at) = self.read_result_at.get(&read.node) {
+                let until = (at + READ_TIMEOUT_MICROS).min(read.sent_at + BUSY_READ_TIMEOUT_MICROS);
+                read.send_at = read.send_at.max(until);
+            }
+        }
     }
 
     /// Handles a node's reply to an attempt.
@@ -286,6 +305,7 @@ impl<R: Clone> NetworkClient<R> {
             }
             // A retry would add to the overload of the leader.
             Reply::Done { .. } | Reply::Refused(_) | Reply::Overloaded => {
+                self.read_result_at.insert(from, now.uptime);
                 self.complete_read(number, Some(reply)).into_iter().collect()
             }
             Reply::NotLeader(leader) => {

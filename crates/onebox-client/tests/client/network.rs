@@ -220,3 +220,16 @@ fn the_target_survives_a_change_of_the_nodes() {
     cluster.client.set_nodes(vec![7, 5]);
     assert!([7, 5].contains(&cluster.client.target()));
 }
+
+#[test]
+fn a_read_is_repeated_later_while_its_node_answers_others() {
+    let mut cluster = ClusterClient { client: NetworkClient::new(vec![7, 8]), uptime: 0 };
+    cluster.client.read(cluster.now(), 0, "slow", ReadTarget::Leader, LONG);
+    while cluster.client.tick(cluster.now()).is_empty() {
+        cluster.uptime += 100_000;
+        cluster.client.read(cluster.now(), cluster.uptime, "fast", ReadTarget::Leader, LONG);
+        let done = Reply::Done { response: Vec::new(), repeated: false };
+        cluster.client.read_reply(cluster.now(), 7, cluster.uptime, done);
+    }
+    assert_eq!(cluster.uptime, onebox_client::BUSY_READ_TIMEOUT_MICROS);
+}

@@ -24,6 +24,9 @@ const RUN_INTERVAL: Duration = Duration::from_millis(100);
 /// The part of the time in which a slow query runs: one fifth.
 const PAUSE_PER_RUN: u32 = 4;
 
+/// The time of a run includes its wait, as in a failover, which must not keep a watch stale.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
 /// The time limit of a run.
 const RUN_TIME_MAX: Duration = Duration::from_secs(10);
 
@@ -123,7 +126,8 @@ impl Runs {
                 backend.accepts_streams().then_some(())?;
                 continue;
             };
-            let next_run = Instant::now() + RUN_INTERVAL.max(started.elapsed() * PAUSE_PER_RUN);
+            let next_run =
+                Instant::now() + (started.elapsed() * PAUSE_PER_RUN).clamp(RUN_INTERVAL, PAUSE_MAX);
             while !backend.query_changed(tenant.clone(), position.clone(), id, WAIT_MAX).await?
                 && !is_over_limit
             {}
