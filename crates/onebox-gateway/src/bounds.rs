@@ -11,5 +11,6 @@ pub(crate) mod limits;
 pub(crate) mod origins;
 pub(crate) mod public_rate;
 mod setting_declaration;
+pub(crate) mod streamed_writes;
 pub(crate) mod webhook_settings;
 pub(crate) mod window;

@@ -115,7 +115,7 @@ pub(crate) const CONNECTIONS_RESERVE_DIVISOR: usize = 4;
 /// The live queries of one tenant that run at the same time.
 pub(crate) const LIVE_RUNS_MAX: usize = 16;
 
-/// The slots for calls in flight on one stream, and on all streams of a node. A usual write takes
+/// The slots for calls in flight on one stream, and in a shared window. A usual write takes
 /// one slot.
 pub(crate) const WINDOW_SLOTS_MAX: u32 = 16_384;
 /// The latency of a batch above which the node's window shrinks. Well below the time after which
@@ -127,6 +127,8 @@ pub(crate) const BATCH_SLOTS_MAX: u32 = 512;
 pub(crate) const CALL_OVERHEAD_BYTES: usize = 512;
 /// The request bytes per slot.
 pub(crate) const SLOT_BYTES: usize = 256;
+/// The slots of a short write whose method is costly, or has not run yet.
+pub(crate) const WRITE_SLOTS_MAX: u32 = 32;
 /// The slots of a read, whose response can be large.
 pub(crate) const READ_SLOTS: u32 = 64;
 /// The batches of one stream whose responses are not sent yet.

@@ -1,4 +1,4 @@
-//! The window that all streams of a node share: limits their calls in flight.
+//! A window that the streams of a node share: limits their calls in flight.
 //!
 //! The cost of a call is not known in advance, so the window adapts like a congestion window of TCP.
 //! Queues thus stay short enough for deadlines and for plain requests.
@@ -27,6 +27,10 @@ impl Default for Window {
 impl Window {
     pub(crate) async fn acquire(&self, slots: u32) -> OwnedSemaphorePermit {
         acquire(&self.free, slots).await
+    }
+
+    pub(crate) fn is_smallest(&self) -> bool {
+        self.size.load(Ordering::Relaxed) == BATCH_SLOTS_MAX
     }
 
     /// Returns the slots of a batch. A round of slow batches halves the window. Fast batches enlarge

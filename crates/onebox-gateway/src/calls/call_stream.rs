@@ -161,32 +161,43 @@ impl CallStream {
                 drop(window::acquire(&self.slots, WINDOW_SLOTS_MAX).await);
             }
             let own_slots = window::acquire(&self.slots, batch.slots()).await;
-            let shared_slots = self.window_of(&batch).acquire(batch.slots()).await;
+            let window = self.window_of(&batch);
+            let shared_slots = window.acquire(batch.slots()).await;
             check_running(&self.gateway)?;
-            place.send((self.start(batch, shared_slots), own_slots));
+            place.send((self.start(batch, window, shared_slots), own_slots));
             // Messages between nodes use the same threads, and must not wait for many batches.
             tokio::task::yield_now().await;
         }
         Ok(())
     }
 
-    fn window_of(&self, batch: &Batch) -> &Arc<Window> {
+    fn window_of(&self, batch: &Batch) -> Arc<Window> {
         match batch.kind() {
             // A slow `prepare` must not shrink the window of other tenants.
-            Some(Kind::Reads | Kind::Prepared) => &self.gateway.read_window,
-            Some(Kind::Writes | Kind::Imports) | None => &self.gateway.stream_window,
+            Some(Kind::Reads | Kind::Prepared) => Arc::clone(&self.gateway.read_window),
+            Some(Kind::Writes | Kind::Imports) | None => {
+                self.gateway.streamed_writes.window_of(batch.partition(&self.gateway))
+            }
         }
     }
 
-    fn start(&self, mut batch: Batch, slots: OwnedSemaphorePermit) -> JoinHandle<Bytes> {
+    fn start(
+        &self,
+        mut batch: Batch,
+        window: Arc<Window>,
+        slots: OwnedSemaphorePermit,
+    ) -> JoinHandle<Bytes> {
         let (gateway, protocol) = (Arc::clone(&self.gateway), self.protocol);
-        let window = Arc::clone(self.window_of(&batch));
+
         let mut unsent = self.unsent_bytes.empty_permit();
         let started = Instant::now();
         let answers = batch.start(&gateway);
         erased::spawn(async move {
             let answers = answers.await;
             let took = started.elapsed();
+            for (method, slots) in batch.slots_of_writes() {
+                gateway.streamed_writes.observe(*method, *slots, took, &window);
+            }
             let responses = batch.encode(&gateway, answers, protocol);
             unsent.grow_past_limit(responses.len());
             let bytes_permit = gateway.empty_response_permit();

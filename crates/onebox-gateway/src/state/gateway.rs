@@ -24,6 +24,7 @@ use crate::bounds::limits::{
 };
 use crate::bounds::origins::LOCAL;
 use crate::bounds::public_rate::PublicRate;
+use crate::bounds::streamed_writes::StreamedWrites;
 use crate::bounds::window::Window;
 use crate::request::headers::{self, RequestHeaders, header_value};
 use crate::request::problem::Problem;
@@ -43,7 +44,7 @@ pub(crate) const LOCAL_ID_PREFIX: &str = "local-";
 pub(crate) struct Gateway {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) service: Arc<dyn Service>,
-    pub(crate) stream_window: Arc<Window>,
+    pub(crate) streamed_writes: Arc<StreamedWrites>,
     /// The window of streamed reads. A client can make a read wait, so tenants do not share it.
     pub(crate) read_window: Arc<Window>,
     pub(crate) settings: GatewaySettings,
@@ -129,7 +130,7 @@ impl Gateway {
             local_ids: AtomicU64::new(1).into(),
             backend,
             service,
-            stream_window: Arc::default(),
+            streamed_writes: Arc::default(),
             read_window: Arc::default(),
             settings,
             metrics,

@@ -49,6 +49,8 @@ pub(super) struct Batch {
     import_rows: Vec<usize>,
     kind: Option<Kind>,
     slots: u32,
+    /// Each method that writes, with the slots of one of its calls.
+    slots_of_writes: Vec<(MethodId, u32)>,
     /// Counts the memory of the batch as response bytes, until the responses replace it.
     _memory: Option<Permit>,
 }
@@ -119,6 +121,12 @@ impl Batch {
                 self.kind = Some(kind);
                 if read_only {
                     slots = slots.max(READ_SLOTS);
+                } else {
+                    let of_method = gateway.streamed_writes.slots_of(call.method);
+                    if self.slots_of_writes.iter().all(|(method, _)| *method != call.method) {
+                        self.slots_of_writes.push((call.method, of_method));
+                    }
+                    slots = slots.max(of_method);
                 }
                 self.messages.push(Ok(call.method));
                 if call.body.len() >= LONG_REQUEST_BYTES {
@@ -143,6 +151,16 @@ impl Batch {
     /// The slots that the batch needs in a window.
     pub(super) fn slots(&self) -> u32 {
         self.slots
+    }
+
+    pub(super) fn slots_of_writes(&self) -> &[(MethodId, u32)] {
+        &self.slots_of_writes
+    }
+
+    /// Returns the partition of the first call.
+    pub(super) fn partition(&self, gateway: &Gateway) -> u32 {
+        let of_call = |call: &Call| gateway.backend.partition_for(&call.tenant, &call.consistency);
+        self.calls.first().and_then(of_call).unwrap_or_default()
     }
 
     /// Passes the calls to the node.
