@@ -32,8 +32,9 @@ impl Problem {
     }
 }
 
-/// Returns the problems, the critical ones first. `at` is the address of this node.
-pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
+/// Returns the problems, the critical ones first. `listen` and `at` are the addresses of this node
+/// for clients and for operators.
+pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str)) -> Vec<Problem> {
     let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
     let command = |words: &str| format!("{program} {words} --at {at}");
     let mut problems = Vec::from_iter(of_leaders(cluster, program, &command));
@@ -44,7 +45,10 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         };
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
-    problems.extend((0..cluster.partitions.len()).flat_map(|it| of_load(cluster, it, &command)));
+    let busiest = format!("{program} tenant list --busiest --at {listen}");
+    problems.extend(
+        (0..cluster.partitions.len()).flat_map(|it| of_load(cluster, it, &busiest, &command)),
+    );
     if cluster.partitions.iter().any(|partition| partition.voters.len() == 2) {
         let title = "Two voters tolerate no failure".to_owned();
         let join = format!("{program} serve --peer-listen ADDRESS --peers {at}");
@@ -86,7 +90,7 @@ fn of_leaders(cluster: &Cluster, program: &str, command: Command<'_>) -> Option<
     Some(Problem { is_critical: true, ..problem })
 }
 
-fn of_load(cluster: &Cluster, number: usize, command: Command<'_>) -> Vec<Problem> {
+fn of_load(cluster: &Cluster, number: usize, busiest: &str, command: Command<'_>) -> Vec<Problem> {
     let load_of =
         |member: &Member| Some(member.report.as_ref()?.replicas.get(number)?.load.clone());
     let loads = Vec::from_iter(cluster.members.iter().filter_map(load_of));
@@ -98,6 +102,7 @@ fn of_load(cluster: &Cluster, number: usize, command: Command<'_>) -> Vec<Proble
             let each = load
                 .costliest
                 .iter()
+                .filter(|it| it.percent > 0)
                 .map(|it| format!("{} of tenant {} ({} %)", it.method, it.tenant, it.percent));
             format!("The costliest code is {}. ", Vec::from_iter(each).join(", "))
         },
@@ -107,12 +112,7 @@ fn of_load(cluster: &Cluster, number: usize, command: Command<'_>) -> Vec<Proble
         let title = format!("Partition {number} is overloaded: {shed} recent calls were refused");
         let advice =
             format!("{costliest}Give a busy tenant a quota, or move it. Compare the tenants:");
-        problems.push(Problem::new(
-            "overloaded",
-            title,
-            &advice,
-            &command("tenant list --busiest"),
-        ));
+        problems.push(Problem::new("overloaded", title, &advice, busiest));
     }
     if let Some(count) =
         loads.iter().map(|load| load.elections).max().filter(|it| *it > ELECTIONS_MAX)
@@ -251,7 +251,7 @@ mod tests {
     fn check(change: fn(&mut Cluster), expected: &[&str]) -> Vec<Problem> {
         let mut cluster = Cluster::example();
         change(&mut cluster);
-        let problems = find(&cluster, "shop", "a:1");
+        let problems = find(&cluster, "shop", ("a:2", "a:1"));
         assert_eq!(problems.iter().map(|it| &it.title[..]).collect::<Vec<_>>(), expected);
         problems
     }

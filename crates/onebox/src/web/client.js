@@ -283,7 +283,8 @@ export class SERVICE_CLASSClient {
       // Calls that fail together move on by one node, and not by one each.
       this.#node = Math.max(this.#node, node + 1);
     }
-    throw new Unavailable(`no node answered ${name} within ${timeoutMs} ms: ${attempts.problem}`, key);
+    const warning = attempts.mayHaveEffect && !isRead ? "; the call may have taken effect" : "";
+    throw new Unavailable(`no node answered ${name} within ${timeoutMs} ms: ${attempts.problem}${warning}`, key);
   }
 }
 

@@ -112,6 +112,8 @@ class _Attempts:
         self._is_shed, self._wait = False, 0
 
     def _record_overload(self, problem: str, retry_after: str) -> None:
+        if self._may_have_effect and not self.is_read:
+            problem += "; an earlier attempt may have taken effect"
         self.problem, self._is_shed = problem, True
         # A proxy may send a date.
         self._wait = (int(retry_after) if retry_after.isdecimal() else 1) + random.random()
