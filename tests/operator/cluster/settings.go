@@ -1,0 +1,83 @@
+// The command lines and settings of processes. A child inherits no variable except PATH.
+
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+)
+
+const commonSettings = `
+chaos = true
+log_format = "text"
+cache_bytes = 33554432
+flush_bytes = 65536
+archive_interval_ms = 500
+archive_samples = 0
+rebalance_interval_ms = 100
+[gateway]
+authentication = "required"
+`
+
+const webhookSettings = `
+[[gateway.webhooks]]
+method = "ReceivePayout"
+secrets = ["whsec_b3BlcmF0b3Itb3BlcmF0b3Itb3BlcmF0b3I="]
+`
+
+func (c *Cluster) settings() string {
+	t := c.Topology
+	text := fmt.Sprintf("heartbeat_ms = %d\n", cmp.Or(t.HeartbeatMs, 100)) + commonSettings
+	if t.HasPayments() {
+		return fmt.Sprintf("endpoints = \"provider=%s\"\n", c.ProviderURL) + text + webhookSettings
+	}
+	return text
+}
+
+func (c *Cluster) arguments(m *Machine) []string {
+	peers := Peers(c.Machines(Node))
+	serve := []string{"serve", "--data", m.Data(), "--listen", m.Listen}
+	switch m.Role {
+	case Node:
+		return append(serve, "--peer-listen", m.Peer, "--peers", peers)
+	case Gateway:
+		return []string{"gateway", "--listen", m.Listen, "--peers", peers}
+	case Site:
+		return append(serve, "--follow", m.Archive(), "--primary", peers, "--timeline", c.Timeline)
+	case Mirror:
+		return []string{"mirror", "--to", m.Path("rows.sqlite"), "--data", m.Data(), "--at", peers}
+	}
+	return serve
+}
+
+func (c *Cluster) variables(m *Machine) []string {
+	variables := []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + m.Folder,
+		"ONEBOX_SETTINGS=" + c.Path("settings.toml")}
+	if c.Bundle != "" {
+		variables = append(variables, "ONEBOX_SERVICE="+c.Bundle)
+	}
+	if m.Role == Node {
+		variables = append(variables, fmt.Sprint("ONEBOX_REPLICAS=", c.Topology.Replicas))
+	}
+	if c.Topology.Archive && (m.Role == Node || m == c.Desk) {
+		variables = append(variables, "ONEBOX_ARCHIVE="+m.Archive())
+	}
+	if c.Topology.Encryption && m.Role != Gateway {
+		variables = append(variables, "ONEBOX_KEYRING="+m.Path("keys"),
+			"ONEBOX_MASTER_KEY=file:"+c.Path("master.key"))
+	}
+	return append(variables, m.Settings...)
+}
+
+func (c *Cluster) command(ctx context.Context, m *Machine, arguments []string) *exec.Cmd {
+	command := exec.CommandContext(ctx, c.Binary, arguments...)
+	command.Dir = m.Folder
+	command.Env = c.variables(m)
+	// The kernel ends the child even if the operator is killed.
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return command
+}

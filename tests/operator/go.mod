@@ -1,0 +1,5 @@
+module onebox/operator
+
+go 1.24
+
+require github.com/anishathalye/porcupine v1.3.1 // indirect

@@ -1,0 +1,95 @@
+// Package steps is the operator: it draws plans, and performs their steps on a cluster under load.
+// Each step creates its own preconditions, so any subset of a plan is a plan, too. This file
+// defines the kinds of steps; each further file declares and implements one group of them.
+package steps
+
+import (
+	"slices"
+	"strings"
+
+	"onebox/operator/plan"
+	"onebox/operator/report"
+)
+
+// kind describes a step.
+type kind struct {
+	name string
+	run  func(*world)
+	// weight is the relative frequency. Steps that few topologies allow have a higher one.
+	weight int
+	// needs is nil if all topologies allow the step.
+	needs func(plan.Topology) bool
+	// verbs lists the changing verbs of the step, separated by commas.
+	verbs string
+	// overlaps lets the step begin while a fault lasts. Other steps wait for a healthy cluster.
+	overlaps   bool
+	isDisaster bool
+}
+
+var catalog = slices.Concat(faultSteps, diskSteps, restartSteps, memberSteps, tenantSteps,
+	keySteps, versionSteps, defectSteps, workflowSteps, deliverySteps, subscriptionSteps, inputSteps,
+	querySteps, pressureSteps, copySteps, successorSteps, disasterSteps, returnSteps)
+
+var (
+	isTypeScript = plan.Topology.IsTypeScript
+	hasAccounts  = plan.Topology.HasAccounts
+	hasPayments  = plan.Topology.HasPayments
+)
+
+func hasPeers(t plan.Topology) bool        { return t.Nodes >= 3 }
+func hasFullReplicas(t plan.Topology) bool { return hasPeers(t) && t.Replicas == 0 }
+func hasArchive(t plan.Topology) bool      { return t.Archive }
+func hasSite(t plan.Topology) bool         { return t.SecondSite }
+func isEncrypted(t plan.Topology) bool     { return t.Encryption }
+
+func (k kind) fits(t plan.Topology) bool { return k.needs == nil || k.needs(t) }
+
+// Mix selects the plans that Draw returns.
+type Mix struct {
+	Steps     int
+	Disasters bool
+}
+
+// Draw returns the plan of a seed.
+func Draw(seed uint64, mix Mix) plan.Plan {
+	p := plan.Plan{Topology: plan.DrawTopology(seed)}
+	var names []string
+	for _, k := range catalog {
+		if k.fits(p.Topology) && (mix.Disasters || !k.isDisaster) {
+			names = append(names, slices.Repeat([]string{k.name}, k.weight)...)
+		}
+	}
+	random := plan.Random(seed + 1<<63)
+	for range mix.Steps {
+		p.Steps = append(p.Steps, plan.Step{Name: plan.Pick(random, names...), Seed: random.Uint64N(1000)})
+	}
+	return p
+}
+
+// Expected returns the count zero for each verb, step and check that a batch must reach.
+func Expected(mix Mix) report.Counts {
+	counts := report.Counts{}
+	verbs := foundingVerbs
+	for _, k := range catalog {
+		if mix.Disasters || !k.isDisaster {
+			counts["step "+k.name] = 0
+			verbs += "," + k.verbs
+		}
+	}
+	for _, verb := range splitVerbs(verbs) {
+		counts["verb "+verb] = 0
+	}
+	for _, check := range report.Checks {
+		counts["check "+string(check)] = 0
+	}
+	return counts
+}
+
+func splitVerbs(list string) (verbs []string) {
+	for verb := range strings.SplitSeq(list, ",") {
+		if verb = strings.TrimSpace(verb); verb != "" {
+			verbs = append(verbs, verb)
+		}
+	}
+	return verbs
+}
