@@ -2,4 +2,4 @@ module onebox/operator
 
 go 1.24
 
-require github.com/anishathalye/porcupine v1.3.1 // indirect
+require github.com/anishathalye/porcupine v1.3.1

@@ -110,7 +110,7 @@ func (l *Load) agrees(m *cluster.Machine) error {
 	}
 	var copied model.State
 	if m.Role == cluster.Mirror {
-		copied, err = l.StateOfFile(m.Path("rows.sqlite"))
+		copied, err = l.StateOfFile(m.Path("rows.sqlite"), "tenant")
 	} else {
 		copied, err = l.State(m, Tenants...)
 	}

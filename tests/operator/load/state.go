@@ -37,9 +37,10 @@ func (l *Load) State(m *cluster.Machine, tenants ...string) (model.State, error)
 	return state, nil
 }
 
-// StateOfFile reads the rows of Tenants from a SQLite file.
-func (l *Load) StateOfFile(path string) (model.State, error) {
-	output, err := exec.Command("sqlite3", "-readonly", path, l.query("tenant")).CombinedOutput()
+// StateOfFile reads the rows of Tenants from a SQLite file. The SQL expression owner is the tenant
+// of a row.
+func (l *Load) StateOfFile(path, owner string) (model.State, error) {
+	output, err := exec.Command("sqlite3", "-readonly", path, l.query(owner)).CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %s: %w: %s", path, err, output)
 	}

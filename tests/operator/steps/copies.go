@@ -5,6 +5,7 @@ package steps
 import (
 	"cmp"
 	"os"
+	"slices"
 	"time"
 
 	"onebox/operator/cluster"
@@ -38,9 +39,13 @@ func (w *world) writeBackup() (file string) {
 func export(w *world) {
 	begun := time.Now()
 	file := w.Desk.Path(w.load.Name("export") + ".sqlite")
-	w.must("export", "--all-tenants", "--out", file)
-	state, err := w.load.StateOfFile(file)
-	w.Report.Check(report.CopiesAgree, cmp.Or(err, w.load.CheckCopy(state, begun)))
+	tenant := w.tenant()
+	w.must("export", "--tenant", tenant, "--out", file)
+	state, err := w.load.StateOfFile(file, "'"+tenant+"'")
+	writes := slices.DeleteFunc(w.load.Writes().Until(begun), func(write model.Write) bool {
+		return write.Tenant != tenant
+	})
+	w.Report.Check(report.CopiesAgree, cmp.Or(err, writes.Survive(state)))
 }
 
 func testArchive(w *world) {
