@@ -61,6 +61,15 @@ func CopyFolder(from, to string) error {
 	return report.Expect(err == nil, "cannot copy %s: %v: %s", from, err, output)
 }
 
+// Database returns the SQLite file of a mirror.
+func (m *Machine) Database() string { return m.Path("rows.sqlite") }
+
+// QueryFile returns the rows of a query over a SQLite file, one on each line.
+func QueryFile(path, query string) (string, error) {
+	output, err := exec.Command("sqlite3", "-readonly", path, query).CombinedOutput()
+	return string(output), report.Expect(err == nil, "cannot read %s: %v: %s", path, err, output)
+}
+
 // Files returns the paths of the regular files below a folder, except the empty ones.
 func Files(folder string) (paths []string) {
 	filepath.Walk(folder, func(path string, info fs.FileInfo, err error) error {

@@ -49,7 +49,7 @@ func (c *Cluster) arguments(m *Machine) []string {
 	case Site:
 		return append(serve, "--follow", m.Archive(), "--primary", peers, "--timeline", c.Timeline)
 	case Mirror:
-		return []string{"mirror", "--to", m.Path("rows.sqlite"), "--data", m.Data(), "--at", peers}
+		return []string{"mirror", "--to", m.Database(), "--data", m.Data(), "--at", peers}
 	}
 	return serve
 }

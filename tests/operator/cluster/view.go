@@ -17,8 +17,8 @@ const AdminPath = "/onebox/v1/admin/"
 type View struct {
 	Node  string
 	Nodes []struct {
-		ID     string
-		Report struct{ Replicas []struct{ EventsMissing int } }
+		ID, Address string
+		Report      struct{ Replicas []struct{ EventsMissing int } }
 	}
 	Partitions []struct {
 		Leader           string
@@ -26,7 +26,7 @@ type View struct {
 		Voters, Learners []string
 	}
 	Plan     *struct{ Moves, Obstacles []any }
-	Problems []struct{ Kind, Title, Command string }
+	Problems []struct{ Kind, Title, Node string }
 }
 
 // Admin reads a route of the admin API at any node.

@@ -56,6 +56,18 @@ func (l *Load) CheckCopy(state model.State, begun time.Time) error {
 	return cmp.Or(writes.Survive(state), writes.Balance(state))
 }
 
+// Queries returns requests whose responses depend only on the rows and on the version.
+func (l *Load) Queries() (requests []cluster.Request) {
+	for _, tenant := range Tenants {
+		requests = append(requests, l.ValuesRequest(tenant))
+		if l.cluster.Topology.IsTypeScript() {
+			requests = append(requests, cluster.Request{Tenant: tenant, Path: "/v1/version"},
+				l.NotesRequest(tenant, Users[0]), l.NotesRequest(tenant, ""))
+		}
+	}
+	return requests
+}
+
 // Events reads all events of a tenant at one machine.
 func (l *Load) Events(m *cluster.Machine, tenant string) (events []model.Event, err error) {
 	const path = "/onebox/v1/events?limit=1000"
@@ -110,7 +122,7 @@ func (l *Load) agrees(m *cluster.Machine) error {
 	}
 	var copied model.State
 	if m.Role == cluster.Mirror {
-		copied, err = l.StateOfFile(m.Path("rows.sqlite"), "tenant")
+		copied, err = l.StateOfFile(m.Database(), "tenant")
 	} else {
 		copied, err = l.State(m, Tenants...)
 	}
@@ -119,11 +131,10 @@ func (l *Load) agrees(m *cluster.Machine) error {
 
 // siteAgrees compares the responses of queries, because a second site serves no SQL.
 func (l *Load) siteAgrees(site *cluster.Machine) error {
-	for _, tenant := range Tenants {
-		request := l.ValuesRequest(tenant)
+	for _, request := range l.Queries() {
 		primary := l.cluster.Send(request)
 		request.To, request.IsStale = site, true
-		if copied := l.cluster.Send(request); primary.Err() != nil || copied.Body != primary.Body {
+		if copied := l.cluster.Send(request); primary.IsTemporary() || copied.Body != primary.Body {
 			return fmt.Errorf("%v, but %v", primary, copied)
 		}
 	}

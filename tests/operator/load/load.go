@@ -26,7 +26,7 @@ var Users = []string{"ann", "bob"}
 
 const (
 	clients     = 6
-	clientPause = 200 * time.Millisecond
+	clientPause = 300 * time.Millisecond
 )
 
 // Load is the clients of one cluster, and their records.

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 
@@ -40,12 +39,12 @@ func (l *Load) State(m *cluster.Machine, tenants ...string) (model.State, error)
 // StateOfFile reads the rows of Tenants from a SQLite file. The SQL expression owner is the tenant
 // of a row.
 func (l *Load) StateOfFile(path, owner string) (model.State, error) {
-	output, err := exec.Command("sqlite3", "-readonly", path, l.query(owner)).CombinedOutput()
+	output, err := cluster.QueryFile(path, l.query(owner))
 	if err != nil {
-		return nil, fmt.Errorf("cannot read %s: %w: %s", path, err, output)
+		return nil, err
 	}
 	state := model.State{}
-	for line := range strings.Lines(string(output)) {
+	for line := range strings.Lines(output) {
 		if tenant, _, _ := strings.Cut(line, " "); slices.Contains(Tenants, tenant) {
 			err = cmp.Or(err, addRow(state, line))
 		}

@@ -104,7 +104,8 @@ func TestReaders(t *testing.T) {
 	state := State{{"t", Transfers, "w-2"}: 1}
 	check(t, cases{
 		"an own note":         cmp.Or(ArePrivate(notes, "t", "ann"), KeepMeaning(notes)),
-		"all events":          cmp.Or(HaveNoGaps(events(1, 2)), Cover(events(2), state, "t", Transfers)),
+		"all events":          Cover(events(2), state, "t", Transfers),
+		"consecutive events":  HaveNoGaps(events(1, 2)),
 		"a repeated delivery": AreOrdered(events(1, 3, 1, 3, 4)),
 	}, cases{
 		"another user's note":   ArePrivate(notes, "t", "bob"),

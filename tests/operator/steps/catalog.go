@@ -61,7 +61,8 @@ func Draw(seed uint64, mix Mix) plan.Plan {
 	}
 	random := plan.Random(seed + 1<<63)
 	for range mix.Steps {
-		p.Steps = append(p.Steps, plan.Step{Name: plan.Pick(random, names...), Seed: random.Uint64N(1000)})
+		name := plan.Pick(random, names...)
+		p.Steps = append(p.Steps, plan.Step{Name: name, Seed: random.Uint64N(1000)})
 	}
 	return p
 }

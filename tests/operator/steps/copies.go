@@ -72,7 +72,7 @@ func compact(w *world) {
 	}
 	w.must("backup", "--to", w.Desk.Archive())
 	w.must("archive compact", "--timeline", w.Timeline)
-	if drops && w.attempt(cluster.Place{}, "archive drop-originals", "--timeline", w.Timeline, "--yes") {
+	if drops && w.Run("archive drop-originals", "--timeline", w.Timeline, "--yes").Err == nil {
 		w.load.LacksOldEvents = true
 	}
 	testArchive(w)

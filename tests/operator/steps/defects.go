@@ -32,7 +32,11 @@ func pushDefect(w *world) {
 	cause := fmt.Sprintf("the defect %q in a %s of %s", defective.Defect, carrier, tenant)
 	job := w.load.Deferred(tenant, carrier, "-fragile")
 	w.load.Perform(context.Background(), job)
-	w.expectProblem(cause, "timerStuck", "outboxStuck", "workflowParked", "outsideCallStuck")
+	problems := []string{"timerStuck", "outboxStuck", "outsideCallStuck"}
+	if carrier == load.ByWorkflow {
+		problems = append(problems, "workflowParked")
+	}
+	w.expectProblem(cause, problems...)
 
 	order := cluster.Object{"id": w.load.Name("order-"), "actions": []model.Action{model.Charge}}
 	completes := w.reaches(tenant, w.beginRun(tenant, "/v1/orders", order), "completed")

@@ -127,8 +127,8 @@ func forcePromotion(w *world) {
 func damageSite(w *world) {
 	site := w.pick(cluster.Site)
 	w.require(site.Stop())
-	w.damage(site, func(string) bool { return true })
-	if w.RunAt(cluster.Place{Machine: site}, "promote", "--primary", cluster.Peers(w.nodes())).Err == nil {
+	w.damage(site, plan.Pick(w.random, "log", "checkpoint", "checkpoint", "other"))
+	if w.RunAt(cluster.Place{Machine: site}, "promote").Err == nil {
 		w.succeed(site)
 	} else {
 		w.replaceDisk(site)
@@ -140,9 +140,9 @@ func unmountStore(w *world) {
 	m := w.pick(cluster.Node)
 	w.require(m.Stop())
 	w.require(w.Mount(m, cluster.EmptyStore))
-	w.require(w.Start(m))
+	w.startImpaired(m)
 	if hasFullReplicas(w.Topology) {
-		w.attempt(cluster.Place{}, "cluster transfer", w.id(m))
+		w.Run("cluster transfer", w.id(m))
 	}
 	for _, tenant := range load.Tenants {
 		w.load.Perform(context.Background(), w.load.Plain(tenant))

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"onebox/operator/cluster"
@@ -19,31 +20,38 @@ import (
 
 var diskSteps = []kind{
 	{name: "lose-disk", run: loseDisk, weight: 2, needs: hasPeers},
-	{name: "damage-file", run: damageFile, weight: 4, needs: hasPeers},
-	{name: "damage-history", run: damageHistory, weight: 4, needs: hasPeers, isDisaster: true},
+	{name: "damage-log", run: damages("log"), weight: 2, needs: hasPeers},
+	{name: "damage-checkpoint", run: damages("checkpoint"), weight: 2, needs: hasPeers},
+	{name: "damage-other-file", run: damages("other"), weight: 2, needs: hasPeers},
+	{name: "damage-history", run: damages("history"), weight: 4, needs: hasPeers, isDisaster: true},
 }
 
 func loseDisk(w *world) { w.replaceDisk(w.pick(cluster.Node)) }
 
-func damageFile(w *world) { w.damageNode(func(path string) bool { return !isHistory(path) }) }
+func damages(class string) func(*world) { return func(w *world) { w.damageNode(class) } }
 
-func damageHistory(w *world) { w.damageNode(isHistory) }
-
-func isHistory(path string) bool { return filepath.Base(filepath.Dir(path)) == "history" }
+func classify(path string) string {
+	switch {
+	case filepath.Base(filepath.Dir(path)) == "history":
+		return "history"
+	case filepath.Ext(path) == ".seg":
+		return "log"
+	case strings.Contains(filepath.Base(path), "checkpoint"):
+		return "checkpoint"
+	}
+	return "other"
+}
 
 // damageNode accepts a node that stops or reports a problem. A node that counts as healthy must
 // have all rows and events. The disk is then replaced, so that hidden damage does not add up.
-func (w *world) damageNode(selects func(path string) bool) {
+func (w *world) damageNode(class string) {
 	m := w.pick(cluster.Node)
 	w.halt(m)
-	w.damage(m, selects)
-	w.require(w.Start(m))
-	report.Await(w.Report.Patience/6, func() error {
-		return report.Expect(!m.IsRunning() || w.Healthy() == nil, "the node is starting")
-	})
+	w.damage(m, class)
+	w.startImpaired(m)
 	begun := time.Now()
 	w.Report.Eventually(report.CopiesAgree, func() error {
-		if w.Healthy() != nil {
+		if w.Healthy() != nil || w.isBlamed(m) {
 			return nil
 		}
 		state, err := w.load.State(m, load.Tenants...)
@@ -57,22 +65,37 @@ func (w *world) damageNode(selects func(path string) bool) {
 	w.replaceDisk(m)
 }
 
-// damage deletes or truncates one file of a stopped machine, or flips a bit of its content.
-func (w *world) damage(m *cluster.Machine, selects func(path string) bool) {
-	var paths []string
-	for _, path := range cluster.Files(m.Data()) {
-		if selects(path) {
-			// The log and the checkpoint have an extension, and count more than the many small files.
-			paths = append(paths, slices.Repeat([]string{path}, 1+len(filepath.Ext(path)))...)
+// startImpaired gives a node time to become healthy, and accepts that it does not.
+func (w *world) startImpaired(m *cluster.Machine) {
+	w.require(w.Start(m))
+	report.Await(w.Report.Patience/6, func() error {
+		return report.Expect(!m.IsRunning() || w.Healthy() == nil, "the node is starting")
+	})
+}
+
+// isBlamed reports whether a node shows a problem of its own, other than that of a busy machine.
+func (w *world) isBlamed(m *cluster.Machine) bool {
+	view, _ := w.View(m)
+	for _, problem := range view.Problems {
+		if problem.Node == view.Node && problem.Kind != "diskSlow" {
+			return true
 		}
 	}
+	return false
+}
+
+// damage deletes or truncates one file of a stopped machine, or flips a bit of its content.
+func (w *world) damage(m *cluster.Machine, class string) {
+	paths := slices.DeleteFunc(cluster.Files(m.Data()), func(path string) bool {
+		return classify(path) != class
+	})
 	if len(paths) == 0 {
 		return
 	}
 	path := plan.Pick(w.random, paths...)
 	content, err := os.ReadFile(path)
 	w.require(err)
-	offset := w.random.IntN(max(1, len(bytes.TrimRight(content, "\x00"))))
+	offset := int(w.random.Float64() * float64(len(bytes.TrimRight(content, "\x00"))))
 	for offset < len(content)-1 && content[offset] == 0 {
 		offset++
 	}

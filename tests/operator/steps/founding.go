@@ -117,7 +117,8 @@ func (w *world) launch(role cluster.Role, settings ...string) *cluster.Machine {
 func (w *world) createTenant(name string, partition int) {
 	if name != "default" {
 		body := cluster.Object{"name": name, "partition": partition}
-		reply := w.load.Call(context.Background(), cluster.Request{Path: "/onebox/v1/tenants", Body: body})
+		request := cluster.Request{Path: "/onebox/v1/tenants", Body: body}
+		reply := w.load.Call(context.Background(), request)
 		// A conflict follows an attempt whose response was lost.
 		w.require(report.Expect(reply.Err() == nil || reply.Status == http.StatusConflict, "%v", reply))
 	}

@@ -3,6 +3,8 @@
 package steps
 
 import (
+	"os"
+
 	"onebox/operator/cluster"
 )
 
@@ -53,8 +55,11 @@ func growAndShrink(w *world) {
 	w.retire(leaving)
 }
 
-// retire kills machines, and keeps their disks.
+// retire kills machines, and keeps their disks until the next call.
 func (w *world) retire(machines ...*cluster.Machine) {
+	for _, m := range w.replaced {
+		w.require(os.RemoveAll(m.Data()))
+	}
 	for _, m := range machines {
 		w.Report.Logf("retire %s", m.Name)
 		w.Delist(m)

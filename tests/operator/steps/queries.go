@@ -32,7 +32,8 @@ func watchGrowth(w *world) {
 func idle(w *world) {
 	w.audit()
 	due := time.Now().Add(time.Second)
-	request := cluster.Request{Tenant: w.tenant(), Path: fmt.Sprint("/v1/survey?dueMs=", due.UnixMilli())}
+	path := fmt.Sprint("/v1/survey?dueMs=", due.UnixMilli())
+	request := cluster.Request{Tenant: w.tenant(), Path: path}
 	watch := w.load.Watch(request, func(cluster.Reply) {})
 	defer watch.Close()
 	time.Sleep(time.Until(due))

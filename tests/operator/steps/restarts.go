@@ -44,14 +44,7 @@ func (w *world) interview(m *cluster.Machine) (replies []cluster.Reply) {
 		requests = append(requests, cluster.Request{Path: cluster.AdminPath + "schema"},
 			cluster.Request{Path: cluster.AdminPath + "sql"})
 	}
-	for _, tenant := range load.Tenants {
-		requests = append(requests, w.load.ValuesRequest(tenant))
-		if w.Topology.IsTypeScript() {
-			requests = append(requests, cluster.Request{Tenant: tenant, Path: "/v1/version"},
-				w.load.NotesRequest(tenant, load.Users[0]), w.load.NotesRequest(tenant, ""))
-		}
-	}
-	for _, request := range requests {
+	for _, request := range append(requests, w.load.Queries()...) {
 		request.To = m
 		request.IsStale = m.Role == cluster.Site
 		replies = append(replies, w.load.Call(context.Background(), request))

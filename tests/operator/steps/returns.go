@@ -19,7 +19,21 @@ var returnSteps = []kind{
 	{name: "old-cluster-returns", run: oldClusterReturns, weight: 5, isDisaster: true},
 }
 
-func oldNodeReturns(w *world) { w.bringBack(replaceNode) }
+func oldNodeReturns(w *world) {
+	w.bringBack(replaceNode)
+	if w.Topology.Replicas == 0 {
+		return
+	}
+	// With the setting replicas, a node that returns gets a new share, and must be removed again.
+	w.await(func() error {
+		for _, node := range w.view(nil).Nodes {
+			if node.Address == w.replaced[0].Peer {
+				w.Run("cluster remove", node.ID)
+			}
+		}
+		return w.Healthy()
+	})
+}
 
 func oldClusterReturns(w *world) {
 	replacements := []func(*world){resetTime}

@@ -39,7 +39,8 @@ func editSubscription(w *world) {
 func redeliver(w *world) {
 	name := w.load.Name("parking")
 	var start struct{ Next string }
-	w.require(w.call(cluster.Request{Tenant: lab, Path: "/onebox/v1/events?after=now"}).Decode(&start))
+	page := w.call(cluster.Request{Tenant: lab, Path: "/onebox/v1/events?after=now"})
+	w.require(page.Decode(&start))
 	w.subscribe(lab, name, start.Next, "--park-after", 1)
 	job := w.load.Plain(lab)
 	w.load.Receiver.IsRejecting.Store(true)

@@ -43,12 +43,15 @@ func recoveryArguments(survivors []*cluster.Machine, heir *cluster.Machine) []an
 func (w *world) succeed(heir *cluster.Machine) {
 	w.retire(w.nodes()...)
 	followers := w.Machines(cluster.Gateway, cluster.Mirror)
+	first := w.newMachine(cluster.Node)
+	w.require(os.Rename(heir.Data(), first.Data()))
 	for _, m := range w.Machines() {
 		w.Delist(m)
 		m.Kill()
+		if m.Role == cluster.Site {
+			w.require(os.RemoveAll(m.Data()))
+		}
 	}
-	first := w.newMachine(cluster.Node)
-	w.require(os.Rename(heir.Data(), first.Data()))
 	for _, m := range append(followers, first) {
 		w.Enlist(m)
 	}

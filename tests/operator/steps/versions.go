@@ -1,4 +1,4 @@
-// Pushes, trials and rollbacks. The cluster may refuse each of them, and must then keep its version.
+// Pushes, trials and rollbacks. The cluster may refuse each, and must then keep its version.
 
 package steps
 
@@ -139,6 +139,12 @@ func (w *world) expectVersion(expected service.Version, tenants ...string) {
 					"%s runs %+v at %s, and not %+v", tenant, version, m.Name, expected))
 			})
 		}
+	}
+	if mirror := w.Any(cluster.Mirror); mirror != nil && expected.Field != "" {
+		w.Report.Eventually(report.OneVersion, func() error {
+			_, err := cluster.QueryFile(mirror.Database(), "select "+expected.Field+" from notes")
+			return err
+		})
 	}
 	work := cluster.Request{Tenant: tenants[0], Path: "/v1/work", Body: cluster.Object{}}
 	w.Report.Check(report.MethodsKeepCode, w.load.Call(context.Background(), work).Err())

@@ -92,7 +92,8 @@ func (w *world) answers(request cluster.Request, status int) func() error {
 func (w *world) holds(row model.Row, value int64) func() error {
 	return func() error {
 		state, err := w.load.State(nil, row.Tenant)
-		return cmp.Or(err, report.Expect(state[row] == value, "%v is %d, not %d", row, state[row], value))
+		return cmp.Or(err,
+			report.Expect(state[row] == value, "%v is %d, not %d", row, state[row], value))
 	}
 }
 

@@ -5,10 +5,9 @@ import { version } from "./version.ts";
 
 query(GetVersion, () => ({ version: JSON.stringify(version) }));
 
-// The cost grows with a counter, and exceeds the limit of steps from the value 3 on.
+// The cost grows with a counter, and exceeds the limit of memory from the value 3 on.
 query(Survey, (reader, { name, dueMs }) => {
   const value = reader.counters.get(name)?.value ?? 0n;
-  const rounds = 300 ** Number(value);
-  for (let round = 0; round < rounds; round++);
+  new Uint8Array(400 ** Number(value)).fill(1);
   return { value, isDue: Date.now() >= dueMs };
 });
