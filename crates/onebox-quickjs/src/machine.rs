@@ -332,7 +332,7 @@ impl Machine {
     }
 
     /// Runs the reactions of settled promises, until none is left. Fails with an `Error` that no
-    /// handler has received. Other rejections are ignored.
+    /// handler has received. Other rejections can get their handlers later.
     pub fn run_jobs<'m>(&'m self, host: &mut Host<'_, 'm>) -> Result<(), Stopped> {
         loop {
             let mut context = ptr::null_mut();
@@ -342,12 +342,23 @@ impl Machine {
             }?;
             self.check(ran >= 0)?;
             if ran == 0 {
-                if let Some((_, error)) = self.shared.unhandled.take().first() {
-                    self.stop_at(*error);
+                // SAFETY: The list has a reference to each reason.
+                let is_error = |it: &&(_, js::JSValue)| unsafe { js::JS_IsError(it.1) };
+                let found = self.shared.unhandled.borrow().iter().find(is_error).copied();
+                if let Some((_, error)) = found {
+                    self.stop_at(error);
                 }
                 return self.check(true);
             }
         }
+    }
+
+    /// Returns the reasons of the rejected promises that have no handler.
+    pub fn unhandled_rejections(&self) -> Vec<Result<Value<'_>, Stopped>> {
+        // SAFETY: The list has a reference to each reason.
+        let own =
+            |it: &(_, js::JSValue)| unsafe { self.own(js::JS_DupValue(self.context(), it.1)) };
+        self.shared.unhandled.borrow().iter().map(own).collect()
     }
 
     /// Creates the host function with this number.

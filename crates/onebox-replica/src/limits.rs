@@ -214,6 +214,8 @@ pub const PARALLEL_ACTIONS_MAX: usize = 512;
 pub const RETRY_AFTER_MAX: u64 = 3_600 * SECOND;
 /// Bytes of an error in the row of a subscription, an outbox or a receipt.
 pub const DELIVERY_ERROR_BYTES_MAX: usize = 300;
+/// Failing steps and results that a tenant sets aside. Further ones stop its own outbox.
+pub const PARKED_MESSAGES_MAX: u64 = 1_000;
 /// Outboxes that a partition delivers at a time. Webhooks, followed services and consumers each have
 /// twice as many actions in progress.
 pub const ACTIONS_IN_PROGRESS_MAX: usize = 128;

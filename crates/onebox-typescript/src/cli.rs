@@ -12,9 +12,11 @@ use onebox::generic_server::{self, Cluster, check_project, print_line};
 use onebox_service::Service;
 use onebox_service::older_build::OlderBuild;
 
+use self::versions::Waivers;
 use crate::project::{Project, check_types};
 use crate::pushed::PushedService;
 use crate::schema::method::Body;
+use crate::version::Version;
 use crate::workload::ScriptWorkload;
 
 /// The verbs that run the code in their data. All others run the code of the project.
@@ -43,6 +45,9 @@ enum Verb {
         /// schema
         #[arg(long)]
         unchecked: bool,
+        /// Accepts other names for stored data, missing code, and stored results that lack a field
+        #[arg(long)]
+        accept_loss: bool,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -51,6 +56,9 @@ enum Verb {
         /// Undoes only this version, so that the command can be repeated
         #[arg(value_name = "VERSION")]
         id: Option<String>,
+        /// Skips the check of the runs of workflows, which the earlier code may then park
+        #[arg(long)]
+        unchecked: bool,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -110,23 +118,24 @@ fn run(verb: Verb) -> Result<(), String> {
             ))
         }
         Verb::Check => check(&open()?),
-        Verb::Push { tenants, name, unchecked, cluster } => {
+        Verb::Push { tenants, name, unchecked, accept_loss, cluster } => {
             let project = open()?;
             if !unchecked {
                 check(&project)?;
-                if project
-                    .version
-                    .loaded
-                    .methods
-                    .iter()
-                    .any(|it| matches!(it.body, Body::Workflow { .. }))
-                {
-                    cluster.check_runs(Arc::clone(&project.version) as _)?;
-                }
             }
-            versions::push(&cluster.connect()?, &project.version.code, &name, &tenants)
+            versions::push(
+                &cluster.connect()?,
+                &project.version.code,
+                &name,
+                &tenants,
+                Waivers { unchecked, accept_loss },
+            )
         }
-        Verb::Rollback { id, cluster } => versions::roll_back(&cluster.connect()?, id.as_deref()),
+        Verb::Rollback { id, unchecked, cluster } => versions::roll_back(
+            &cluster.connect()?,
+            id.as_deref(),
+            Waivers { unchecked, accept_loss: false },
+        ),
         Verb::Versions { json: true, cluster } => {
             print_line(&cluster.connect()?.get(versions::PATH)?.to_string())
         }
@@ -136,15 +145,20 @@ fn run(verb: Verb) -> Result<(), String> {
 }
 
 fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
-    let advice =
-        "To work without the project, run `onebox pull --out FILE` and set ONEBOX_SERVICE=FILE.";
+    let advice = "To work without the project, pass a URL with --at, or run `onebox pull --out FILE` and set ONEBOX_SERVICE=FILE.";
     let opened = Project::open().map_err(|error| match name {
         "spec" | "simulate" => error,
         _ if Path::new("Cargo.toml").exists() => error,
         _ => format!("{}\n{advice}", error.trim_end()),
     });
-    let version = opened?.version;
-    version.checked_specs()?;
+    let version = match opened.and_then(|it| it.version.checked_specs().map(|_| it.version)) {
+        Ok(version) => version,
+        Err(error) => {
+            let cluster =
+                Cluster::url_of(matches).filter(|_| !needs_project(matches)).ok_or(error)?;
+            Version::load(&versions::pull(&cluster.connect()?)?)?
+        }
+    };
     if VERBS_OF_STORED_CODE.contains(&name) {
         return generic_server::run_verb(Arc::new(PushedService::new(version)), None, matches);
     }
@@ -168,10 +182,32 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     generic_server::run_verb(Arc::clone(&service), has_workload.then_some(&new), matches)
 }
 
+/// Returns true if a verb starts or tests the code of the project, and so cannot use the active
+/// version instead.
+fn needs_project(matches: &ArgMatches) -> bool {
+    let verb = matches.subcommand().map(|(name, inner)| (name, inner.subcommand_name()));
+    matches!(
+        verb,
+        Some(
+            ("serve" | "demo" | "replay" | "stress" | "spec" | "simulate" | "schema", _)
+                | ("workflows", Some("check"))
+                | ("cluster", Some("local"))
+        )
+    )
+}
+
 /// Builds the project, and warns of missing code.
 fn open() -> Result<Project, String> {
     let project = Project::open()?;
-    let (_, missing) = project.version.program.test_session()?;
+    let (session, missing) = project.version.program.test_session()?;
+    for (position, method) in project.version.loaded.methods.iter().enumerate() {
+        if matches!(method.body, Body::Workflow { .. }) && session.uses_finally(position) {
+            eprintln!(
+                "warning: a cancelled run of {} skips its `finally` blocks; clean up with flow.compensate",
+                method.name
+            );
+        }
+    }
     if !missing.is_empty() {
         eprintln!("warning: the code lacks {}", missing.join(", "));
     }

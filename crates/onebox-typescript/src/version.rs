@@ -110,7 +110,9 @@ impl Service for Version {
             (_, None) => session.run(position, &decode(method, request)?, &mut Scope::Feature(tx)),
         };
         session.report_use(tx);
-        result.unwrap_or_else(|stopped| session.unwind(stopped))
+        result.unwrap_or_else(|stopped| {
+            session.unwind_after(stopped, || onebox_service::untyped::note_limit(tx))
+        })
     }
 
     fn query(&self, id: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {

@@ -24,7 +24,7 @@ pub(super) struct Shared {
     pub(super) stopwatch: Cell<Stopwatch>,
     pub(super) countdown: Countdown,
     pub(super) escape: Escape,
-    /// The errors of rejected promises that have no handler, by the address of the promise.
+    /// The reasons of rejected promises that have no handler, by the address of the promise.
     pub(super) unhandled: RefCell<Vec<(*mut c_void, js::JSValue)>>,
     /// The error for a new promise.
     pub(super) no_promises: Cell<Option<&'static str>>,
@@ -142,7 +142,7 @@ pub(super) unsafe extern "C" fn track_rejection(
             let mut unhandled = shared.unhandled.borrow_mut();
             if is_handled {
                 unhandled.retain(|it| it.0 != js::JS_VALUE_GET_PTR(promise));
-            } else if js::JS_IsError(reason) {
+            } else {
                 let [promise, reason] = [promise, reason].map(|it| js::JS_DupValue(context, it));
                 unhandled.push((js::JS_VALUE_GET_PTR(promise), reason));
             }

@@ -12,6 +12,8 @@ pub(crate) mod execution;
 pub(crate) mod inboxes;
 mod open_values;
 pub(crate) mod outboxes;
+mod parking;
+mod replies;
 pub(crate) mod subscriptions;
 mod value_leases;
 

@@ -130,7 +130,7 @@ impl RecordKind {
             FillIndex => Properties { changes_tables: true, ..plain },
             SetApiKey => named("SetApiKey"),
             SetQuota => named("SetQuota"),
-            Function => named("commands for functions"),
+            Function => Properties { has_ties: true, ..named("commands for functions") },
             OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
             ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },

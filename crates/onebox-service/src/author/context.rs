@@ -50,10 +50,16 @@ pub struct RecordedEvents {
     pub(crate) has_run_script: bool,
     /// An `apply` of a pushed service has read the active version.
     pub(crate) has_read_version: bool,
+    pub(crate) has_hit_limit: bool,
     pub(crate) rows: Option<Vec<u8>>,
 }
 
 impl RecordedEvents {
+    /// Returns true if the engine of a pushed service has ended the code at one of its limits.
+    pub fn has_hit_limit(&self) -> bool {
+        self.has_hit_limit
+    }
+
     /// Removes all events and keeps the allocated memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
@@ -65,6 +71,7 @@ impl RecordedEvents {
         self.dry_run_cost = 0;
         self.has_run_script = false;
         self.has_read_version = false;
+        self.has_hit_limit = false;
         self.rows = None;
     }
 

@@ -94,6 +94,10 @@ pub struct Run {
     /// The source of the run's random numbers and idempotency keys.
     #[prost(fixed64, tag = "17")]
     pub seed: u64,
+    /// The format in which the run began, or 0 for format 4. The run keeps the rules of that format,
+    /// because other rules could lead it to other steps.
+    #[prost(uint32, tag = "18")]
+    pub format: u32,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.

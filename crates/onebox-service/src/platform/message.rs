@@ -76,6 +76,21 @@ pub struct MessageSent {
     /// The log time of the event. Only the row has it.
     #[prost(uint64, tag = "4")]
     pub sent_at: u64,
+    /// An [`Origin`]. Only the row has it.
+    #[prost(enumeration = "Origin", tag = "5")]
+    pub origin: i32,
+}
+
+/// The cause of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum Origin {
+    /// A feature or a workflow has sent the message, or release 0.2.0 has stored it.
+    Sent = 0,
+    /// The result of another message.
+    Reply = 1,
+    /// The result of an outside call. These results have no order.
+    CallResult = 2,
 }
 
 /// A [`ReplyRequest`] without the result of its message.
@@ -212,7 +227,7 @@ impl MessageSent {
             To::Tenant(name) => name,
         };
         let request = AnyRequest::new(R::FULL_NAME, request.encode_to_vec());
-        MessageSent { to: Address::new(R::SERVICE, tenant), request, reply: None, sent_at: 0 }
+        MessageSent { to: Address::new(R::SERVICE, tenant), request, ..MessageSent::default() }
     }
 
     /// Adds the request that receives the result.
@@ -235,7 +250,7 @@ impl MessageSent {
                 string::encode(reason_field, &receipt.reason, &mut request.value);
             }
         }
-        Some(MessageSent { to: Address::new(sender, ""), request, reply: None, sent_at: 0 })
+        Some(MessageSent { to: Address::new(sender, ""), request, ..MessageSent::default() })
     }
 
     /// Returns the refusal if this message of the service `sender` exceeds a limit.

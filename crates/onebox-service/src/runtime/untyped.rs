@@ -162,6 +162,11 @@ pub fn note_use(tx: &mut Tx<'_>, fuel: u64, has_read_version: bool) {
     tx.recorded.has_read_version |= has_read_version;
 }
 
+/// Reports that the engine has ended the code at one of its limits.
+pub fn note_limit(tx: &mut Tx<'_>) {
+    tx.recorded.has_hit_limit = true;
+}
+
 /// Like [`Tx::cancel`].
 pub fn cancel(tx: &mut Tx<'_>, request: AnyRequest) {
     tx.cancel_encoded(request);

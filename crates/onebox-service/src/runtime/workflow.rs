@@ -5,13 +5,15 @@
 //! polls the future itself: there is no runtime, and no memory outlives the request.
 //!
 //! Reading order: `flow` and `step` are the author's API, `replay` compares steps with the journal,
-//! `driver` polls the function and its compensations, `requests` starts and resumes runs, and `wake`
-//! is the request that resumes one.
+//! `driver` polls the function and its compensations, `requests` starts and resumes runs, `inbox`
+//! orders their inputs, and `wake` is the request that resumes one.
 
 mod draws;
 mod driver;
 mod error;
 mod flow;
+mod inbox;
+mod races;
 mod replay;
 mod requests;
 mod step;
@@ -23,6 +25,7 @@ use prost::Message;
 
 pub use self::error::{FlowError, FlowResult};
 pub use self::flow::{Callable, Flow};
+pub use self::inbox::deliver_result;
 pub use self::requests::{check, get_run, resume, resume_without_code, start};
 pub use self::step::{Either, Step, first};
 pub use self::wake::{Wake, WakeAction};

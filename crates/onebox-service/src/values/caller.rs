@@ -72,6 +72,8 @@ impl Caller {
 /// The beginning of the name and the role of a caller that is a service.
 const SERVICE_PREFIX: &str = "service:";
 
+const PARKED_TENANT: &str = ".parked";
+
 /// A tenant of a service.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Address {
@@ -88,6 +90,20 @@ impl Address {
     #[must_use]
     pub fn new(service: &str, tenant: &str) -> Address {
         Address { service: service.to_owned(), tenant: tenant.to_owned() }
+    }
+
+    /// Returns the destination of the steps and results that a tenant has set aside, because their
+    /// code has failed. It is the sender itself, under a name that no tenant can have.
+    pub fn parked(service: &str) -> Address {
+        Address::new(service, PARKED_TENANT)
+    }
+
+    /// Returns the tenant that receives the messages of `sender` to this destination.
+    pub fn receiver<'a>(&'a self, sender: &'a str) -> &'a str {
+        match &self.tenant[..] {
+            "" | PARKED_TENANT => sender,
+            name => name,
+        }
     }
 
     /// Parses `SERVICE` or `SERVICE/TENANT`.

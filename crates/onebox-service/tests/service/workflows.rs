@@ -1,8 +1,5 @@
 //! The replay of workflows: races, compensations, changed builds and limits.
 
-mod migrations;
-mod world;
-
 use std::collections::BTreeSet;
 
 use onebox_service::delivery_rows::DeliveryRow;
@@ -28,6 +25,10 @@ macro_rules! workflow {
         }
     };
 }
+
+mod inputs;
+mod migrations;
+mod world;
 
 fn undo(response: String) -> Text {
     Text(response + " undone")

@@ -320,8 +320,11 @@ fn add_reply(
     }
     let schema = tenant.workload.service().schema();
     let is_own = record.caller == Address::new(schema.name, &tenant.name).caller().name;
-    let Some(method) = schema.method(record.method).filter(|_| is_own) else { return Ok(()) };
-    let request = (schema.info(method).request, private.request);
+    if !is_own {
+        return Ok(());
+    }
+    let request =
+        (schema.method(record.method).map_or("", |it| schema.info(it).request), private.request);
     tenant.history.outside_calls.add_reply(request, &tenant.provider)
 }
 

@@ -132,7 +132,7 @@ impl Session {
         let tenant = self.optional(&arguments[2], Self::text)?;
         let reply = self.optional(&arguments[3], |_, _| self.reply(target, &arguments[3..]))?;
         let to = Address::new(service, tenant.as_deref().unwrap_or_default());
-        Ok((tenant, MessageSent { to, request, reply, sent_at: 0 }))
+        Ok((tenant, MessageSent { to, request, reply, ..MessageSent::default() }))
     }
 
     fn reply<'m>(

@@ -1,6 +1,6 @@
 //! Runs the `async` function of a workflow inside the driver that Rust workflows use.
 //!
-//! Invariant: the script settles one step at a time, in the order in which it has awaited them, and
+//! Invariant: the script settles one step at a time, in the order of their inputs, and
 //! then runs all reactions. Each replay of a journal therefore takes the same path.
 
 use std::future::poll_fn;
@@ -112,6 +112,19 @@ impl Session {
                 let shape = self.optional(second, Self::target)?.map(|target| target.response);
                 return self.settled(untyped::result(flow, self.unsigned(first)?), shape);
             }
+            Operation::ResultArrival => {
+                return Ok(self.arrival(untyped::arrival_of_result(flow, self.unsigned(first)?)));
+            }
+            Operation::SignalArrival => {
+                let event = &self.schema.info.events[self.event_position(first)?];
+                return Ok(self.arrival(untyped::arrival_of_signal(flow, event)));
+            }
+            Operation::DropSleep => untyped::drop_sleep(flow, self.unsigned(first)?),
+            Operation::IsOfFormat4 => return Ok(machine.boolean(untyped::is_of_format_4(flow))),
+            Operation::HasUndoneLocally => {
+                return Ok(machine.boolean(untyped::has_undone_locally(flow)));
+            }
+            Operation::Rejections => return machine.array(machine.unhandled_rejections()),
             Operation::Transact => {
                 let shape = self.optional(third, Self::shape)?;
                 let result = untyped::transact(flow, &self.text(first)?, |tx| {
@@ -158,6 +171,16 @@ impl Session {
             other => unreachable!("{other:?} is no step"),
         }
         Ok(machine.undefined())
+    }
+
+    /// Returns true if the function of the workflow at a position has the word `finally`.
+    pub(crate) fn uses_finally(&self, position: usize) -> bool {
+        self.helper(Entry::UsesFinally, [&self.number(position)])
+            .is_ok_and(|it| it.kind() == JsKind::Boolean(true))
+    }
+
+    fn arrival(&self, entry: Option<u64>) -> Js<'_> {
+        entry.map_or_else(|| self.machine().undefined(), |entry| self.number(entry as usize))
     }
 
     /// Takes a method, a request and a tenant. Returns the number of the step.

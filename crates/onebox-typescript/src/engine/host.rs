@@ -122,7 +122,8 @@ impl Session {
             },
             (
                 RunId | Call | Sleep | Result | Transact | ExpectSignal | TakeSignal | Compensate
-                | Failure | HasChange | ContinueAs | Complete | Fail,
+                | Failure | HasChange | ContinueAs | Complete | Fail | ResultArrival
+                | SignalArrival | DropSleep | IsOfFormat4 | HasUndoneLocally | Rejections,
                 scope,
             ) => match scope {
                 Scope::Workflow(flow) => self.take_step(flow, operation, arguments),

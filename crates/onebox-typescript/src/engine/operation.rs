@@ -25,13 +25,14 @@ functions! {
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail
+    ResultArrival SignalArrival DropSleep IsOfFormat4 HasUndoneLocally Rejections
 }
 
 functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson
-    Retention Begin Advance Work Undo
+    UsesFinally Retention Begin Advance Work Undo
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }
 

@@ -170,8 +170,16 @@ impl Session {
 
     /// Ends a request as Rust code would: with a panic, or with the refusal of a limit.
     pub(crate) fn unwind(&self, stopped: Stopped) -> ! {
+        self.unwind_after(stopped, || {})
+    }
+
+    /// Like [`Session::unwind`]. Calls `on_limit` first if the cause is a limit.
+    pub(crate) fn unwind_after(&self, stopped: Stopped, on_limit: impl FnOnce()) -> ! {
         match self.failure(stopped) {
-            (text, true) => untyped::abort(Refusal::platform(Code::ResourceExhausted, text)),
+            (text, true) => {
+                on_limit();
+                untyped::abort(Refusal::platform(Code::ResourceExhausted, text))
+            }
             (text, false) => resume_unwind(Box::new(text)),
         }
     }

@@ -153,7 +153,7 @@ export interface Step<T> extends PromiseLike<T> {
 }
 
 export interface CallStep<T> extends Step<T> {
-  /** Calls another method if this call succeeds and the run fails. */
+  /** Calls another method of the same tenant if this call succeeds and the run fails. */
   undoWith<U>(method: Callable<U, unknown>, request: (response: T) => Input<U>): Step<T>;
 }
 

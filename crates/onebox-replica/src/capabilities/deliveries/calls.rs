@@ -1,15 +1,17 @@
 //! Stores the results of outside calls, and lists the waiting calls.
 //!
-//! Invariant: the entry that removes a call also adds its reply to the service's own outbox. A
+//! Invariant: the entry that removes a call also sends its reply. A
 //! further result finds no call, so there is exactly one reply.
 
 use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
+use onebox_service::message::Origin;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
 use onebox_service::{Code, Format, KeyspaceMut};
 use prost::Message;
 
+use super::replies::Replies;
 use super::{Scope, shortened};
 use crate::capabilities::seam::{
     AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
@@ -89,8 +91,8 @@ impl Command for ListCalls {
 /// Ends calls, or schedules their next attempts. `service` is the name of this service.
 pub(crate) fn store_results(
     space: &mut dyn KeyspaceMut,
-    Scope { tenant, name, now }: Scope<'_>,
-    service: &str,
+    scope @ Scope { tenant, name, now }: Scope<'_>,
+    (service, replies): (&str, &mut Replies),
     CallResults { results }: CallResults,
 ) -> Result<DeliveryResponse, CommandError> {
     let mut queue = CallQueue::get(space, tenant, &name)?.unwrap_or_default();
@@ -102,7 +104,12 @@ pub(crate) fn store_results(
         // Without the row, the command is a repetition, or another leader has made this attempt.
         let Some(row) = DueCall::get(space, tenant, &(name, due, number))? else {
             if let Some(receipt) = receipt.filter(|_| mutant("call result delivered twice")) {
-                call.into_reply(service, &receipt).enqueue(space, tenant, now)?;
+                replies.send(
+                    space,
+                    scope,
+                    call.into_reply(service, &receipt),
+                    Origin::CallResult,
+                )?;
             }
             continue;
         };
@@ -121,7 +128,7 @@ pub(crate) fn store_results(
         let unknown = [Code::DeadlineExceeded.name(), Code::Unknown.name()];
         queue.unknown += u64::from(unknown.contains(&&receipt.refusal[..]));
         queue.waiting -= 1;
-        call.into_reply(service, &receipt).enqueue(space, tenant, now)?;
+        replies.send(space, scope, call.into_reply(service, &receipt), Origin::CallResult)?;
     }
     if queue.waiting < waited {
         queue.put(space, tenant, &name)?;

@@ -13,7 +13,9 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::kafka::{ConsumerAction, ConsumerCommand};
-use onebox_service::message::{DeliveryRefused, MESSAGE_BYTES_MAX, OUTBOXES_MAX, Outbox, Receipt};
+use onebox_service::message::{
+    DeliveryRefused, MESSAGE_BYTES_MAX, MessageSent, OUTBOXES_MAX, Origin, Outbox, Receipt,
+};
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::with_active;
 use onebox_service::timer::TimerId;
@@ -22,6 +24,8 @@ use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, Ten
 use prost::Message;
 
 use super::inboxes::OpenInbox;
+use super::parking::Parking;
+use super::replies::Replies;
 use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::limits::{SUBSCRIPTIONS_MAX, TURN_MICROS_MAX};
@@ -44,6 +48,8 @@ pub(super) struct Incoming<'i> {
     pub(super) name: &'i str,
     pub(super) body: &'i [u8],
     pub(super) has_reply: bool,
+    /// The request has the result of a message or a call, which a refusal would lose.
+    pub(super) is_result: bool,
     pub(super) is_skipped: bool,
 }
 
@@ -86,7 +92,9 @@ pub(crate) fn execute_delivery(
     }
     let scope = Scope { tenant, name: &name, now: entry.writer.open.time };
     let mut log = RowChanges::default();
-    let response = match run_operation(entry, scope, tenant_name, operation, &mut log) {
+    let mut replies = Replies::default();
+    let response = match run_operation(entry, scope, tenant_name, operation, &mut log, &mut replies)
+    {
         Ok(response) => {
             entry.writer.rows_used += (response.outboxes.len() + response.parked.len()) as u64;
             let parallel = response.subscriptions.first().and_then(|row| row.parallel.as_ref());
@@ -110,6 +118,7 @@ pub(crate) fn execute_delivery(
         ..platform_record(RecordKind::Delivery, attempt)
     };
     entry.add_record(record, &RecordedEvents::default())?;
+    replies.record(entry, tenant, tenant_name)?;
     Ok(ExecutionOutcome::TookEffect(done(response, false)))
 }
 
@@ -119,14 +128,15 @@ fn run_operation(
     tenant_name: &str,
     operation: Option<Operation>,
     log: &mut RowChanges,
+    replies: &mut Replies,
 ) -> Result<DeliveryResponse, CommandError> {
     let space = &mut LoggedKeyspace { space: &mut entry.writer.state, log };
     let service = entry.writer.service.schema().name;
     match operation {
         Some(Operation::List(())) => Ok(DeliveryResponse {
             subscriptions: Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?,
-            // The outbox of replies does not count towards the limit.
-            outboxes: Outbox::all(space, scope.tenant, OUTBOXES_MAX + 1)?,
+            // The outboxes of replies and of parked messages can exceed the limit.
+            outboxes: Outbox::all(space, scope.tenant, OUTBOXES_MAX + 2)?,
             sources: Source::all(space, scope.tenant, usize::MAX)?,
             ..DeliveryResponse::default()
         }),
@@ -137,11 +147,15 @@ fn run_operation(
         }
         Some(Operation::Progress(ProgressCommand { action: Some(action) })) => match action {
             ProgressAction::Delivered(Delivered { outbox, receipts }) => {
-                outboxes::store_receipts(space, scope, service, (&outbox, &receipts))?;
+                outboxes::store_receipts(space, scope, (service, replies), (&outbox, &receipts))?;
                 Ok(DeliveryResponse::default())
             }
-            ProgressAction::Skip(number) => outboxes::skip(space, scope, service, number),
-            ProgressAction::Return(last) => outboxes::give_back(space, scope, service, last),
+            ProgressAction::Skip(number) => {
+                outboxes::skip(space, scope, (service, replies), number)
+            }
+            ProgressAction::Return(last) => {
+                outboxes::give_back(space, scope, (service, replies), last)
+            }
             ProgressAction::Retry(()) => outboxes::retry(space, scope),
             ProgressAction::RetrySource(()) => {
                 let row = Source::get(space, scope.tenant, &scope.name)?.unwrap_or_default();
@@ -151,9 +165,11 @@ fn run_operation(
             ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
         },
         Some(Operation::CallResults(results)) => {
-            calls::store_results(space, scope, service, results)
+            calls::store_results(space, scope, (service, replies), results)
         }
-        Some(Operation::Receive(batch)) => receive(entry, scope.tenant, tenant_name, &batch, log),
+        Some(Operation::Receive(batch)) => {
+            receive(entry, scope.tenant, tenant_name, &batch, log, replies)
+        }
         Some(Operation::Follow(events)) => follow(entry, scope, tenant_name, events, log),
         Some(Operation::Consumer(ConsumerCommand { action: Some(action) })) => {
             consumers::execute(entry, scope, tenant_name, action, log)
@@ -170,6 +186,7 @@ fn receive(
     tenant_name: &str,
     batch: &MessageBatch,
     log: &mut RowChanges,
+    replies: &mut Replies,
 ) -> Result<DeliveryResponse, CommandError> {
     if batch.messages.is_empty() {
         // The sender only checks that the tenant exists.
@@ -182,10 +199,20 @@ fn receive(
         return refuse(Code::FailedPrecondition, format!("the sender {} was erased", batch.from));
     }
     let inbox = OpenInbox::open(&entry.writer.state, tenant, batch)?;
+    let (service, now) = (entry.writer.service.schema().name, entry.writer.open.time);
+    let is_own = (&batch.from.service[..], &batch.from.tenant[..]) == (service, tenant_name);
+    let outbox_name = batch.outbox.to.to_string();
+    let mut parking = match is_own && outbox_name == service {
+        true => Parking::open(&entry.writer.state, tenant, service)?,
+        false => Parking::default(),
+    };
     let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, entry.writer.rows_used);
     let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;
     for (number, message) in numbers.zip(&batch.messages).take(BATCH_MAX) {
         let request_hash = TimerId::of(&message.request).0 as u64 ^ message.sent_at;
+        let row =
+            is_own.then(|| MessageSent::get(&entry.writer.state, tenant, &(&outbox_name, number)));
+        let row = row.transpose()?.flatten().unwrap_or_default();
         let incoming = Incoming {
             tenant,
             tenant_name,
@@ -194,10 +221,13 @@ fn receive(
             name: message.request.name(),
             body: &message.request.value,
             has_reply: message.has_reply,
+            is_result: row.origin() != Origin::Sent,
             is_skipped: number <= batch.outbox.skipped,
         };
         let earlier = inbox.earlier_receipt(&entry.writer.state, number, request_hash).transpose();
-        let receipt = match earlier.unwrap_or_else(|| execute_incoming(entry, &incoming)) {
+        let receipt = match earlier
+            .unwrap_or_else(|| execute_or_park(entry, &incoming, &row, &mut parking))
+        {
             Err(CommandError::Refused(_)) if !receipts.is_empty() => break,
             receipt => receipt?,
         };
@@ -207,16 +237,38 @@ fn receive(
             break;
         }
     }
-    let (service, now) = (entry.writer.service.schema().name, entry.writer.open.time);
+
     let space = &mut LoggedKeyspace { space: &mut entry.writer.state, log };
     inbox.close(space, &receipts)?;
-    if (&batch.from.service[..], &batch.from.tenant[..]) == (service, tenant_name) {
+    parking.close(space, tenant, now)?;
+    if is_own {
         // The outbox is in this partition, so its receipts need no entry of their own.
-        let scope = Scope { tenant, name: &batch.outbox.to.to_string(), now };
+        let scope = Scope { tenant, name: &outbox_name, now };
         let before = Outbox { error: String::new(), ..batch.outbox.clone() };
-        outboxes::store_receipts(space, scope, service, (&before, &receipts))?;
+        outboxes::store_receipts(space, scope, (service, replies), (&before, &receipts))?;
     }
     Ok(DeliveryResponse { receipts, ..DeliveryResponse::default() })
+}
+
+/// `row` is empty unless the tenant has sent the message to itself.
+fn execute_or_park(
+    entry: &mut EntryContext<'_>,
+    incoming: &Incoming<'_>,
+    row: &MessageSent,
+    parking: &mut Parking,
+) -> Result<Receipt, CommandError> {
+    let result = match parking.precedes(row) && !incoming.is_skipped {
+        true => refuse(Code::FailedPrecondition, "an earlier step of the run is parked"),
+        false => execute_incoming(entry, incoming),
+    };
+    match result {
+        Err(CommandError::Refused(refusal))
+            if refusal.code != Code::Unavailable && parking.try_add(incoming.number, row) =>
+        {
+            Ok(Receipt::of(incoming.number, Ok(Vec::new())))
+        }
+        result => result,
+    }
 }
 
 /// Executes the first events of a followed service, and stores the position after them.
@@ -243,6 +295,7 @@ fn follow(
             name: &String::from_utf8_lossy(&event.name),
             body: &event.data,
             has_reply: false,
+            is_result: false,
             is_skipped: false,
         };
         match execute_incoming(entry, &incoming) {
@@ -289,6 +342,7 @@ pub(super) fn execute_incoming(
         let method = method_of(entry, incoming, &caller)?;
         (Some(method), run_incoming(entry, incoming, method, &caller, &mut recorded))
     };
+    let has_hit_limit = recorded.has_hit_limit();
     if result.is_err() {
         entry.writer.state.rollback_to(savepoint);
         recorded.clear();
@@ -298,6 +352,11 @@ pub(super) fn execute_incoming(
         Err(Failure::Fault(fault)) => return Err(fault.into()),
         Err(Failure::Bug(bug)) => {
             return refuse(Code::Internal, format!("the code for {name} failed: {bug}"));
+        }
+        Err(Failure::Refused(Refusal {
+            code: Code::ResourceExhausted, kind: "", message, ..
+        })) if has_hit_limit || incoming.is_result => {
+            return refuse(Code::Internal, format!("the code for {name} failed: {message}"));
         }
         Err(Failure::Refused(refusal)) if refusal.is_temporary() => {
             return refuse(refusal.code, refusal.message);

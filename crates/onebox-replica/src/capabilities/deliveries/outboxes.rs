@@ -2,15 +2,16 @@
 //! operators.
 //!
 //! Invariant: a message leaves its outbox only with a receipt of its destination, or because an
-//! operator returns it. The same entry adds its reply to an outbox, so there is exactly one reply.
+//! operator returns it. The same entry sends its reply, so there is exactly one reply.
 
 use onebox_service::delivery::{DeliveryResponse, is_parked};
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
-use onebox_service::message::{MessageSent, Outbox, RETURNED, Receipt};
+use onebox_service::message::{MessageSent, Origin, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal};
 
 use super::inboxes::reports_restore;
+use super::replies::Replies;
 use super::{Scope, shortened};
 use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::RETURNED_MESSAGES_MAX;
@@ -20,13 +21,13 @@ use crate::limits::RETURNED_MESSAGES_MAX;
 pub(crate) fn store_receipts(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
-    service: &str,
+    (service, replies): (&str, &mut Replies),
     (before, receipts): (&Outbox, &[Receipt]),
 ) -> Result<(), Fault> {
     let outbox = Outbox::get(space, scope.tenant, &scope.name)?;
     if let Some(outbox) = outbox.filter(|outbox| awaits_receipts(outbox, before)) {
         let outbox = Outbox { error: shortened(&before.error), ..outbox };
-        complete(space, scope, service, outbox, receipts)?;
+        complete(space, scope, (service, replies), outbox, receipts)?;
     }
     Ok(())
 }
@@ -39,29 +40,29 @@ pub(super) fn awaits_receipts(outbox: &Outbox, before: &Outbox) -> bool {
 /// Removes the messages of these receipts, stores the outbox, and sends the replies.
 fn complete(
     space: &mut dyn KeyspaceMut,
-    Scope { tenant, name, now }: Scope<'_>,
-    service: &str,
+    scope @ Scope { tenant, name, .. }: Scope<'_>,
+    (service, replies): (&str, &mut Replies),
     mut outbox: Outbox,
     receipts: &[Receipt],
 ) -> Result<Outbox, Fault> {
-    let mut replies = Vec::new();
+    let mut results = Vec::new();
     for receipt in receipts {
         let key = (name, outbox.delivered + 1);
         let message = MessageSent::get(space, tenant, &key)?;
         let Some(message) = message.filter(|_| receipt.number == key.1) else { break };
         MessageSent::delete(space, tenant, &key)?;
         outbox.delivered += 1;
-        replies.extend(message.into_reply(service, receipt));
+        results.extend(message.into_reply(service, receipt));
     }
     if outbox.delivered == outbox.sent || mutant("outbox with messages deactivated") {
         deactivate::<Outbox>(space, tenant, name)?;
     }
     outbox.put(space, tenant, &name)?;
     if mutant("replies out of order") {
-        replies.reverse();
+        results.reverse();
     }
     // The replies come last, because they can belong to the same outbox.
-    replies.into_iter().try_for_each(|reply| reply.enqueue(space, tenant, now))?;
+    results.into_iter().try_for_each(|reply| replies.send(space, scope, reply, Origin::Reply))?;
     Ok(outbox)
 }
 
@@ -70,12 +71,12 @@ fn complete(
 pub(crate) fn skip(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
-    service: &str,
+    (service, replies): (&str, &mut Replies),
     number: u64,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find_with_message(space, scope, number)?;
     if outbox.lacks_tenant() {
-        return give_back(space, scope, service, number);
+        return give_back(space, scope, (service, replies), number);
     }
     let error = if is_parked(&outbox.error) { String::new() } else { outbox.error };
     store(space, scope, Outbox { skipped: number, error, ..outbox })
@@ -88,7 +89,7 @@ pub(crate) fn skip(
 pub(crate) fn give_back(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
-    service: &str,
+    (service, replies): (&str, &mut Replies),
     number: u64,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find_with_message(space, scope, number)?;
@@ -113,7 +114,7 @@ pub(crate) fn give_back(
     if last == outbox.sent || (last == number && is_parked(&outbox.error)) {
         outbox.error.clear();
     }
-    let outbox = complete(space, scope, service, outbox, &receipts)?;
+    let outbox = complete(space, scope, (service, replies), outbox, &receipts)?;
     if is_obsolete {
         outbox.remove(space, scope.tenant)?;
     }

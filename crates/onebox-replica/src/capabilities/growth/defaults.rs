@@ -135,7 +135,13 @@ fn change_module(
 ) -> Result<(), Fault> {
     let registry = Registry::read(&entry.writer.state)?;
     let (verb, revision) = (verb as i32, registry.revision);
-    let command = FunctionCommand { verb, module: module.clone(), code, revision };
+    let command = FunctionCommand {
+        verb,
+        module: module.clone(),
+        code,
+        revision,
+        ..FunctionCommand::default()
+    };
     match registry.after(&command, entry.writer.open.time) {
         Ok(Some(_)) => entry.log(PLATFORM, &command),
         Ok(None) | Err(_) => Ok(()),

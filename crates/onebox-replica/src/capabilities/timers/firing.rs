@@ -37,6 +37,8 @@ pub(crate) struct TimerSearch {
     waiting_count: usize,
     /// No timer is due at this time. Only valid until the next entry.
     checked: Time,
+    /// A timer is due in the first entry after this time, and should not wait for a tick.
+    expected_after: Time,
 }
 
 impl Default for TimerSearch {
@@ -47,6 +49,7 @@ impl Default for TimerSearch {
             waiting: BTreeMap::new(),
             waiting_count: 0,
             checked: Time(0),
+            expected_after: Time(0),
         }
     }
 }
@@ -55,6 +58,12 @@ impl TimerSearch {
     /// Records that an entry begins, which may add timers.
     pub(crate) fn begin_entry(&mut self) {
         self.checked = Time(0);
+    }
+
+    /// Records that an entry with this time has set a timer to the present.
+    pub(crate) fn expect_after(&mut self, time: Time) {
+        self.is_due = true;
+        self.expected_after = time;
     }
 
     /// Searches all timers again, because some were skipped or undone.
@@ -104,9 +113,12 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
     }
     let now = leader.log_time();
     if next_due_timer(&mut leader.entry(), now)?.is_none() {
+        let search = &mut leader.entry().memory.timers;
+        search.is_due = now <= search.expected_after;
         return Ok(());
     }
     let EntryContext { writer, memory } = leader.begin_entry()?;
+    memory.timers.is_due = writer.open.time <= memory.timers.expected_after;
     let found = timer::due_after(
         &writer.state,
         memory.timers.found,
@@ -223,7 +235,7 @@ fn fire(entry: &mut EntryContext<'_>, due: DueTimer) -> Result<FiredTimer, Fault
             Some(_) | None => timer.failed(now, refusal, !method.is_empty()),
         };
         recorded.push_encoded(TimerFailed::ID, &failed.encode_to_vec());
-        apply_timer_events(entry, tenant, &recorded)?;
+        apply_platform_events(entry, tenant, &recorded)?;
     }
     let record = NewRecord {
         tenant,
@@ -247,12 +259,12 @@ pub(crate) fn record_timer_event(
 ) -> Result<(), Fault> {
     let mut recorded = RecordedEvents::default();
     recorded.push_encoded(id, event);
-    apply_timer_events(entry, tenant, &recorded)?;
+    apply_platform_events(entry, tenant, &recorded)?;
     let record = platform_record(RecordKind::Timer, &entry.writer.without_session());
     entry.add_record(NewRecord { tenant, ..record }, &recorded)
 }
 
-fn apply_timer_events(
+pub(crate) fn apply_platform_events(
     entry: &mut EntryContext<'_>,
     tenant: TenantId,
     recorded: &RecordedEvents,
@@ -263,7 +275,7 @@ fn apply_timer_events(
     applied.map_err(|failure| match failure {
         Failure::Fault(fault) => fault,
         Failure::Bug(_) | Failure::Refused(_) => {
-            panic!("the events of timers can always be applied: {failure:?}")
+            panic!("the events of the platform can always be applied: {failure:?}")
         }
     })
 }

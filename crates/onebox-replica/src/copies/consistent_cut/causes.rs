@@ -7,6 +7,7 @@
 //! | an inbox deletes a receipt | the outbox has stored it |
 //! | a step of a move | the previous step, in the other partition |
 //! | a tenant stores a position in a followed service | that service has the entry |
+//! | partition 0 changes the version of a pushed service | the other partitions have done so |
 //! | a partition serves a name | the home partition of the name leads there |
 //! | a partition removes the outboxes and inboxes for a name | all partitions have erased it |
 //!
@@ -133,6 +134,13 @@ impl<'c> Causes<'c> {
                 let partition = (0..*partitions).find(|it| !has_erased(it))?;
                 Some(format!("partition {partition} lacks the erasure of {name:?}"))
             }
+            Change::Revision(_, after) => {
+                let ties = |partition: u32| self.of_place(place).get(partition as usize);
+                let (partition, _) = after.iter().find(|(partition, needed)| {
+                    ties(**partition).is_some_and(|it| it.revision < **needed)
+                })?;
+                Some(format!("partition {partition} lacks a push or a rollback"))
+            }
             Change::Departure(row) => missing_arrival(self.of_place(place), row),
             Change::Arrival(row) => missing_departure(self.of_place(place), row),
             Change::Outbox(tenant, row) => {
@@ -142,8 +150,7 @@ impl<'c> Causes<'c> {
                 let from = Address::new(self.clusters[place.cluster].service, sender);
                 let destination = self.of_service(&row.to.service)?;
                 // A tenant that sends to itself executes a message in the entry of its receipt.
-                let is_own = row.to.service == from.service
-                    && (row.to.tenant.is_empty() || row.to.tenant == sender);
+                let is_own = row.to.service == from.service && row.to.receiver(sender) == sender;
                 (row.delivered > known && !is_own)
                     .then(|| missing_execution(destination, &from, row))?
             }
@@ -223,7 +230,7 @@ impl<'c> Causes<'c> {
 fn missing_execution(all: &[Ties], from: &Address, outbox: &Outbox) -> Option<String> {
     let Outbox { to, epoch, delivered, skipped, .. } = outbox;
     let (sender, name) = (&from.tenant, (from.to_string(), to.to_string()));
-    let tenant = if to.tenant.is_empty() { sender } else { &to.tenant };
+    let tenant = to.receiver(sender);
     // Any partition that has erased a name confirms the skipped messages to it.
     if delivered <= skipped && all.iter().any(|ties| ties.erased.contains(tenant)) {
         return None;

@@ -12,7 +12,7 @@ use super::replay::{Replay, stop};
 use super::step::{Either, Received, first};
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
-use crate::platform::timer::TimerCancelled;
+
 use crate::simulation_hooks::mutant::mutant;
 use crate::{Code, Duration, Read, Time, Tx};
 
@@ -38,19 +38,22 @@ pub(super) fn advance<'t>(
 ) -> (Tx<'t>, Run) {
     let stored_next = event.run.next - event.entries.len() as u64;
     let flow = open(tx, event);
-    feed(&flow, pin!(drive(workflow, &flow)));
+    // The end of the execution drops the sleeps for which the function still waits.
+    let dropped_sleeps = {
+        let future = pin!(drive(workflow, &flow));
+        feed(&flow, future);
+        flow.dropped_sleeps.take()
+    };
     let (mut tx, received) = (flow.tx.into_inner(), flow.received.into_inner());
     let Replay { mut event, inputs, received: consumed, .. } = flow.replay.into_inner();
     let continuation = flow.continuation.into_inner().filter(|_| !event.run.has_ended());
     let is_unchanged = journal::find_run(&tx, event.run.id).is_none_or(|it| it.next == stored_next);
     assert!(is_unchanged, "a run cannot signal itself");
     event.run.consumed = consumed;
-    if event.run.has_ended() || continuation.is_some() {
-        let sleeps = flow.sleeps.into_inner().into_iter();
-        for step in sleeps.filter(|step| !received.results.contains_key(step)) {
-            let request = Some(Wake::request(&event.run, WakeAction::Result, step));
-            tx.record(TimerCancelled { request });
-        }
+    let has_ended = event.run.has_ended() || continuation.is_some();
+    let sleeps = if has_ended { flow.sleeps.into_inner() } else { dropped_sleeps };
+    for step in sleeps.into_iter().filter(|step| !received.results.contains_key(step)) {
+        tx.cancel_encoded(Wake::request(&event.run, WakeAction::Result, step));
     }
     if let Some(request) = continuation {
         event = continued(event.run, tx.now(), request, received.untaken.into_iter().chain(inputs));

@@ -3,7 +3,7 @@
 //! Invariant: a step takes effect when the function creates it for the first time, and never in a
 //! replay. The function sees a result only as the journal stores it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::error::{FlowError, FlowResult};
 use super::replay::{Replay, stop};
-use super::step::{Either, Received, Step, check_success, data_of, first};
+use super::step::{Received, Step, check_success, data_of};
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
@@ -20,8 +20,7 @@ use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call
 use crate::platform::timer::TimerSet;
 use crate::runtime::nested;
 use crate::{
-    Apply, Caller, Code, Duration, Event, Outcome, Read, Refusal, Request, Sendable, Time,
-    Timestamp, To, Tx,
+    Apply, Caller, Duration, Event, Outcome, Read, Request, Sendable, Time, Timestamp, To, Tx,
 };
 
 /// A request that [`Flow::call`] accepts. The compiler infers `Via`.
@@ -33,6 +32,11 @@ pub trait Callable<Via>: Message + Sized {
     /// Sends the request. `key` is for an idempotency key.
     #[doc(hidden)]
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64));
+    /// Calls another tenant. An endpoint has no tenants.
+    #[doc(hidden)]
+    fn call_tenant<'f>(&self, flow: &'f Flow<'_>, _tenant: &str) -> Step<'f, Self::Response> {
+        flow.call(self)
+    }
 }
 
 impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> for R {
@@ -40,6 +44,9 @@ impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> f
     const CALL_NAME: &'static str = R::FULL_NAME;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, _: (Time, u64)) {
         send_message(tx, To::SameTenant, self, reply);
+    }
+    fn call_tenant<'f>(&self, flow: &'f Flow<'_>, tenant: &str) -> Step<'f, Self::Response> {
+        flow.call_tenant(tenant, self)
     }
 }
 
@@ -88,6 +95,10 @@ pub struct Flow<'a> {
     pub(super) compensations: Compensations,
     /// The entries of all sleeps.
     pub(super) sleeps: RefCell<Vec<u64>>,
+    /// Those of them for which the function has stopped waiting in this execution.
+    pub(super) dropped_sleeps: RefCell<Vec<u64>>,
+    /// The last reading of the time, with the number of inputs before it.
+    last_time: Cell<Option<(u64, Time)>>,
     /// The encoded request with which the run continues as a new one.
     pub(super) continuation: RefCell<Option<Vec<u8>>>,
 }
@@ -102,6 +113,8 @@ impl<'a> Flow<'a> {
             received: RefCell::default(),
             compensations: Compensations::default(),
             sleeps: RefCell::default(),
+            dropped_sleeps: RefCell::default(),
+            last_time: Cell::default(),
             continuation: RefCell::default(),
         }
     }
@@ -142,7 +155,28 @@ impl<'a> Flow<'a> {
         let entry = self.take_step(step, |tx, run, _| {
             send_message(tx, To::Tenant(tenant), request, Wake::reply(run));
         });
-        self.step(entry.number)
+        Step { tenant: entry.tenant, ..self.step(entry.number) }
+    }
+
+    pub(super) fn call_to_undo<R: Callable<V>, V>(
+        &self,
+        tenant: &str,
+        request: &R,
+    ) -> Step<'_, R::Response> {
+        match tenant.is_empty() || self.has_undone_locally() {
+            true => self.call(request),
+            false => request.call_tenant(self, tenant),
+        }
+    }
+
+    /// Returns true if release 0.2.0 has sent the next step, a compensation, to the run's own tenant.
+    pub(super) fn has_undone_locally(&self) -> bool {
+        self.replay.borrow().due_step().is_some_and(|step| step.tenant.is_empty())
+    }
+
+    /// See [`Run::format`].
+    pub(super) fn is_of_format_4(&self) -> bool {
+        self.replay.borrow().event.run.format == 0
     }
 
     /// Runs `work` once, like a feature: it can read rows and record events. The journal stores its
@@ -192,7 +226,12 @@ impl<'a> Flow<'a> {
 
     /// Returns the log time at which the run first reached this step.
     pub fn now(&self) -> Time {
-        Time(self.number("now", |tx| tx.now().0))
+        let inputs = self.replay.borrow().received;
+        let known = self.last_time.get().filter(|(at, _)| *at == inputs && !self.is_of_format_4());
+        let time =
+            known.map_or_else(|| Time(self.number("now", |tx| tx.now().0)), |(_, time)| time);
+        self.last_time.set(Some((inputs, time)));
+        time
     }
 
     /// Returns a new id, as [`Tx::new_id`] does.
@@ -221,27 +260,6 @@ impl<'a> Flow<'a> {
     pub fn signal<E: Event>(&self) -> impl Future<Output = E> {
         self.mark(Entry { event: E::ID.0, ..Entry::new(EntryKind::Wait, E::NAME) });
         async { data_of(&Received::take(&self.received, |input| input.event == E::ID.0).await) }
-    }
-
-    /// Waits for `work`, but not longer than `duration`. Calls that `work` has begun continue.
-    ///
-    /// # Errors
-    /// DEADLINE_EXCEEDED.
-    pub fn within<F: Future>(
-        &self,
-        duration: Duration,
-        work: F,
-    ) -> impl Future<Output = FlowResult<F::Output>> {
-        let race = first(work, self.sleep(duration));
-        async {
-            match race.await {
-                Either::Left(result) => Ok(result),
-                Either::Right(()) => {
-                    let reason = "a deadline of the workflow has passed";
-                    Err(Refusal::platform(Code::DeadlineExceeded, reason).into())
-                }
-            }
-        }
     }
 
     /// Registers a compensation. If the run fails or is cancelled, its compensations run one after
@@ -290,7 +308,7 @@ impl<'a> Flow<'a> {
 
     pub(super) fn step<T>(&self, number: u64) -> Step<'_, T> {
         let Flow { received, compensations, .. } = self;
-        Step { received, compensations, number, response: PhantomData }
+        Step { received, compensations, number, tenant: String::new(), response: PhantomData }
     }
 
     /// Takes a step without an effect.
@@ -304,8 +322,22 @@ impl<'a> Flow<'a> {
     }
 
     fn sleep_to(&self, until: impl FnOnce(Time) -> Time) -> impl Future<Output = ()> {
-        let step = self.step::<()>(self.take_sleep(until));
-        async { step.await.unwrap_or_default() }
+        self.await_sleep(self.take_sleep(until))
+    }
+
+    pub(super) fn await_sleep(&self, number: u64) -> impl Future<Output = ()> {
+        let sleep = Sleep { flow: self, number };
+        async move {
+            self.step::<()>(number).await.unwrap_or_default();
+            drop(sleep);
+        }
+    }
+
+    /// Removes the timer of a sleep for which nothing will wait.
+    pub(super) fn drop_sleep(&self, number: u64) {
+        if !self.is_of_format_4() && !self.replay.borrow().is_replaying() {
+            self.dropped_sleeps.borrow_mut().push(number);
+        }
     }
 
     /// Returns the number of the step.
@@ -333,6 +365,17 @@ impl<'a> Flow<'a> {
         }
         effect(&mut tx, &self.replay.borrow().event.run, &mut step);
         self.replay.borrow_mut().append(tx.now(), step)
+    }
+}
+
+struct Sleep<'f, 'a> {
+    flow: &'f Flow<'a>,
+    number: u64,
+}
+
+impl Drop for Sleep<'_, '_> {
+    fn drop(&mut self) {
+        self.flow.drop_sleep(self.number);
     }
 }
 

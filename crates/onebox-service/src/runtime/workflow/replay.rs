@@ -98,7 +98,7 @@ impl Replay {
         stop(Refusal::platform(Code::FailedPrecondition, message))
     }
 
-    fn due_step(&self) -> Option<&Entry> {
+    pub(super) fn due_step(&self) -> Option<&Entry> {
         self.steps.front().filter(|step| step.inputs == self.received)
     }
 }

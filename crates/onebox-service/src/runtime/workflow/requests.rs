@@ -13,7 +13,7 @@ use super::flow::Flow;
 use super::replay::stop;
 use super::step::data_of;
 use super::wake::{Wake, WakeAction};
-use super::{Workflow, WorkflowMethod, driver};
+use super::{Workflow, WorkflowMethod, driver, inbox};
 use crate::author::context::{RecordedEvents, unlimited};
 use crate::platform::journal::{
     Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
@@ -52,7 +52,8 @@ fn definition<W: Workflow>() -> Definition<'static> {
 /// # Errors
 /// The cluster's format has no workflows.
 pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> Outcome<Run> {
-    let has_format = or_abort(format::active(tx.keyspace())).require(Format::V4, "a workflow");
+    let format = or_abort(format::active(tx.keyspace()));
+    let has_format = format.require(Format::V4, "a workflow");
     has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
     let caller = tx.caller();
     let mut event = WorkflowAdvanced::of(Run {
@@ -63,6 +64,7 @@ pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> O
         has_all_roles: caller.has_all_roles,
         started_at: tx.now().0,
         seed: tx.random(),
+        format: if format > Format::V4 { format.0 } else { 0 },
         ..Run::default()
     });
     event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
@@ -81,19 +83,21 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         WakeAction::Expire => return,
         WakeAction::Check => return compare(workflow, tx, run),
         WakeAction::Abandon => return abandon(workflow, tx, run),
+        _ if or_abort(inbox::is_waiting(tx.keyspace(), tx.tenant(), &run, WakeAction::Abandon)) => {
+            return abandon(workflow, tx, run);
+        }
         // The run has continued as a new one.
         WakeAction::Result if wake.step < run.first => return,
         WakeAction::Result => Some(EntryKind::Result),
         WakeAction::Continue => None,
-        WakeAction::Cancel if !run.refusal.is_empty() || run.exceeds(Room::Compensations) => return,
+        WakeAction::Cancel if !inbox::can_cancel(&run) => return,
         WakeAction::Cancel => Some(EntryKind::Cancel),
         WakeAction::Retry => run.has_failed_compensation.then_some(EntryKind::Retry),
         WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
     };
     let (caller, mut event) = (run.starter(), WorkflowAdvanced::of(run));
     if let Some(kind) = kind {
-        let Wake { step, response: data, refusal, reason, .. } = wake;
-        event.append(tx.now(), Entry { step, data, refusal, reason, ..Entry::new(kind, "") });
+        inbox::append(tx, &mut event, wake.into_input(kind));
     }
     let advanced =
         nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance(workflow, tx, event.clone()))));
@@ -237,7 +241,7 @@ impl Tx<'_> {
     pub(super) fn pass_signal(&mut self, run: u64, signal: Entry) -> bool {
         let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };
         let mut advanced = WorkflowAdvanced::of(run);
-        advanced.append(self.now(), signal);
+        inbox::append(self, &mut advanced, signal);
         if advanced.run.exceeds(Room::Signals) {
             let message = format!(
                 "the journal of run {} has no room for a signal; a workflow with many signals must \
@@ -251,7 +255,7 @@ impl Tx<'_> {
         true
     }
 
-    /// Cancels a run soon after this request, unless it ends first. Its compensations then run.
+    /// Cancels a run, unless an earlier input ends it. Its compensations then run.
     /// Returns false if the run has ended or does not exist.
     pub fn cancel_workflow(&mut self, run: u64) -> bool {
         let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };

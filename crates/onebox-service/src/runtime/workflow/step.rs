@@ -4,7 +4,7 @@
 //! in the order of the journal, so each replay sees the same winner of a race.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::{Pin, pin};
@@ -25,18 +25,27 @@ pub(super) struct Received {
     pub(super) results: BTreeMap<u64, Entry>,
     /// The other inputs, until a future takes them.
     pub(super) untaken: Vec<Entry>,
+    /// The entries of the inputs that have completed no future.
+    pub(super) unread: BTreeSet<u64>,
+    /// A race hides the unread inputs after this entry.
+    pub(super) last_visible: Option<u64>,
     /// A combinator may poll only the futures that were woken.
     pub(super) wakers: Vec<Waker>,
 }
 
 impl Received {
     pub(super) fn add(&mut self, input: Entry) {
+        self.unread.insert(input.number);
         if input.kind() == EntryKind::Result {
             self.results.entry(input.step).or_insert(input);
         } else {
             self.untaken.push(input);
         }
         self.wakers.drain(..).for_each(Waker::wake);
+    }
+
+    pub(super) fn is_visible(&self, input: u64) -> bool {
+        self.last_visible.is_none_or(|last| input <= last) || !self.unread.contains(&input)
     }
 
     /// Returns true if a call has certainly had no effect.
@@ -52,10 +61,14 @@ impl Received {
     ) -> impl Future<Output = Entry> {
         poll_fn(move |context| {
             let mut received = received.borrow_mut();
-            match received.untaken.iter().position(&is_wanted) {
-                Some(position) => Poll::Ready(received.untaken.remove(position)),
-                None => received.wait(context),
-            }
+            let found = received
+                .untaken
+                .iter()
+                .position(|it| is_wanted(it) && received.is_visible(it.number));
+            let Some(position) = found else { return received.wait(context) };
+            let input = received.untaken.remove(position);
+            received.unread.remove(&input.number);
+            Poll::Ready(input)
         })
     }
 
@@ -71,12 +84,14 @@ pub struct Step<'f, T> {
     pub(super) received: &'f RefCell<Received>,
     pub(super) compensations: &'f Compensations,
     pub(super) number: u64,
+    /// The tenant that the call names, if any.
+    pub(super) tenant: String,
     pub(super) response: PhantomData<fn() -> T>,
 }
 
 impl<T: Message + Default + 'static> Step<'_, T> {
     /// Registers a compensation. If the run fails, onebox waits for the result of this call, and
-    /// after a success calls the request that `undo` returns.
+    /// after a success calls the request that `undo` returns, in the same tenant.
     ///
     /// The run is parked if that request is refused, or if the outcome of this call is unknown.
     pub fn undo_with<R: Callable<V>, V>(self, undo: impl Fn(T) -> R + 'static) -> Self {
@@ -96,8 +111,9 @@ impl<T: Message + Default + 'static> Step<'_, T> {
         is_accepted: fn(&FlowError) -> bool,
     ) -> Self {
         let number = self.number;
+        let tenant = self.tenant.clone();
         self.compensations.add(async move |flow| match flow.step::<T>(number).await {
-            Ok(response) => match flow.call(&undo(response)).await {
+            Ok(response) => match flow.call_to_undo(&tenant, &undo(response)).await {
                 Err(error) if !is_accepted(&error) => Err(error),
                 Ok(_) | Err(_) => Ok(()),
             },
@@ -116,10 +132,12 @@ impl<T: Message + Default> Future for Step<'_, T> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<FlowResult<T>> {
         let mut received = self.received.borrow_mut();
-        match received.results.get(&self.number) {
-            Some(result) => Poll::Ready(result_of(result)),
-            None => received.wait(context),
-        }
+        let arrived = received.results.get(&self.number).map(|result| result.number);
+        let Some(input) = arrived.filter(|it| received.is_visible(*it)) else {
+            return received.wait(context);
+        };
+        received.unread.remove(&input);
+        Poll::Ready(result_of(&received.results[&self.number]))
     }
 }
 
@@ -153,8 +171,8 @@ pub enum Either<L, R> {
     Right(R),
 }
 
-/// Waits for one of two futures, and drops the other. If both are ready, `left` wins. A dropped call
-/// still takes effect, and a dropped wait consumes no signal.
+/// Like [`Flow::first`](super::Flow::first), but `left` wins if both are ready, whichever input came
+/// first.
 pub async fn first<L: Future, R: Future>(left: L, right: R) -> Either<L::Output, R::Output> {
     let (mut left, mut right) = (pin!(left), pin!(right));
     poll_fn(|context| match left.as_mut().poll(context) {

@@ -47,6 +47,31 @@ pub fn result(flow: &Flow<'_>, step: u64) -> Option<FlowResult<Vec<u8>>> {
     received.results.get(&step).map(|entry| check_success(entry).map(|()| entry.data.clone()))
 }
 
+/// Returns the entry of the input that [`result`] would return.
+pub fn arrival_of_result(flow: &Flow<'_>, step: u64) -> Option<u64> {
+    flow.received.borrow().results.get(&step).map(|input| input.number)
+}
+
+/// Returns the entry of the input that [`take_signal`] would return.
+pub fn arrival_of_signal(flow: &Flow<'_>, event: &EventInfo) -> Option<u64> {
+    flow.received.borrow().untaken.iter().find(|it| it.event == event.id.0).map(|it| it.number)
+}
+
+/// Removes the timer of a sleep for which nothing will wait.
+pub fn drop_sleep(flow: &Flow<'_>, step: u64) {
+    flow.drop_sleep(step);
+}
+
+/// See [`Run::format`](crate::journal::Run::format).
+pub fn is_of_format_4(flow: &Flow<'_>) -> bool {
+    flow.is_of_format_4()
+}
+
+/// Returns true if release 0.2.0 has sent the next step, a compensation, to the run's own tenant.
+pub fn has_undone_locally(flow: &Flow<'_>) -> bool {
+    flow.has_undone_locally()
+}
+
 /// Like [`Flow::transact`].
 pub fn transact(
     flow: &Flow<'_>,

@@ -7,7 +7,7 @@
 use prost::{Enumeration, Message};
 
 use crate::Time;
-use crate::platform::journal::Run;
+use crate::platform::journal::{Entry, EntryKind, Run};
 use crate::platform::message::ReplyTemplate;
 use crate::platform::timer::{AnyRequest, TimerSet};
 
@@ -89,6 +89,11 @@ impl Wake {
             WakeAction::Expire => "deletes the ended",
             WakeAction::Check => "checks",
         }
+    }
+
+    pub(super) fn into_input(self, kind: EntryKind) -> Entry {
+        let Wake { step, response: data, refusal, reason, .. } = self;
+        Entry { step, data, refusal, reason, ..Entry::new(kind, "") }
     }
 
     pub(super) fn request(run: &Run, action: WakeAction, step: u64) -> AnyRequest {

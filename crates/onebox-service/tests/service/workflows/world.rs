@@ -53,14 +53,21 @@ impl<const NUMBER: u32> WorkflowMethod for Build<NUMBER> {
 pub(super) struct World {
     pub(super) rows: TestKeyspace,
     pub(super) resume: fn(&mut Tx<'_>, Wake),
-    sent: Vec<MessageSent>,
+    pub(super) sent: Vec<MessageSent>,
     seed: u64,
 }
 
 impl World {
     pub(super) fn start<W: Workflow<Request = Text>>(request: &str) -> Result<World, Failure> {
+        World::start_in::<W>(Format::NEWEST, request)
+    }
+
+    pub(super) fn start_in<W: Workflow<Request = Text>>(
+        format: Format,
+        request: &str,
+    ) -> Result<World, Failure> {
         let (mut rows, request) = (TestKeyspace::default(), text(request));
-        format::set_active(&mut rows, Format::V4).unwrap();
+        format::set_active(&mut rows, format).unwrap();
         let mut world = World { rows, resume: workflow::resume::<W>, sent: Vec::new(), seed: 0 };
         world.request(move |tx| drop(workflow::start::<W>(tx, &request).unwrap()))?;
         Ok(world)

@@ -50,7 +50,8 @@ impl OutsideCalls {
         for event in private.events().filter(|event| event.id == EndpointCalled::ID) {
             let call = EndpointCalled::decode(event.data).expect("a replica has applied the event");
             let reply = &call.reply.request;
-            let groups = self.by_reply.entry(reply.name().to_owned()).or_default();
+            let groups =
+                self.by_reply.entry(type_of(reply.name(), &reply.value).to_owned()).or_default();
             groups.entry(reply.value.clone()).or_default().calls.push(call.clone());
             if let Some(other) = self.by_key.insert(call.key.clone(), call.clone())
                 && !self.is_repetition(&other, &call)
@@ -76,7 +77,7 @@ impl OutsideCalls {
         (name, body): (&str, &[u8]),
         provider: &Provider,
     ) -> Result<(), Violation> {
-        let Some(groups) = self.by_reply.get_mut(name) else { return Ok(()) };
+        let Some(groups) = self.by_reply.get_mut(type_of(name, body)) else { return Ok(()) };
         let mut prefixes = (0..body.len()).rev().map(|length| &body[..length]);
         let prefix = prefixes.find(|prefix| groups.contains_key(*prefix));
         let Some(group) = prefix.and_then(|it| groups.get_mut(it)) else { return Ok(()) };
@@ -116,6 +117,11 @@ impl OutsideCalls {
             open => Err((ONE_RESULT, format!("{open} calls have no result"))),
         }
     }
+}
+
+/// The result of a step names its run, and its record has no method.
+fn type_of<'n>(name: &'n str, reply: &[u8]) -> &'n str {
+    if Wake::of(reply).is_some() { "a step" } else { name }
 }
 
 /// Returns true if the provider's records allow this reply to a call.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::message::MessageSent;
 use onebox_service::timer::AnyRequest;
+use onebox_service::workflow::Wake;
 use onebox_service::{Address, Event, Schema};
 use prost::Message;
 
@@ -66,6 +67,8 @@ pub(crate) fn check(tenants: &Tenants, schema: &Schema) -> Result<(), Violation>
             let missing = sequence.iter().take(checked).find(|request| {
                 let method = schema.feature_of_request(request.name());
                 let method = method.map_or("", |method| schema.info(method).name);
+                // The result of a step has no method.
+                let method = if Wake::of(&request.value).is_some() { "" } else { method };
                 // A reply continues with the result of its message.
                 !rest.any(|(name, body)| name == method && body.starts_with(&request.value))
             });
@@ -99,11 +102,19 @@ fn expected<'t>(tenants: &'t Tenants, service: &str) -> Expected<'t> {
             // The operator returns the messages to a tenant that does not exist.
             let destination =
                 if to.tenant.is_empty() { Some(number) } else { tenants.named(&to.tenant) };
-            if let Some(destination) = destination.filter(|_| to.service == service) {
-                expect(destination, service, sent.iter().map(|it| &it.request).collect());
+            // The messages of features have one order, and so do the steps of each run.
+            let mut by_run = BTreeMap::<_, Vec<_>>::new();
+            for message in sent {
+                let wake = message.reply.as_ref().and_then(|reply| Wake::of(&reply.request.value));
+                by_run.entry(wake.map(|wake| wake.run)).or_default().push(message);
             }
-            let replies = sent.iter().filter_map(|message| message.reply.as_ref());
-            expect(number, service, replies.map(|reply| &reply.request).collect());
+            for sent in by_run.values() {
+                if let Some(destination) = destination.filter(|_| to.service == service) {
+                    expect(destination, service, sent.iter().map(|it| &it.request).collect());
+                }
+                let replies = sent.iter().filter_map(|message| message.reply.as_ref());
+                expect(number, service, replies.map(|reply| &reply.request).collect());
+            }
         }
     }
     expected

@@ -10,6 +10,21 @@ const compensations = [];
 const retentions = [];
 /** @type {[error: Foreign] | undefined} */
 let crash;
+/** The calls of the function, or of the running compensation. @type {Step[]} */
+let begunCalls = [];
+/** A promise may have lost a race, so the end of the function must not wait for it. */
+let hasRacedPromises = false;
+/** A run keeps the rules of the format in which it began. */
+let isOfFormat4 = false;
+
+for (const name of /** @type {const} */ (["race", "any"])) {
+  /** @type {Code} */
+  const original = Promise[name];
+  Promise[name] = function (/** @type {Foreign} */ promises) {
+    hasRacedPromises = true;
+    return original.call(this, promises);
+  };
+}
 
 class FlowError {
   /** @param {Failed} failed */
@@ -27,6 +42,30 @@ class FlowError {
   }
 }
 
+/** Only the prototype changes, because a real `Error` without a handler parks the run at once. */
+function makeFlowErrorsErrors() {
+  Object.setPrototypeOf(FlowError.prototype, Error.prototype);
+  Object.defineProperties(FlowError.prototype, {
+    name: { value: "FlowError", writable: true },
+    message: {
+      get() {
+        return `${this.refusal}: ${this.reason}`;
+      },
+      set(value) {
+        Object.defineProperty(this, "message", { value, writable: true });
+      },
+    },
+  });
+}
+
+/** Returns the position of the step with the earliest input, or -1. @param {Pollable[]} steps */
+function earliest(steps) {
+  if (isOfFormat4 || steps.length === 1) return steps.findIndex((step) => step.poll());
+  const arrivals = steps.map((step) => step.arrival());
+  const first = Math.min(...arrivals);
+  return first < Infinity ? arrivals.indexOf(first) : -1;
+}
+
 /** @param {Settled} result */
 function unwrapped(result) {
   if (result.length !== 1) throw new FlowError(result);
@@ -34,22 +73,33 @@ function unwrapped(result) {
 }
 
 class Step {
-  /** @param {Wait["poll"]} poll */
-  constructor(poll) {
+  isAwaited = false;
+  /** The code has accepted that the step fails, or ends after the function. */
+  isDetached = false;
+  /** @type {string | undefined} */
+  tenant;
+
+  /** @param {Pollable["poll"]} poll @param {() => number | undefined} arrival */
+  constructor(poll, arrival) {
     /** @type {Settled | undefined} */
     let result;
-    this.poll = () => (result ??= poll());
+    let entry = Infinity;
+    this.arrival = () => (result ? entry : (entry = arrival() ?? Infinity));
+    this.poll = () => (result ??= this.arrival() < Infinity ? poll() : undefined);
   }
 
   /** @param {Code} [resolved] @param {Code} [rejected] */
   // oxlint-disable-next-line unicorn/no-thenable -- A promise would begin to wait at once.
   then(resolved, rejected) {
-    const settled = new Promise((settle) => waits.push({ poll: this.poll, settle }));
+    this.isAwaited = true;
+    const { poll, arrival } = this;
+    const settled = new Promise((settle) => waits.push({ poll, arrival, settle }));
     return settled.then(unwrapped).then(resolved, rejected);
   }
 
   /** @param {Code} rejected */
   catch(rejected) {
+    this.isDetached = true;
     return this.then(undefined, rejected);
   }
 
@@ -57,7 +107,7 @@ class Step {
   undoWith(method, request) {
     flow.compensate(() =>
       this.then(
-        (response) => flow.call(method, request(response)),
+        (response) => flow.call(method, request(response), host.HasUndoneLocally() ? {} : this),
         (error) => error.isOutcomeUnknown && api.refuse("UNKNOWN", "a call may have taken effect"),
       ),
     );
@@ -67,13 +117,27 @@ class Step {
 
 /** @param {bigint} number @param {string} [method] */
 function resultOf(number, method) {
-  return new Step(() => host.Result(number, method));
+  return new Step(
+    () => host.Result(number, method),
+    () => host.ResultArrival(number),
+  );
 }
 
 /** A promise would continue after it has lost a race. @param {unknown} step */
 function checkIsStep(step) {
   if (step instanceof Step) return;
   throw new Error("within() and first() take steps of the flow, and no promises");
+}
+
+/** @param {Step[]} steps @param {(winner: number, result: Settled) => Settled} finish */
+function race(steps, finish) {
+  for (const step of steps) step.isDetached = true;
+  const poll = () => {
+    const winner = earliest(steps);
+    const result = steps[winner]?.poll();
+    return result && finish(winner, result);
+  };
+  return new Step(poll, () => Math.min(...steps.map((step) => step.arrival())));
 }
 
 /** @type {Settled} */
@@ -87,7 +151,12 @@ const flow = {
   newId: host.NewId,
   random: host.Random,
   hasChange: host.HasChange,
-  call: (method, request, it) => resultOf(host.Call(method, request, it?.tenant), method),
+  call(method, request, how) {
+    const step = resultOf(host.Call(method, request, how?.tenant), method);
+    step.tenant = how?.tenant;
+    begunCalls.push(step);
+    return step;
+  },
   transact: (name, type, work) => unwrapped(host.Transact(name, work ?? type, work && type)),
   record(type, event) {
     flow.transact(host.PublicName(type).split(".").pop(), () => host.Record(type, event));
@@ -96,21 +165,27 @@ const flow = {
   sleepUntil: (time) => resultOf(host.Sleep(undefined, time)),
   signal(type) {
     host.ExpectSignal(type);
-    return new Step(() => host.TakeSignal(type));
+    return new Step(
+      () => host.TakeSignal(type),
+      () => host.SignalArrival(type),
+    );
   },
   within(duration, step) {
     checkIsStep(step);
-    const sleep = flow.sleep(duration);
-    return new Step(() => step.poll() ?? (sleep.poll() && DEADLINE));
+    const sleep = host.Sleep(duration);
+    const limited = race([step, resultOf(sleep)], (winner, result) => {
+      host.DropSleep(sleep);
+      return winner === 0 ? result : DEADLINE;
+    });
+    if (begunCalls.includes(step)) begunCalls.push(limited);
+    return limited;
   },
   first(steps) {
     Object.values(steps).forEach(checkIsStep);
-    return new Step(() => {
-      for (const name in steps) {
-        const result = steps[name].poll();
-        if (result) return result.length === 1 ? [{ [name]: result[0] ?? true }] : result;
-      }
-    });
+    const names = Object.keys(steps);
+    return race(Object.values(steps), (winner, result) =>
+      result.length === 1 ? [{ [names[winner]]: result[0] ?? true }] : result,
+    );
   },
   compensate: (undo) => host.Compensate(compensations.push(undo) - 1),
   failure() {
@@ -124,11 +199,42 @@ const flow = {
   },
 };
 
+/**
+ * Waits for the calls that the code has forgotten, and throws a failure that nothing has caught.
+ * @param {Foreign[]} earlier The failures from before the code began.
+ */
+async function finishCalls(earlier) {
+  // The list grows while forgotten async functions continue.
+  for (let at = 0; at <= begunCalls.length; at++) {
+    if (at === 0 || at === begunCalls.length) await afterReactions();
+    const step = begunCalls[at];
+    if (!step || step.isDetached) continue;
+    if (!step.isAwaited) await step;
+    else if (!hasRacedPromises && !step.poll()) await step.catch(() => {});
+  }
+  for (const error of host.Rejections()) {
+    const isFailure = error instanceof FlowError || error instanceof Refusal;
+    if (isFailure && !earlier.includes(error)) throw error;
+  }
+}
+
+/** Settles when all other promises have reacted to the inputs so far. */
+function afterReactions() {
+  return new Step(
+    () => [undefined],
+    () => Number.MAX_VALUE,
+  );
+}
+
 /** Runs the function or a compensation. Earlier waits never end. @param {Code} code */
 async function drive(code) {
   waits = [];
+  begunCalls = [];
   try {
-    host.Complete(await code());
+    const earlier = host.Rejections();
+    const result = await code();
+    if (!isOfFormat4) await finishCalls(earlier);
+    host.Complete(result);
   } catch (error) {
     if (error instanceof Refusal) host.Refuse(error.type, error.detail);
     else if (!(error instanceof FlowError)) crash = [error];
@@ -143,18 +249,20 @@ api.asRefusal = (error) => (error instanceof FlowError ? error : asRefusal(error
 api.workflow = (method, code, options) => {
   retentions[register("workflow", method, code)] = options?.retention;
 };
+root.UsesFinally = (position) => /\bfinally\s*[{(]/.test(String(methods[position]));
 root.Retention = (position) => retentions[position] ?? api.days(7);
 root.Begin = (position, request) => {
   // A refusal would end each open run, and skip its compensations.
   if (!methods[position]) throw new Error("the pushed code does not implement this workflow");
+  isOfFormat4 = host.IsOfFormat4();
+  if (!isOfFormat4) makeFlowErrorsErrors();
   drive(() => methods[position](flow, request));
 };
 root.Undo = (number) => drive(() => compensations[number](flow));
 root.Advance = () => {
   if (crash) throw crash[0];
-  return waits.some((wait, position) => {
-    const result = wait.poll();
-    if (result) waits.splice(position, 1)[0].settle(result);
-    return result;
-  });
+  const position = earliest(waits);
+  const result = waits[position]?.poll();
+  if (result) waits.splice(position, 1)[0].settle(result);
+  return position >= 0;
 };

@@ -12,7 +12,9 @@ type Description = { methods: Slot[]; events: Slot[]; tables: [string, Accessor[
 
 type Failed = [refusal: string, reason: string, isOutcomeUnknown: boolean, number: number];
 type Settled = [value: Foreign] | Failed;
-type Wait = { poll: () => Settled | undefined; settle: (result: Settled) => void };
+/** `arrival` returns the entry of the input that would settle `poll`, or Infinity. */
+type Pollable = { poll: () => Settled | undefined; arrival: () => number };
+type Wait = Pollable & { settle: (result: Settled) => void };
 
 declare const host: Record<string, Code>;
 declare const description: string;

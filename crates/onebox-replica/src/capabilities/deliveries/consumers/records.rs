@@ -163,6 +163,7 @@ impl Progress<'_> {
             name: request.name(),
             body: &request.value,
             has_reply: false,
+            is_result: false,
             is_skipped: false,
         };
         execute_incoming(entry, &incoming)?;

@@ -9,7 +9,7 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault};
+use onebox_service::{Address, Code, Fault};
 use prost::Message;
 
 use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
@@ -59,10 +59,7 @@ impl Task for OutboxTask {
         // on its way then, so an empty batch first checks whether the tenant exists now.
         let messages =
             if outbox.lacks_tenant() { Vec::new() } else { oldest_messages(context, &outbox)? };
-        let mut to = outbox.to.clone();
-        if to.tenant.is_empty() {
-            to.tenant.clone_from(&context.own.tenant);
-        }
+        let to = Address::new(&outbox.to.service, outbox.to.receiver(&context.own.tenant));
         self.phase = Phase::Sending(outbox.clone());
         let batch = MessageBatch { from: context.own.clone(), outbox, messages };
         let command = DeliveryCommand::new("", Operation::Receive(batch));

@@ -1,0 +1,67 @@
+//! Passes the results of messages and outside calls to their senders.
+//!
+//! Invariant: the entry that stores a result also adds it to the journal of its run, or else to the
+//! service's own outbox.
+
+use onebox_service::message::{MessageSent, Origin};
+use onebox_service::workflow::{self, Wake};
+use onebox_service::{Address, Fault, KeyspaceMut, TenantId};
+use prost::Message;
+
+use super::Scope;
+use crate::capabilities::seam::EntryContext;
+use crate::capabilities::timers::firing::apply_platform_events;
+use crate::log::entry::NewRecord;
+use crate::log::record_kind::RecordKind;
+use crate::writer::records::platform_record;
+
+/// The results that one command has for workflows.
+#[derive(Default)]
+pub(crate) struct Replies(Vec<Wake>);
+
+impl Replies {
+    pub(super) fn send(
+        &mut self,
+        space: &mut dyn KeyspaceMut,
+        scope: Scope<'_>,
+        reply: MessageSent,
+        origin: Origin,
+    ) -> Result<(), Fault> {
+        let Some(wake) = Wake::of(&reply.request.value) else {
+            return MessageSent { origin: origin.into(), ..reply }.enqueue(
+                space,
+                scope.tenant,
+                scope.now,
+            );
+        };
+        self.0.push(wake);
+        Ok(())
+    }
+
+    /// Adds a record for each result, after the record of the command.
+    pub(super) fn record(
+        self,
+        entry: &mut EntryContext<'_>,
+        tenant: TenantId,
+        tenant_name: &str,
+    ) -> Result<(), Fault> {
+        let now = entry.writer.open.time;
+        for wake in self.0 {
+            let caller = Address::new(entry.writer.service.schema().name, tenant_name).caller();
+            let request = &wake.encode_to_vec();
+            let events = workflow::deliver_result(&entry.writer.state, tenant, now, wake)?;
+            apply_platform_events(entry, tenant, &events)?;
+            let record = NewRecord {
+                tenant,
+                caller: &caller.name,
+                roles: &caller,
+                request,
+                ..platform_record(RecordKind::Received, &entry.writer.without_session())
+            };
+            entry.add_record(record, &events)?;
+            entry.writer.rows_used += events.iter().len() as u64;
+            entry.memory.timers.expect_after(now);
+        }
+        Ok(())
+    }
+}
