@@ -129,7 +129,7 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
 
 /// The new code serves before its types and specs are checked.
 fn push_and_check(service: &mut Running, started: Instant) -> Result<Option<Question>, String> {
-    match push::run(&["push", "--unchecked", "--at", &service.url()])? {
+    match push::run(&["push", "--unchecked", "--accept-loss", "--at", &service.url()])? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
         Err(question) => return Ok(question),
     }

@@ -32,6 +32,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 pub use self::webhook::new_secret;
+use crate::PerSchema;
 use crate::settings::Settings;
 
 /// The time limit of a request to another service. It includes the wait for events.
@@ -47,7 +48,7 @@ pub(crate) struct OutgoingHttp {
     services: BTreeMap<String, RemoteService>,
     endpoints: BTreeMap<String, endpoints::Endpoint>,
     /// The types of the responses to outside calls.
-    descriptors: OnceLock<prost_reflect::DescriptorPool>,
+    descriptors: PerSchema<prost_reflect::DescriptorPool>,
     webhook_timeout: Duration,
     /// Limits the bodies of webhooks that are read in the background.
     unread_bodies: Arc<Semaphore>,
@@ -89,7 +90,7 @@ impl OutgoingHttp {
         Ok(OutgoingHttp {
             client: OnceLock::new(),
             endpoints: endpoints::read(settings)?,
-            descriptors: OnceLock::new(),
+            descriptors: PerSchema::default(),
             services,
             webhook_timeout,
             unread_bodies,

@@ -16,6 +16,7 @@ pub(crate) mod placement;
 pub(crate) mod pushes;
 pub(crate) mod redirects;
 pub(crate) mod tenant_search;
+pub(crate) mod version_check;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};

@@ -26,7 +26,7 @@ use self::api::Api;
 use crate::bundle::Bundle;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
 use crate::schema::method::{Method, redact};
-use crate::schema::{LoadedSchema, change};
+use crate::schema::{LoadedSchema, change, meaning};
 use crate::version::{Version, forward_to_method};
 
 /// A service that follows the pushes in its log.
@@ -175,6 +175,26 @@ impl Pushed for PushedService {
         let change =
             change::between(&Bundle::from_code(old)?.schema, &Bundle::from_code(new)?.schema)?;
         Ok(last.insert((ids, ServiceChange { base, ..change })).1.clone())
+    }
+
+    fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
+        let (old, new) = (self.load(old)?, self.load(new)?);
+        let mut losses = meaning::renamed(old.loaded, new.loaded);
+        let mut missing = new.program.missing_code()?;
+        if !missing.is_empty() {
+            let implemented = old.program.implemented_code()?;
+            missing.retain(|it| implemented.contains(it));
+        }
+        losses.extend(missing.iter().map(|it| format!("the code lacks {it}; restore its file")));
+        Ok(losses)
+    }
+
+    fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
+        Ok(meaning::incomplete_results(self.load(old)?.loaded, self.load(new)?.loaded))
+    }
+
+    fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String> {
+        Ok(self.load(code)?)
     }
 
     fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault> {

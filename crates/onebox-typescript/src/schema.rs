@@ -5,6 +5,7 @@
 
 pub(crate) mod change;
 pub(crate) mod declared;
+pub(crate) mod meaning;
 pub(crate) mod method;
 pub(crate) mod table;
 pub(crate) mod target;

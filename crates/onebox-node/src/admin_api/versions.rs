@@ -1,19 +1,27 @@
 //! The operation `versions`: lists, stores, activates and rolls back the modules of a pushed
 //! service.
 
+use std::time::Duration;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_gateway::{AdminRequest, check_tenant_name};
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{Module, Registry};
 use onebox_service::{Outcome, Time, Timestamp};
+use prost::Message;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::functions::{code_of, name_of, revisions_of};
 use super::report::{Cluster, Member};
 use super::{AdminApi, invalid, rejected};
 use crate::partitions::pushes::{self, Activation, RUST_BUILD};
 use crate::partitions::tenant_search::find_tenant;
+use crate::partitions::version_check::{self, Progress, Switch};
+
+/// The time for which one request with a cursor checks runs.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl AdminApi {
     pub(super) async fn versions(&self, request: &AdminRequest) -> Outcome<Value> {
@@ -32,22 +40,54 @@ impl AdminApi {
             "store" => {
                 pushes::store(partitions, code_of(request)?, (name_of(request)?, caller)).await?
             }
-            "activate" => {
+            "activate" | "rollback" => {
                 let module = self.prepare_switch(request, &mut registries).await?;
-                let tenants = &self.trial_tenants(tenants).await?;
-                pushes::activate(partitions, &registries, Activation { module, caller, tenants })
+                let switch = Switch {
+                    module,
+                    is_rollback: action == "rollback",
+                    tenants: self.trial_tenants(tenants).await?,
+                    accepts_loss: request.get("acceptLoss") == "true",
+                    may_park_runs: request.get("unchecked") == "true",
+                };
+                if let Some(progress) = self.check_switch(request, &registries, &switch).await? {
+                    let cursor = STANDARD.encode(progress.encode_to_vec());
+                    return Ok(json!({ "checkedRuns": progress.runs, "cursor": cursor }));
+                }
+                if switch.is_rollback {
+                    pushes::roll_back(partitions, &registries, (module, caller)).await?;
+                } else {
+                    pushes::activate(
+                        partitions,
+                        &registries,
+                        Activation { module, caller, tenants: &switch.tenants },
+                    )
                     .await?;
-                module
-            }
-            "rollback" => {
-                let module = self.prepare_switch(request, &mut registries).await?;
-                pushes::roll_back(partitions, &registries, (module, caller)).await?;
+                }
                 module
             }
             _ => return Err(invalid("field action: use store, activate or rollback")),
         };
         tracing::info!(caller, action, version = %module, tenants, "changed the pushed service");
         Ok(json!({ "version": module.to_string() }))
+    }
+
+    /// Without a cursor, the check takes as long as it needs.
+    async fn check_switch(
+        &self,
+        request: &AdminRequest,
+        registries: &[Registry],
+        switch: &Switch,
+    ) -> Outcome<Option<Progress>> {
+        if switch.is_rollback {
+            registries.iter().try_for_each(|it| it.check_rollback(switch.module))?;
+        }
+        let cursor = request.get("cursor");
+        let bytes = STANDARD.decode(cursor.strip_prefix("start").unwrap_or(cursor)).ok();
+        let progress = bytes.and_then(|it| Progress::decode(&it[..]).ok());
+        let progress =
+            progress.ok_or_else(|| invalid("field cursor: use start, or the last cursor"))?;
+        let until = (!cursor.is_empty()).then(|| Instant::now() + CHECK_TIME_MAX);
+        version_check::check(&self.partitions, registries, switch, progress, until).await
     }
 
     /// Returns the module of a request, and gives the registries the revisions that it expects.

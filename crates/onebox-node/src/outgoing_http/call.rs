@@ -31,10 +31,11 @@ impl OutgoingHttp {
         self.endpoints.iter().map(|(name, endpoint)| (&name[..], endpoint.concurrency))
     }
 
-    /// Sends a call once. `left` is the time until its deadline.
+    /// Sends a call once. `left` is the time until its deadline. `schema` returns the schema that
+    /// is active in its partition, which a push can change before the response arrives.
     pub(crate) async fn call_endpoint(
         &self,
-        schema: &Schema,
+        schema: impl Fn() -> Result<&'static Schema, String>,
         call: EndpointCalled,
         left: Duration,
     ) -> Completion {
@@ -45,11 +46,14 @@ impl OutgoingHttp {
                     call.endpoint
                 )
             })?;
-            let decode = || DescriptorPool::decode(schema.descriptors).unwrap_or_default();
-            let returns =
-                self.descriptors.get_or_init(decode).get_message_by_name(&call.http.returns);
-            let returns =
-                returns.ok_or_else(|| format!("this build lacks {}", call.http.returns))?;
+            let name = call.http.returns.clone();
+            let returns = || {
+                let decode =
+                    |it: &Schema| DescriptorPool::decode(it.descriptors).unwrap_or_default();
+                let found = self.descriptors.get(schema()?, decode).get_message_by_name(&name);
+                found.ok_or_else(|| format!("this build lacks {name}"))
+            };
+            returns()?;
             let _slot = endpoint.slots.acquire().await;
             let answer = timeout(endpoint.timeout, self.exchange(endpoint, call, returns)).await;
             answer.map_err(|_| no_response(endpoint.timeout))?
@@ -62,7 +66,7 @@ impl OutgoingHttp {
         &self,
         endpoint: &Endpoint,
         EndpointCalled { http, key, .. }: EndpointCalled,
-        returns: MessageDescriptor,
+        returns: impl Fn() -> Result<MessageDescriptor, String>,
     ) -> Result<Answer, String> {
         // The slash ends the host, whatever the path is.
         let url = format!("{}/{}", endpoint.url, http.path.trim_start_matches('/'));
@@ -101,8 +105,11 @@ impl OutgoingHttp {
         let text = text.map(|text| without_token(text, endpoint));
         let body = match head.status {
             StatusCode::NO_CONTENT => Ok(Vec::new()),
-            status if status.is_success() && returns.fields().len() == 0 => Ok(Vec::new()),
-            status if status.is_success() => text.and_then(|text| response_of(&text, &returns)),
+            status if status.is_success() && returns()?.fields().len() == 0 => Ok(Vec::new()),
+            status if status.is_success() => {
+                let returns = returns()?;
+                text.and_then(|text| response_of(&text, &returns))
+            }
             // Such a body often quotes a part of the token.
             StatusCode::UNAUTHORIZED => Err("(check the setting endpoint_tokens)".to_owned()),
             status if status.is_redirection() => Err("(redirects are not followed)".to_owned()),

@@ -20,6 +20,7 @@ use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{PeerMessage, absent_tenant, tenant};
 use onebox_service::delivery::{CommittedEvent, EventsPage};
+use onebox_service::timer::PLATFORM_EVENT_ID_MIN;
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
@@ -497,8 +498,17 @@ fn decode(
                 continue;
             }
             for event in record.private().map_err(invalid)?.events() {
-                // A newer build recorded the event.
-                let Some((name, data)) = format(event.id, event.data) else { continue };
+                let Some((name, data)) = format(event.id, event.data) else {
+                    // Some events of the platform have no public form.
+                    if event.id.0 >= PLATFORM_EVENT_ID_MIN {
+                        continue;
+                    }
+                    return Err(invalid(format!(
+                        "this node cannot decode an event with the id {}; use a node with the newest \
+                         version of the service",
+                        event.id.0
+                    )));
+                };
                 events.push(FeedEvent {
                     entry: LogIndex(raw.index),
                     tenant: record.tenant,

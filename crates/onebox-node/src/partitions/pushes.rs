@@ -3,6 +3,7 @@
 //! Invariant: partition 0 changes last, because the nodes take their routes from it. Each function
 //! can be repeated after it has reached only some partitions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,8 +94,9 @@ pub(crate) async fn activate(
         let change = ServiceChange { tenants: tenants.to_vec(), ..change };
         commands.push((handle, of_service(Verb::Activate, (module, caller), registry, change)));
     }
+    let mut reached = BTreeMap::new();
     for (handle, activation) in commands.into_iter().rev() {
-        command(handle, activation).await?;
+        switch(handle, activation, &mut reached).await?;
     }
     partitions
         .confirm_count(registries.len() as u32, Instant::now() + FUNCTION_COMMAND_TIME_MAX)
@@ -109,9 +111,16 @@ pub(crate) async fn roll_back(
 ) -> Outcome<()> {
     registries.iter().try_for_each(|registry| registry.check_rollback(module))?;
     let mut undo = Vec::new();
+    let mut reached = BTreeMap::new();
     for (handle, registry) in Vec::from_iter(partitions.all().zip(registries)).into_iter().rev() {
         let new = |verb, registry: &_, change| of_service(verb, (module, caller), registry, change);
-        match command(handle, new(Verb::Deactivate, registry, ServiceChange::default())).await {
+        match switch(
+            handle,
+            new(Verb::Deactivate, registry, ServiceChange::default()),
+            &mut reached,
+        )
+        .await
+        {
             Ok(after) => {
                 let was = registry.stack().find(|(active, _)| active.id() == module);
                 undo.extend(was.map(|it| (handle, new(Verb::Activate, &after, it.1.clone()))));
@@ -128,6 +137,20 @@ pub(crate) async fn roll_back(
     partitions
         .confirm_count(registries.len() as u32, Instant::now() + FUNCTION_COMMAND_TIME_MAX)
         .await
+}
+
+/// Sends a command, and adds the revision after it to `reached`. Partition 0 logs these revisions.
+async fn switch(
+    handle: &PartitionHandle,
+    mut change: FunctionCommand,
+    reached: &mut BTreeMap<u32, u64>,
+) -> Outcome<Registry> {
+    if handle.partition == 0 {
+        change.after.clone_from(reached);
+    }
+    let registry = command(handle, change).await?;
+    reached.insert(handle.partition, registry.revision);
+    Ok(registry)
 }
 
 async fn change(

@@ -11,6 +11,7 @@ use onebox_replica::capabilities::deliveries::dispatcher::{
     Action, Answer, Completion, Dispatcher, DispatcherConfig, TaskId,
 };
 use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
+use onebox_service::{Schema, pushed};
 use tokio::runtime::Handle;
 
 use crate::kafka::Kafka;
@@ -38,7 +39,11 @@ pub(crate) struct Destinations {
 }
 
 /// Dispatches until the node stops, or has deleted its replica.
-pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, runtime: &Handle) {
+pub(crate) fn run(
+    handle: &Arc<PartitionHandle>,
+    destinations: &Arc<Destinations>,
+    runtime: &Handle,
+) {
     let is_home = onebox_client::home_partition("default", handle.homes) == handle.partition;
     let mut dispatcher = Dispatcher::new(&**handle.service(), DispatcherConfig::default(), is_home);
     destinations.http.call_limits().for_each(|(name, max)| dispatcher.limit_calls(name, max));
@@ -108,9 +113,10 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
         }
         let polled = dispatcher.poll(handle.uptime(), &view, &mut |id, action| {
             let (destinations, sender) = (Arc::clone(destinations), sender.clone());
+            let handle = Arc::clone(handle);
             // The receiver is gone once the node has stopped.
             runtime.spawn(erased::task(async move {
-                drop(sender.send((id, destinations.perform(action).await)))
+                drop(sender.send((id, destinations.perform(&handle, action).await)))
             }));
         });
         if let Err(fault) = polled {
@@ -120,11 +126,11 @@ pub(crate) fn run(handle: &PartitionHandle, destinations: &Arc<Destinations>, ru
 }
 
 impl Destinations {
-    async fn perform(&self, action: Action) -> Completion {
+    async fn perform(&self, handle: &PartitionHandle, action: Action) -> Completion {
         let result = match action {
             Action::Call { call, micros_left } => {
-                let (schema, left) =
-                    (self.own.service().schema(), Duration::from_micros(micros_left));
+                let schema = || active_schema(handle);
+                let left = Duration::from_micros(micros_left);
                 return self.http.call_endpoint(schema, *call, left).await;
             }
             Action::Produce(batch) => return self.kafka.produce(batch).await,
@@ -158,4 +164,9 @@ impl Destinations {
         }
         self.port.as_ref()?.backend(service)
     }
+}
+
+fn active_schema(handle: &PartitionHandle) -> Result<&'static Schema, String> {
+    let view = handle.published_view().ok_or("the replica is closed")?;
+    pushed::active_schema(&**handle.service(), &view).map_err(|fault| fault.to_string())
 }

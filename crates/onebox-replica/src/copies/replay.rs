@@ -11,6 +11,7 @@ mod traced;
 use std::collections::BTreeSet;
 
 use onebox_service::execute::RecordedEvents;
+use onebox_service::{Code, version};
 use onebox_service::{Fault, FaultKind, TenantId, Time};
 use onebox_store::LogIndex;
 
@@ -195,8 +196,19 @@ impl Replay<'_> {
         }
         let (limits, events) = (&executor.writer.limits, &mut self.events);
         let state = &mut executor.writer.state;
-        let got =
+        let mut got =
             state.with_rollback(|state| recorded.run(service, method, limits, state, events))?;
+        // A push activates its version of `apply`, so pushed features need not support an older one.
+        let newest = *service.versions().end();
+        if service.logs_rows()
+            && got.as_ref().is_err_and(|it| it.code == Code::Internal)
+            && version::active(state)? < newest
+        {
+            got = state.with_rollback(|state| {
+                version::set_active(state, newest)?;
+                recorded.run(service, method, limits, state, events)
+            })?;
+        }
         if let Some(change) = recorded.compare(&got, events) {
             let case = || Detail::Case(Box::new(recorded.case(service, method, got, events)));
             self.report.add(recorded.method, change, id, case);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
-use onebox_service::pushed::with_active;
+use onebox_service::pushed::{check_again, with_active};
 use onebox_service::{Caller, Code, Fault, Format, MethodId, Refusal, TenantId, function, webhook};
 use onebox_store::state::Savepoint;
 use prost::Message;
@@ -77,6 +77,11 @@ impl Executor {
         }
         if let Some(refusal) = self.entry().check_admission(attempt, disk_is_low) {
             return Ok(refusal);
+        }
+        if let Err(refusal) =
+            check_again(&*self.writer.service, &self.writer.state, method, (caller, body))?
+        {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         }
         if let Some(refusal) = quotas::check_rate(&mut self.writer, tenant, tenant_name)? {
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));

@@ -12,7 +12,11 @@ use std::sync::Arc;
 use prost::Message;
 
 use crate::interfaces::function_runtime::ModuleId;
-use crate::{Fault, Keyspace, MethodId, Schema, Service, Time};
+use crate::interfaces::webhook;
+use crate::values::caller::needs_caller;
+use crate::{
+    Caller, Code, Fault, Keyspace, MethodId, MethodInfo, Outcome, Refusal, Schema, Service, Time,
+};
 
 /// Loads the modules of a pushed service. The errors of its methods describe an unusable module.
 #[expect(clippy::missing_errors_doc, reason = "the trait describes the errors")]
@@ -25,6 +29,15 @@ pub trait Pushed: Send + Sync {
 
     /// Checks that a module can replace another one. `old` is empty for the first module.
     fn change(&self, old: &[u8], new: &[u8]) -> Result<ServiceChange, String>;
+
+    /// Lists the data and the code that a compatible module would lose, or give another meaning.
+    fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
+
+    /// Lists the requests of the outside calls whose stored results lack a field of the new module.
+    fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
+
+    /// Returns a module as a service that runs its own code on any data.
+    fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String>;
 
     /// Returns the active module of a state.
     fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault>;
@@ -122,6 +135,62 @@ pub fn with_active<T>(
         Some(own) => run(&*active, own),
         None => run(service, method),
     })
+}
+
+/// Repeats the checks of the gateway with the module that will run a request. The gateway has used
+/// the published module, whose roles, fields and rules can differ.
+///
+/// # Errors
+/// As [`active_schema`]. The inner result is the refusal.
+#[inline]
+pub fn check_again(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+    method: MethodId,
+    (caller, request): (&Caller, &[u8]),
+) -> Result<Outcome<()>, Fault> {
+    if service.pushed().is_none() {
+        return Ok(Ok(()));
+    }
+    with_active(service, space, method, |active, method| {
+        authorize(active, method, caller)?;
+        let known = active.request_from_binary(method, request);
+        let known =
+            known.map_err(|bad| Refusal::platform(Code::InvalidArgument, bad.to_string()))?;
+        if known.len() < request.len() {
+            let message = "the version of the service is changing, and the active one lacks a field of \
+                           this request; the request had no effect";
+            return Err(Refusal::platform(Code::Unavailable, message));
+        }
+        Ok(())
+    })
+}
+
+/// Returns the [withheld](Caller::withheld) caller of a query that all allowed callers share. Its
+/// roles describe the permission that the gateway has checked.
+pub fn shared_caller(method: &MethodInfo) -> Caller {
+    let token = if method.is_public { "(public)" } else { "(token)" };
+    let roles = method.allow.iter().chain([&token]).map(|role| (*role).to_owned()).collect();
+    Caller { roles, ..Caller::withheld() }
+}
+
+fn authorize(service: &dyn Service, method: MethodId, caller: &Caller) -> Outcome<()> {
+    let info = service.schema().info(method);
+    let refuse =
+        |code, needed| Err(Refusal::platform(code, format!("{} requires {needed}", info.name)));
+    if caller.is_withheld() {
+        if *caller == shared_caller(info) { Ok(()) } else { Err(needs_caller()) }
+    } else if service.webhook(method).is_some() {
+        if *caller == webhook::caller(info.name) {
+            Ok(())
+        } else {
+            refuse(Code::PermissionDenied, "a signature")
+        }
+    } else if !info.is_public && *caller == Caller::default() {
+        refuse(Code::Unauthenticated, "a token")
+    } else {
+        info.check_caller(caller)
+    }
 }
 
 /// Returns the schema that a node presents to its users.

@@ -7,7 +7,7 @@
 use crate::author::context::unlimited;
 pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
 use crate::author::logged_rows::{self, Logging};
-use crate::author::pushed::with_active;
+use crate::author::pushed::{check_again, with_active};
 use crate::author::service::with_event_name;
 use crate::author::tx::{Access, Ids};
 use crate::platform::events;
@@ -20,8 +20,8 @@ use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
 use crate::values::failure::guarded;
 use crate::{
-    Code, EventId, Format, Keyspace, KeyspaceMut, MethodId, Reader, Refusal, RowCounts, Rows,
-    Service, TenantId, Time, Tx, format,
+    Code, EventId, Format, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal, RowCounts,
+    Rows, Service, TenantId, Time, Tx, format,
 };
 
 /// Runs the feature of a method and returns the encoded response. Replaces the contents of
@@ -183,7 +183,13 @@ pub fn query_and_count(
     context: &Context<'_>,
 ) -> (Result<Vec<u8>, Failure>, QueryUse) {
     let counted = with_reader(service, keyspace, context, |reader| {
-        let result = run_query(service, method, request, reader);
+        let result = guarded(|| {
+            check_again(service, keyspace, method, (context.caller, request))?
+                .map_err(Failure::Refused)?;
+            let info =
+                with_active(service, keyspace, method, |it, method| it.schema().info(method))?;
+            run_query(service, (method, info), request, reader)
+        });
         let access = reader.access();
         (result, QueryUse { rows: access.rows_used(), has_read_time: access.has_read_time() })
     });
@@ -203,20 +209,18 @@ pub fn query_standby(
     Some(shape.read(keyspace, &context.budget, |keyspace| {
         let reader =
             Reader::new(keyspace, context.caller, Access::new(context, Some(shape.version)));
-        run_query(service, method, request, &reader)
+        guarded(|| run_query(service, (method, service.schema().info(method)), request, &reader))
     }))
 }
 
 fn run_query(
     service: &dyn Service,
-    method: MethodId,
+    (method, info): (MethodId, &MethodInfo),
     request: &[u8],
     reader: &Reader<'_>,
 ) -> Result<Vec<u8>, Failure> {
-    guarded(|| {
-        reader.access().restrict(service.schema().info(method).limits);
-        reader.access().charge_outcome(function::query(service, method, reader, request))
-    })
+    reader.access().restrict(info.limits);
+    reader.access().charge_outcome(function::query(service, method, reader, request))
 }
 
 /// Applies the committed events of one request. There is no budget, because committed events must

@@ -15,11 +15,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The wait for all ready nodes.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(60);
 
+/// The checks of the cluster that the operator waives.
+#[derive(Clone, Copy)]
+pub(super) struct Waivers {
+    pub(super) unchecked: bool,
+    pub(super) accept_loss: bool,
+}
+
 pub(super) fn push(
     admin: &Admin,
     code: &[u8],
     name: &str,
     tenants: &[String],
+    waivers: Waivers,
 ) -> Result<(), String> {
     let stored = admin
         .post(PATH, json!({ "action": "store", "name": name, "code": STANDARD.encode(code) }))?;
@@ -28,7 +36,7 @@ pub(super) fn push(
     let activation = json!({
         "action": "activate", "version": version, "revisions": revisions, "tenants": tenants,
     });
-    admin.post(PATH, activation)?;
+    switch(admin, activation, waivers)?;
     await_nodes(admin, None)?;
     print_line(&match &tenants[..] {
         "" => format!("version {version} is active"),
@@ -39,17 +47,37 @@ pub(super) fn push(
     })
 }
 
-pub(super) fn roll_back(admin: &Admin, named: Option<&str>) -> Result<(), String> {
+pub(super) fn roll_back(
+    admin: &Admin,
+    named: Option<&str>,
+    waivers: Waivers,
+) -> Result<(), String> {
     let list = admin.get(PATH)?;
     // After an interrupted push or rollback, the partitions differ.
     let latest = items(&list["versions"]).rfind(|version| version["latestInPartitions"] != 0);
     let version = named.or(latest.map(|it| text(&it["id"]))).ok_or("no version was pushed")?;
-    admin.post(
-        PATH,
-        json!({ "action": "rollback", "version": version, "revisions": list["revisions"] }),
-    )?;
+    let rollback =
+        json!({ "action": "rollback", "version": version, "revisions": list["revisions"] });
+    switch(admin, rollback, waivers)?;
     let list = await_nodes(admin, None)?;
     print_line(&format!("rolled back {version}; version {} is active", text(&list["serving"])))
+}
+
+/// Repeats a command until the cluster has checked all runs, and has changed the version.
+fn switch(admin: &Admin, mut command: Value, waivers: Waivers) -> Result<(), String> {
+    command["unchecked"] = waivers.unchecked.to_string().into();
+    command["acceptLoss"] = waivers.accept_loss.to_string().into();
+    command["cursor"] = "start".into();
+    loop {
+        let mut response = admin.post(PATH, command.clone())?;
+        if response["cursor"].is_null() {
+            return Ok(());
+        }
+        if response["checkedRuns"] != 0 {
+            eprintln!("checked {} runs", response["checkedRuns"]);
+        }
+        command["cursor"] = response["cursor"].take();
+    }
 }
 
 pub(super) fn list(admin: &Admin) -> Result<(), String> {

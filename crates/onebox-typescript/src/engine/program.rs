@@ -69,8 +69,7 @@ impl Program {
     }
 
     pub(crate) fn new_engine(self: &Arc<Self>) -> Result<Idle, String> {
-        let has_workflows = self.schema.methods.iter().any(|method| method.role() == "workflow");
-        let idle = self.start(3 + usize::from(has_workflows))?.0.into_machine().reset();
+        let idle = self.start_for_requests()?.0.into_machine().reset();
         match idle.image_bytes() {
             ..=IMAGE_BYTES_MAX => Ok(idle),
             bytes => Err(format!(
@@ -78,6 +77,23 @@ impl Program {
                  {IMAGE_BYTES_MAX}; store large data in a table"
             )),
         }
+    }
+
+    /// Returns the functions that the schema needs and the script lacks, such as `apply(ItemAdded)`.
+    pub(crate) fn missing_code(self: &Arc<Self>) -> Result<Vec<String>, String> {
+        Ok(self.start_for_requests()?.1)
+    }
+
+    /// Returns the other functions that the schema needs.
+    pub(crate) fn implemented_code(self: &Arc<Self>) -> Result<Vec<String>, String> {
+        let missing = self.missing_code()?;
+        let needed = Program::new(self.schema, String::new(), String::new()).missing_code()?;
+        Ok(needed.into_iter().filter(|it| !missing.contains(it)).collect())
+    }
+
+    fn start_for_requests(self: &Arc<Self>) -> Result<(Rc<Session>, Vec<String>), String> {
+        let has_workflows = self.schema.methods.iter().any(|method| method.role() == "workflow");
+        self.start(3 + usize::from(has_workflows))
     }
 
     fn start(self: &Arc<Self>, parts: usize) -> Result<(Rc<Session>, Vec<String>), String> {

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
+use onebox_service::pushed::shared_caller;
 use onebox_service::{Caller, MethodId};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -113,8 +114,13 @@ impl Watch {
         };
         match response.await {
             Ok((position, message)) => {
-                let is_shared = !gateway.live_queries.is_personal(method);
-                let caller = if is_shared { Caller::withheld() } else { self.query.caller.clone() };
+                // A push may have changed the permission since the request.
+                let info = gateway.schema().info(method);
+                let is_allowed = info.check_caller(&self.query.caller).is_ok()
+                    && (info.is_public || self.query.caller != Caller::default());
+                let is_shared = is_allowed && !gateway.live_queries.is_personal(method);
+                let caller =
+                    if is_shared { shared_caller(info) } else { self.query.caller.clone() };
                 let latest = subscribe(gateway, Query { caller, ..self.query.clone() });
                 self.results =
                     Some(Results { latest, is_shared, position, began, result: message.clone() });

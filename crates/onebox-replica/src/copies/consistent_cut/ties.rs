@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use foundationdb_tuple::unpack;
 use onebox_service::delivery::{Inbox, Source};
 use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::{Address, Event, Fault, Keyspace, TenantId, Time, row_numbers};
@@ -43,6 +44,8 @@ pub struct Ties {
     pub(super) forgotten: BTreeMap<String, u32>,
     /// The ids whose keys are destroyed.
     pub(super) unreadable: BTreeSet<TenantId>,
+    /// The revision of the modules.
+    pub(super) revision: u64,
     pub(super) departure: Move,
     /// By the source.
     pub(super) arrivals: BTreeMap<u32, Move>,
@@ -63,6 +66,8 @@ pub(super) enum Change {
     Placed(String),
     Erased(String),
     Forgotten(String, u32),
+    /// A revision of the modules, with those of other partitions that precede it.
+    Revision(u64, BTreeMap<u32, u64>),
     Departure(Box<Move>),
     Arrival(Box<Move>),
     Outbox(TenantId, Outbox),
@@ -87,7 +92,7 @@ impl Ties {
     /// The fault of reading a row.
     pub fn read(keys: &Keys, space: &dyn Keyspace, last: LogIndex) -> Result<Ties, Fault> {
         use row_numbers::{ARRIVAL, DEPARTURE, ERASED_NAME, PLACEMENT, TENANT, TENANT_NAME};
-        let mut ties = Ties { last, ..Ties::new(keys) };
+        let mut ties = Ties { last, revision: Registry::read(space)?.revision, ..Ties::new(keys) };
         for index in [TENANT, TENANT_NAME, PLACEMENT, ERASED_NAME, DEPARTURE, ARRIVAL] {
             ties.read_index(space, TenantId::PLATFORM, index)?;
         }
@@ -143,6 +148,7 @@ impl Ties {
                 self.forgotten.entry(name.clone()).or_insert(partitions);
                 self.apply(Change::Erased(name));
             }
+            Change::Revision(revision, _) => self.revision = revision,
             Change::Departure(row) => self.departure = *row,
             Change::Arrival(row) => drop(self.arrivals.insert(row.source.partition, *row)),
             Change::Outbox(tenant, row) => {
@@ -198,6 +204,12 @@ impl Change {
                 let tenant = tenant_id(private.response).ok_or("the id of a tenant is invalid")?;
                 out.extend([Change::Named(tenant, name()), Change::Served(name(), Some(tenant))]);
             }
+            Function => {
+                let command = FunctionCommand::decode(private.request).map_err(invalid)?;
+                if matches!(command.verb(), Verb::Activate | Verb::Deactivate) {
+                    out.push(Change::Revision(command.revision + 1, command.after));
+                }
+            }
             PlaceTenant => out.push(Change::Placed(name())),
             Removal => {
                 let change = RemovalChange::decode(private.request).map_err(invalid)?;
@@ -225,6 +237,9 @@ impl Change {
             (true, row_numbers::TENANT_NAME) => {
                 let name = String::from_utf8_lossy(value?).into_owned();
                 Change::Named(TenantId(unpack(fields).ok()?), name)
+            }
+            (true, row_numbers::MODULE_REGISTRY) => {
+                Change::Revision(Registry::decode(value?).ok()?.revision, BTreeMap::new())
             }
             (true, row_numbers::PLACEMENT) => Change::Placed(value.and(name())?),
             (true, row_numbers::ERASED_NAME) => {

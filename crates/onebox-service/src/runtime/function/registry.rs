@@ -74,6 +74,10 @@ pub struct FunctionCommand {
     /// undo a later one.
     #[prost(uint64, tag = "4")]
     pub revision: u64,
+    /// The revisions that the other partitions have reached before, by their numbers. A consistent
+    /// cut contains the command only with these.
+    #[prost(btree_map = "uint32, uint64", tag = "5")]
+    pub after: BTreeMap<u32, u64>,
 }
 
 /// The operation of a [`FunctionCommand`].
@@ -106,13 +110,13 @@ impl FunctionCommand {
     pub fn store(name: &str, methods: Vec<String>, code: Vec<u8>) -> FunctionCommand {
         let (hash, name) = (ModuleId::of(&code).0.to_vec(), name.to_owned());
         let module = Module { hash, name, methods, ..Module::default() };
-        FunctionCommand { verb: Verb::Store as i32, module, code, revision: 0 }
+        FunctionCommand { verb: Verb::Store as i32, module, code, ..FunctionCommand::default() }
     }
 
     /// Returns the command that activates or deactivates a module.
     pub fn change(verb: Verb, id: ModuleId, revision: u64) -> FunctionCommand {
         let module = Module { hash: id.0.to_vec(), ..Module::default() };
-        FunctionCommand { verb: verb as i32, module, code: Vec::new(), revision }
+        FunctionCommand { verb: verb as i32, module, revision, ..FunctionCommand::default() }
     }
 }
 

@@ -161,7 +161,8 @@ impl Registry {
         } else if change.index_version.is_some_and(|since| since <= active) {
             format!(
                 "version {active} of apply is active already; set `since_version: {next}` in the \
-                 new index, and newest_version of the service to {next}"
+                 new index, and newest_version of the service to {next}; after a merge, first take \
+                 schema.lock from the deployed commit"
             )
         } else if is_trial && change.changes_schema {
             "--tenants tries only changed code; push the change of the schema to all first".into()
