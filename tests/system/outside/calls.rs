@@ -99,14 +99,19 @@ impl Provider {
 }
 
 /// A provider, and a folder for nodes that call it.
-struct Site {
+pub(crate) struct Site {
     provider: Arc<Provider>,
-    endpoints: String,
+    pub(crate) endpoints: String,
     folder: TestFolder,
 }
 
 impl Site {
-    fn new(name: &str) -> Site {
+    /// Returns the number of different calls that have this text.
+    pub(crate) fn calls(&self, part: &str) -> usize {
+        self.provider.keys(part).len()
+    }
+
+    pub(crate) fn new(name: &str) -> Site {
         Site::with_tls(name, None)
     }
 

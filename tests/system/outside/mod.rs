@@ -1,5 +1,5 @@
 //! Work with other systems: outside calls, webhooks, workflows, parallel subscriptions and Kafka.
-mod calls;
+pub(crate) mod calls;
 mod kafka;
 mod parallel_subscriptions;
 mod structs;

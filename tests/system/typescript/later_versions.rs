@@ -91,5 +91,5 @@ fn a_push_follows_further_events_and_keeps_open_runs() {
     project.run_at(server, "call Stamp {}").unwrap();
     project.edit("src/workflows.ts", wait, "const stored");
     let push = format!("push --at {}", server.address());
-    check_error(project.run(&push), "cannot continue 1 of 1 unfinished runs");
+    check_error(project.run(&push), "cannot continue run ");
 }

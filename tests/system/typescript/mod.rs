@@ -8,7 +8,10 @@ mod load;
 mod nodes;
 mod ports;
 mod pushes;
+mod runs;
+mod shop;
 mod simulation;
+mod version_changes;
 
 use std::fs;
 use std::path::{Path, PathBuf};

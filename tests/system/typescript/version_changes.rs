@@ -1,0 +1,130 @@
+//! One version handles each request, and the cluster checks each change of the version.
+
+use std::process::Command;
+
+use serde_json::json;
+
+use super::pushes::PROTO;
+use super::shop::{SOURCE, Shop};
+use super::{check_error, run};
+use crate::api::events::Stream;
+use crate::setup::client::Request;
+use crate::setup::server::await_condition;
+use crate::turn;
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn pushed_code_never_takes_a_missing_field_for_the_answer_of_a_provider() {
+    let _turn = turn();
+    let workflow = r#"
+        const receipt = await flow.call(Charge, { card: kind });
+        flow.record(Noted, { text: kind });
+        await flow.signal(Approved);
+        return { text: `${receipt.isValid}` };"#;
+    let shop = Shop::start("new-field", workflow);
+    let old = shop.order("old");
+    await_condition("the result is stored", || shop.notes("default") == "old");
+    shop.project.edit(PROTO, "message Receipt {", "message Receipt { bool is_valid = 2;");
+    check_error(shop.run("push --unchecked"), "result of shop.v1.Charge lacks a new field");
+    shop.project.edit(PROTO, "bool is_valid", "optional bool is_valid");
+    shop.run("push --unchecked").unwrap();
+    for (run, expected) in [(old, "undefined"), (shop.order("new"), "true")] {
+        shop.decide(&run, &["approve"]);
+        assert_eq!(shop.result(&run), expected);
+    }
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_change_that_loses_names_code_or_runs_needs_a_flag() {
+    let _turn = turn();
+    let shop = Shop::start("losses", "await flow.signal(Approved); return {};");
+    let project = &shop.project;
+    project.edit(SOURCE, "await flow.signal", "flow.hasChange('new'); await flow.signal");
+    shop.run("push --unchecked").unwrap();
+    shop.order("");
+    check_error(shop.run("rollback"), "cannot continue run 1 of tenant default");
+    shop.run("rollback --unchecked").unwrap();
+
+    project.edit(PROTO, "string content", "string biography");
+    (0..2).for_each(|_| project.edit(PROTO, "PayRequest", "Payment"));
+    project.edit(SOURCE, "feature(Charged, note);", "");
+    let refusal = shop.run("push --unchecked").unwrap_err();
+    for loss in [
+        "field 2 of shop.v1.Page, content is now biography",
+        "shop.v1.PayRequest is now shop.v1.Payment",
+        "lacks feature(Charged); restore",
+    ] {
+        assert!(refusal.contains(loss), "{refusal}");
+    }
+    shop.run("push --unchecked --accept-loss").unwrap();
+
+    project.write("src/unfinished.ts", "const unfinished = (");
+    shop.run("cluster status").unwrap();
+    check_error(shop.run("workflows check"), "unfinished.ts");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_open_watch_gets_no_result_of_a_version_that_excludes_its_caller() {
+    let (_turn, project) = (turn(), Shop::project("permissions", "return {};"));
+    let server = &project.serve(&[], &[("ONEBOX_GATEWAY_AUTHENTICATION", "required")]);
+    let key =
+        |role| project.run(&format!("keys create {role} --role {role}")).unwrap().trim().to_owned();
+    let (admin, buyer) = (key("admin"), format!("Bearer {}", key("buyer")));
+    let note =
+        |text| Request::post("/notes", &json!({ "text": text })).with("Authorization", &buyer);
+    await_condition("the key is valid", || server.connect().request(&note("a")).status == 200);
+    let mut watch =
+        Stream::open(server.address(), "/notes", &format!("Authorization: {buyer}\r\n"));
+    assert_eq!(watch.next().1["text"], "a");
+
+    project.edit(PROTO, "read_only: true", "read_only: true allow: [\"staff\"]");
+    project.edit(SOURCE, "text: reader.pages.get(1)?.content", "text: 'for staff'");
+    project.run_at(server, &format!("push --unchecked --token {admin}")).unwrap();
+    assert_eq!(watch.next().1["code"], "PERMISSION_DENIED");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_restore_omits_a_push_that_a_partition_lacks_and_a_replay_accepts_its_code() {
+    let (_turn, project) = (turn(), Shop::project("cut", "return {};"));
+    let shell = |script| {
+        run(Command::new("sh").args(["-ec", script]).current_dir(project.path(""))).unwrap()
+    };
+    shell("mkdir archive");
+    let archive = format!("file://{}", project.path("archive").display());
+    let server = project.serve(&[], &[("ONEBOX_PARTITIONS", "2"), ("ONEBOX_ARCHIVE", &archive)]);
+    server.connect().succeed(&Request::post("/notes", &json!({ "text": "a" })));
+    project.run_at(&server, &format!("backup --to {archive}")).unwrap();
+    shell("cp -r archive earlier");
+
+    project.edit(
+        PROTO,
+        "service Shop {",
+        "service Shop { option (onebox.service) = { newest_version: 2 };",
+    );
+    project.edit(
+        PROTO,
+        "message Noted {",
+        "message Noted { bool is_new = 2 [(onebox.field) = { since_version: 2 }];",
+    );
+    project.edit(SOURCE, "tx.record(Noted, { text }", "tx.record(Noted, { text, isNew: true }");
+    let differences = project.run(&format!("replay --from {archive}")).unwrap_err();
+    assert!(
+        differences.contains("logged requests: 1") && !differences.contains("INTERNAL"),
+        "{differences}"
+    );
+    project.run_at(&server, "push --unchecked").unwrap();
+    project.run_at(&server, &format!("backup --to {archive}")).unwrap();
+    server.kill();
+
+    // Partition 0 has uploaded the entries of the push, and partition 1 has not.
+    shell(
+        "cd archive; first=$(find . -name entries | sort | head -1); cp -r $first/. ../earlier/$first",
+    );
+    let from = project.path("earlier");
+    let report =
+        project.run(&format!("restore --from file://{} --data restored", from.display())).unwrap();
+    assert!(report.contains("partition 1 lacks a push"), "{report}");
+}
