@@ -20,8 +20,8 @@ use crate::version::Version;
 use crate::workload::ScriptWorkload;
 
 /// The verbs that run the code in their data. All others run the code of the project.
-const VERBS_OF_STORED_CODE: [&str; 8] =
-    ["archive", "backup", "cluster", "export", "gateway", "promote", "restore", "serve"];
+const VERBS_OF_STORED_CODE: [&str; 9] =
+    ["archive", "backup", "cluster", "export", "gateway", "mirror", "promote", "restore", "serve"];
 
 #[derive(Subcommand)]
 enum Verb {

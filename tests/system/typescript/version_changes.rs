@@ -9,7 +9,7 @@ use super::shop::{SOURCE, Shop};
 use super::{check_error, run};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
-use crate::setup::server::await_condition;
+use crate::setup::server::{Server, await_condition};
 use crate::turn;
 
 #[test]
@@ -127,4 +127,42 @@ fn a_restore_omits_a_push_that_a_partition_lacks_and_a_replay_accepts_its_code()
     let report =
         project.run(&format!("restore --from file://{} --data restored", from.display())).unwrap();
     assert!(report.contains("partition 1 lacks a push"), "{report}");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_mirror_follows_a_push_and_keeps_its_columns_after_a_start_with_an_old_bundle() {
+    let _turn = turn();
+    let shop = Shop::start("mirror", "return {};");
+    let project = &shop.project;
+    project.run("build --out first.onebox").unwrap();
+    let start = || {
+        let mut command = project.command(&[("ONEBOX_SERVICE", "first.onebox")]);
+        command.args(["mirror", "--to", "copy.sqlite"]);
+        Server::launch(command)
+    };
+    let note = |text: &str, column: &str, expected: &str| {
+        shop.post("/notes", json!({ "text": text }));
+        await_condition(expected, || {
+            let database = rusqlite::Connection::open(project.path("copy.sqlite")).unwrap();
+            let sql = format!("SELECT {column} FROM pages");
+            database.query_row(&sql, [], |row| row.get(0)) == Ok(expected.to_owned())
+        });
+    };
+    let mirror = start();
+    note("a", "content", "a");
+    project.edit(
+        PROTO,
+        "service Shop {",
+        "service Shop { option (onebox.service) = { newest_version: 2 };",
+    );
+    project.edit(PROTO, "string content = 2;", "string content = 2; string color = 3;");
+    project.edit(SOURCE, "pages.put({", "pages.put({ color: rows.version() > 1 ? 'red' : '',");
+    shop.run("push --unchecked").unwrap();
+    note("b", "color", "red");
+
+    mirror.kill();
+    let mirror = start();
+    note("c", "content || ' ' || color", "a b c red");
+    assert!(!mirror.log().contains("replacing the rows"), "{}", mirror.log());
 }

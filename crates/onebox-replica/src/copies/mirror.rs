@@ -21,7 +21,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, Service, TenantId, Time};
+use onebox_service::pushed::active_schema;
+use onebox_service::{Fault, Schema, Service, TenantId, Time};
 use onebox_store::log::LogEntry;
 use onebox_store::{Disk, LogIndex};
 
@@ -49,8 +50,10 @@ pub trait Source {
 pub trait Database {
     /// Abandons an open transaction, and begins one that excludes all other mirrors.
     fn begin(&mut self) -> Result<Header, String>;
-    /// Stores the writer, adapts the tables to the schema, and commits. If the tables have changed,
-    /// all tenants lose their owners.
+    /// Selects the schema for the next claim, and for the writes after it.
+    fn set_schema(&mut self, schema: &'static Schema);
+    /// Stores the writer, adapts the tables to the schema if it has one, and commits. If the tables
+    /// have changed, all tenants lose their owners.
     fn claim(&mut self, writer: u64) -> Result<Tenants, String>;
     /// Writes or deletes rows of a table. Their keys are distinct.
     fn write(&mut self, target: Target, table: u32, rows: &[Row]) -> Result<(), String>;
@@ -189,6 +192,8 @@ struct Stored {
 /// See the module's documentation.
 pub struct Mirror {
     service: Arc<dyn Service>,
+    /// The schema of the tables. A pushed service has none until the rows of partition 0 name it.
+    schema: Option<&'static Schema>,
     replicas: Vec<LocalReplica>,
     /// `None` until the first claim has succeeded.
     writer: Option<u64>,
@@ -200,7 +205,15 @@ pub struct Mirror {
 impl Mirror {
     /// Creates a mirror without a cluster.
     pub fn new(service: Arc<dyn Service>) -> Mirror {
-        Mirror { service, replicas: Vec::new(), writer: None, stored: None, database_error: None }
+        let schema = service.pushed().is_none().then(|| service.schema());
+        Mirror {
+            service,
+            schema,
+            replicas: Vec::new(),
+            writer: None,
+            stored: None,
+            database_error: None,
+        }
     }
 
     /// Opens the local replicas of a cluster, instead of the present ones.
@@ -260,11 +273,16 @@ impl Mirror {
             && self.is_commit_due(now, &stored)
             && !self.lacks_partitions()?
         {
+            let schema = active_schema(&*self.service, self.replicas[0].state())?;
+            if !self.schema.replace(schema).is_some_and(|last| std::ptr::eq(last, schema)) {
+                // The next step claims the database again.
+                return Ok(true);
+            }
             let found = database.begin().map_err(Failure::Database)?;
             if found != stored.header && !mutant("mirror does not compare the positions") {
                 return Ok(true);
             }
-            let transaction = Transaction::new(self.service.schema(), database, progress);
+            let transaction = Transaction::new(schema, database, progress);
             let commit = transaction.run(&self.replicas, &stored)?;
             for replica in &mut self.replicas {
                 replica.committed()?;
@@ -283,6 +301,9 @@ impl Mirror {
             Some(own) => own,
             None => now.0.max(found.writer + 1),
         };
+        if let Some(schema) = self.schema {
+            database.set_schema(schema);
+        }
         let tenants = database.claim(writer).map_err(Failure::Database)?;
         self.writer = Some(writer);
         Ok(Stored { header: Header { writer, ..found }, tenants, committed_at: None })

@@ -215,7 +215,7 @@ impl LocalReplica {
 
     fn apply(&mut self, entry: &LogEntry) -> Result<(), Fault> {
         let Phase::Following(following) = &mut self.phase else { unreachable!("rows come first") };
-        let what = match following.apply(self.service.schema(), entry) {
+        let what = match following.apply(entry) {
             Ok(()) => return Ok(()),
             Err(StopReason::Fault(fault)) => return Err(fault),
             Err(StopReason::Diverged { what, .. }) => {
@@ -225,7 +225,7 @@ impl LocalReplica {
             Err(StopReason::CannotApply { what, .. }) => format!("{what}; use the cluster's build"),
             Err(stop @ (StopReason::SnapshotReceived | StopReason::Reopen)) => stop.to_string(),
         };
-        let what = what + if self.service.logs_rows() { " (see `onebox pull`)" } else { "" };
+
         let object = format!("entry {} of partition {}", entry.index, self.partition);
         Err(Fault::new(FaultKind::Version, "apply", object, what))
     }
@@ -331,7 +331,7 @@ impl Following {
         position(self.timeline, self.executor.state())
     }
 
-    fn apply(&mut self, schema: &Schema, entry: &LogEntry) -> Result<(), StopReason> {
+    fn apply(&mut self, entry: &LogEntry) -> Result<(), StopReason> {
         let LogEntry { index, term, ref data, .. } = *entry;
         let before = self.executor.writer.state.applied();
         if index != before.index.next() || term < before.term {
@@ -341,6 +341,7 @@ impl Following {
         self.unflushed += data.len() as u64;
         follower::commit(&mut self.executor, entry, |executor, index, data| {
             let time = executor.apply_entry(index, data)?;
+            let schema = executor.writer.active_schema().map_err(StopReason::Fault)?;
             executor.state().sealed_keys().for_each(|key| self.changes.add(schema, key));
             Ok((time, ()))
         })

@@ -80,6 +80,10 @@ impl<'t> Transaction<'t> {
         let (state, mut names) = (replica.state(), BTreeMap::new());
         for key in &replica.changes().keys {
             let (id, table, _, fields) = split_key(key);
+            // A push has not reached partition 0 yet. Its arrival there causes a copy.
+            if self.schema.tables.iter().all(|it| it.id != table) {
+                continue;
+            }
             let name: &Option<Arc<str>> = match names.get(&id) {
                 Some(name) => name,
                 None => {
@@ -207,6 +211,7 @@ mod tests {
         fn begin(&mut self) -> Result<Header, String> {
             unreachable!()
         }
+        fn set_schema(&mut self, _: &'static Schema) {}
         fn claim(&mut self, _: u64) -> Result<Tenants, String> {
             unreachable!()
         }

@@ -41,6 +41,8 @@ impl Database for Positions {
     fn begin(&mut self) -> Result<Header, String> {
         Ok(self.0.clone())
     }
+    fn set_schema(&mut self, _: &'static onebox_service::Schema) {}
+
     fn claim(&mut self, writer: u64) -> Result<Tenants, String> {
         self.0.writer = writer;
         Ok(Tenants::new())

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use onebox_node::{Settings, erased, mirror};
-use onebox_spec::Catalogue;
 
 use crate::cli::context::Context;
 use crate::cli::process::signals::stop_signal;
@@ -56,7 +55,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         if let Err(error) = connection.check() {
             return drop(ended.send(error));
         }
-        let mut database = SqlDatabase::new(&Catalogue::new(service.schema()), connection);
+        let mut database = SqlDatabase::new(service.schema().service, connection);
         let Err(error) = mirror::run(&service, &settings, &addresses, &mut database);
         let _ = ended.send(error.to_string());
     });

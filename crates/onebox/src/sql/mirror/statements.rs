@@ -9,7 +9,7 @@ use std::str::FromStr;
 use onebox_node::mirror::{
     Commit, Database, Header, LogIndex, Owner, Position, Row, Target, Tenants, TimelineId,
 };
-use onebox_service::{TenantId, Time};
+use onebox_service::{Schema, TenantId, Time};
 use onebox_spec::Catalogue;
 use onebox_sql::columns::ColumnType::{Int32, Int64, Text};
 use onebox_sql::columns::{Cell, Column, ColumnType, Layout, TENANT, free_name, quoted};
@@ -48,6 +48,7 @@ pub(crate) struct SqlDatabase {
     /// By the id of the table.
     tables: BTreeMap<u32, Mirrored>,
     own: OwnTables,
+    has_schema: bool,
     /// The last transaction has committed, so the own tables exist.
     has_committed: bool,
     /// The open transaction has created the shadow tables.
@@ -83,9 +84,21 @@ struct Table {
 type Descriptions = BTreeMap<String, String>;
 
 impl SqlDatabase {
-    pub(crate) fn new(catalogue: &Catalogue, connection: Box<dyn Connection>) -> SqlDatabase {
-        let own = OwnTables::new();
-        let mut taken: Vec<String> = own.live().map(|table| table.name.clone()).into();
+    pub(crate) fn new(service: &'static str, connection: Box<dyn Connection>) -> SqlDatabase {
+        let (tables, own) = (BTreeMap::new(), OwnTables::new());
+        SqlDatabase {
+            service,
+            connection,
+            tables,
+            own,
+            has_schema: false,
+            has_committed: false,
+            has_shadows: false,
+        }
+    }
+
+    pub(crate) fn set_tables(&mut self, catalogue: &Catalogue) {
+        let mut taken: Vec<String> = self.own.live().map(|table| table.name.clone()).into();
         let tables = catalogue.schema.tables.iter().map(|info| {
             let layout = Layout::new(catalogue.pool(), info);
             let tenant = || std::iter::once((TENANT.to_owned(), Text));
@@ -103,8 +116,7 @@ impl SqlDatabase {
             let shadow = Table { target: Target::Shadow, name, ..live.clone() };
             (info.id, Mirrored { layout, live, shadow })
         });
-        let (service, tables) = (catalogue.schema.service, tables.collect());
-        SqlDatabase { service, connection, tables, own, has_committed: false, has_shadows: false }
+        (self.tables, self.has_schema) = (tables.collect(), true);
     }
 
     fn create_shadows(&mut self) -> Result<(), String> {
@@ -178,8 +190,12 @@ impl Database for SqlDatabase {
         Ok(header)
     }
 
+    fn set_schema(&mut self, schema: &'static Schema) {
+        self.set_tables(&Catalogue::new(schema));
+    }
+
     fn claim(&mut self, writer: u64) -> Result<Tenants, String> {
-        let has_changed = self.adapt_tables()?;
+        let has_changed = self.has_schema && self.adapt_tables()?;
         let (sql, mut tenants) = (&mut *self.connection, Tenants::new());
         let row = vec![Cell::Text(self.service.to_owned()), Cell::Unsigned(writer)];
         self.own.mirror.upsert(sql, vec![row])?;

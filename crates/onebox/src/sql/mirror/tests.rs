@@ -76,7 +76,7 @@ fn row(catalogue: &Catalogue, tenant: &str, text: &str) -> Row {
 /// `query` returns a line for each row. `expected` has a line for each column: its name, its type,
 /// its default value, and its value in [`FULL`].
 fn check_database(to: &str, query: &dyn Fn(&str) -> String, expected: Expect) {
-    let open = |catalogue| SqlDatabase::new(catalogue, super::connection(to, "public").unwrap());
+    let open = |catalogue| database_of(catalogue, super::connection(to, "public").unwrap());
     let claim = |database: &mut SqlDatabase| database.begin().and_then(|_| database.claim(1));
     let owned =
         Tenants::from([("a".to_owned(), Some(Owner { partition: 1, tenant: TenantId(2) }))]);
@@ -215,8 +215,7 @@ fn postgres_has_all_types_and_follows_the_schema() {
     let connect = |schema| super::connection(&server.url(), schema).unwrap();
     let mut reader = connect("reader");
     reader.begin().and_then(|()| reader.query("SELECT * FROM public.\"order\"")).unwrap();
-    let mut database =
-        SqlDatabase::new(&catalogue("bool late = 23;", &["order"]), connect("public"));
+    let mut database = database_of(&catalogue("bool late = 23;", &["order"]), connect("public"));
     let error = database.begin().and_then(|_| database.claim(1)).unwrap_err();
     assert!(error.contains("\"late\"") && error.contains("lock timeout"), "{error}");
 }
@@ -226,7 +225,7 @@ fn sqlite_opens_a_replaced_or_deleted_file_again() {
     let folder = tempfile::tempdir().unwrap();
     let [file, copy] = ["file", "copy"].map(|name| folder.path().join(name));
     let connection = super::connection(file.to_str().unwrap(), "").unwrap();
-    let mut database = SqlDatabase::new(&catalogue("", &["order"]), connection);
+    let mut database = database_of(&catalogue("", &["order"]), connection);
     let mut replace_writer =
         |writer| database.begin().and_then(|found| database.claim(writer).map(|_| found.writer));
     assert_eq!(replace_writer(1), Ok(0));
@@ -340,4 +339,10 @@ fn errors_about_the_target_contain_no_password() {
         let error = super::connection(to, "test").err().expect(to);
         assert!(error.contains("--to") && !error.contains("cret"), "{error}");
     }
+}
+
+fn database_of(catalogue: &Catalogue, connection: Box<dyn super::Connection>) -> SqlDatabase {
+    let mut database = SqlDatabase::new(catalogue.schema.service, connection);
+    database.set_tables(catalogue);
+    database
 }

@@ -120,6 +120,8 @@ impl mirror::Database for Database {
         Ok(self.transaction()?.0.header.clone())
     }
 
+    fn set_schema(&mut self, _: &'static onebox_service::Schema) {}
+
     fn claim(&mut self, writer: u64) -> Result<Tenants, String> {
         self.transaction()?;
         (self.content.header.writer, self.open) = (writer, None);
