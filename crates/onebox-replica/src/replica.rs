@@ -171,6 +171,8 @@ pub struct Status {
     pub dirty_bytes: usize,
     /// Whether writes are rejected for lack of disk space.
     pub disk_low: bool,
+    /// Whether a scrub or a read has found a corrupt entry.
+    pub has_damaged_entries: bool,
     /// If the disk hangs: the microseconds since it began to sync the current log frame.
     pub sync_stall: Option<u64>,
     /// Whether the replica is the leader and has applied all entries of earlier terms.
@@ -434,6 +436,7 @@ impl Replica {
             queued: self.leader().map_or(0, |leader| leader.queue.len()),
             dirty_bytes: self.executor.writer.state.dirty_bytes(),
             disk_low: self.is_disk_low(),
+            has_damaged_entries: self.jobs.has_damaged_entries(),
             sync_stall: self.sync_stall.duration(),
             is_leader: self.is_leader(),
             term: self.consensus.term(),

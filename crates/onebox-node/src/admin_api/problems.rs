@@ -219,6 +219,10 @@ fn of_disk(
     );
     let (kind, condition) = if let stall @ 1.. = largest(member, |replica| replica.stall_micros) {
         ("diskHanging", format!("hangs: a sync began {} s ago", stall / 1_000_000))
+    } else if member.replicas().any(|replica| replica.has_damaged_entries) {
+        remedy.0 = "The node cannot serve some old events. Its log names the file. Start a new \
+                    node, and run:";
+        ("diskDamaged", "has damaged entries".to_owned())
     } else if member.replicas().any(|replica| replica.is_disk_full) {
         remedy.0 = "The node accepts no writes as a leader. Free space outside of its data \
                     directory, or start a node with a larger disk, and run:";
@@ -274,6 +278,10 @@ mod tests {
         check(|it| it.replica_mut(1).applied = 4_000, &[]);
         check(|it| it.replica_mut(1).applied = 3_999, &["A replica on b is 1001 entries behind"]);
         check(|it| it.replica_mut(1).is_disk_full = true, &["The disk of b is nearly full"]);
+        check(
+            |it| it.replica_mut(1).has_damaged_entries = true,
+            &["The disk of b has damaged entries"],
+        );
         check(
             |it| it.replica_mut(1).stall_micros = 3_000_000,
             &["The disk of b hangs: a sync began 3 s ago"],

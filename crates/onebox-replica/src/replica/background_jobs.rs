@@ -60,6 +60,8 @@ pub(crate) struct BackgroundJobs {
     shortening: LogShortening,
     scrub: CheckpointScrub,
     log_scrub: LogScrubs,
+    /// A read of old entries has found corruption. The scrub does not cover the history.
+    has_unreadable_entries: bool,
 }
 
 #[derive(Default)]
@@ -458,6 +460,15 @@ impl BackgroundJobs {
         }
         (scrub.running, scrub.ended_at) = (false, ticks);
         result.err().map(|fault| self.log_scrub_failed(fault))
+    }
+
+    pub(crate) fn entries_unreadable(&mut self, fault: Fault) -> Notice {
+        self.has_unreadable_entries |= fault.kind == FaultKind::Corruption;
+        Notice::EntriesUnreadable(fault)
+    }
+
+    pub(crate) fn has_damaged_entries(&self) -> bool {
+        self.has_unreadable_entries || self.is_log_corrupt()
     }
 
     pub(crate) fn log_scrub_failed(&mut self, fault: Fault) -> Notice {

@@ -149,7 +149,7 @@ impl Replica {
             JobDone::ReadEntries(Ok(read)) => self.entries_read(*read),
             JobDone::ReadEntries(Err(fault)) => {
                 self.entries_sender.read_failed();
-                notices.push(Notice::EntriesUnreadable(fault));
+                notices.push(self.jobs.entries_unreadable(fault));
             }
             JobDone::Import(written) => match self.snapshot_receiver.written(written, self.ticks) {
                 Ok(None) => {

@@ -196,7 +196,7 @@ impl Replica {
         self.history_sender.block_read();
         match read {
             Ok((to, block)) => self.send(to, PeerBody::HistoryBlock(block)),
-            Err(fault) => self.effects.notices.push(Notice::EntriesUnreadable(fault)),
+            Err(fault) => self.effects.notices.push(self.jobs.entries_unreadable(fault)),
         }
         self.read_history_block();
     }
