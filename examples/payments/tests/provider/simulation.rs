@@ -2,7 +2,7 @@
 
 use onebox_service::mutant::enable_mutant;
 use onebox_simulator::Capability::{Disaster, Erasures, FormatUpgrade, Moves};
-use onebox_simulator::{Capability, Counts, Options, Report, Verdict, run};
+use onebox_simulator::{Capability, Counts, Fault, Options, Report, Verdict, run};
 use payments::PaymentsWorkload;
 
 fn simulate(seed: u64, capabilities: &[Capability]) -> Report {
@@ -84,5 +84,12 @@ fn a_webhook_with_an_unconfirmed_result_takes_effect_once() {
 
 #[test]
 fn calls_continue_when_the_clock_reaches_log_time() {
-    assert_passes_through(1798465732858754, "retries that wait for log time");
+    let is_reached = (1..=200).any(|seed| {
+        let (machines, faults) = (Some(1), vec![Fault::ClockJump]);
+        let options = Options { micros: 6_000_000, machines, faults, ..Options::only(seed, &[]) };
+        let report = run(&options, &mut || Box::<PaymentsWorkload>::default());
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        report.paths.contains_key("clocks: retries that wait for log time")
+    });
+    assert!(is_reached);
 }
