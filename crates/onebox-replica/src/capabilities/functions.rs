@@ -2,7 +2,7 @@
 //! `onebox-service` has their rows.
 
 use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
-use onebox_service::{Fault, TenantId, version};
+use onebox_service::{Fault, Format, TenantId, format, version};
 use prost::Message;
 
 use super::seam::{
@@ -24,7 +24,10 @@ impl Command for FunctionCommand {
         }
     }
 
-    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+    fn execute(mut self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        if format::active(&leader.entry().writer.state)? < Format::V5 {
+            self.after.clear();
+        }
         let mut registry = Registry::read(&leader.entry().writer.state)?;
         if self.verb() == Verb::Fetch {
             registry.fetched =

@@ -85,7 +85,7 @@ pub struct MessageSent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Origin {
-    /// A feature or a workflow has sent the message, or release 0.2.0 has stored it.
+    /// A feature or a workflow has sent the message, or the format is older than 5.
     Sent = 0,
     /// The result of another message.
     Reply = 1,

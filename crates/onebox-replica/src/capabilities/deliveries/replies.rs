@@ -5,7 +5,7 @@
 
 use onebox_service::message::{MessageSent, Origin};
 use onebox_service::workflow::{self, Wake};
-use onebox_service::{Address, Fault, KeyspaceMut, TenantId};
+use onebox_service::{Address, Fault, Format, KeyspaceMut, TenantId, format};
 use prost::Message;
 
 use super::Scope;
@@ -28,6 +28,7 @@ impl Replies {
         origin: Origin,
     ) -> Result<(), Fault> {
         let Some(wake) = Wake::of(&reply.request.value) else {
+            let origin = if format::active(space)? < Format::V5 { Origin::Sent } else { origin };
             return MessageSent { origin: origin.into(), ..reply }.enqueue(
                 space,
                 scope.tenant,
