@@ -50,7 +50,8 @@ fn collect(
     for spec in service.specs() {
         for version in service.versions().filter(|version| *version <= version_max) {
             let mut run = Run { service, spec: &spec, version, catalogue, rows: Rows::default() };
-            let _ = format::set_active(&mut run.rows, Format::NEWEST);
+            // The hashes include rows of the platform, so a later format would change apply.lock.
+            let _ = format::set_active(&mut run.rows, Format::V4);
             let _ = version::set_active(&mut run.rows, version);
             run.apply_all(budget, &mut fingerprints);
         }
