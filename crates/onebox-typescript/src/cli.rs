@@ -122,6 +122,13 @@ fn run(verb: Verb) -> Result<(), String> {
             let project = open()?;
             if !unchecked {
                 check(&project)?;
+                let methods = &project.version.loaded.methods;
+                // Before format 5, the push can reach a node that does not check the runs.
+                if methods.iter().any(|it| matches!(it.body, Body::Workflow { .. }))
+                    && cluster.connect()?.get(versions::PATH)?["checksRuns"] != true
+                {
+                    cluster.check_runs(Arc::clone(&project.version) as _)?;
+                }
             }
             versions::push(
                 &cluster.connect()?,

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use onebox_gateway::{AdminRequest, check_tenant_name};
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{Module, Registry};
-use onebox_service::{Outcome, Time, Timestamp};
+use onebox_service::{Format, Outcome, Time, Timestamp};
 use prost::Message;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -146,6 +146,7 @@ impl AdminApi {
         let modules = registries[0].modules.iter().filter(|it| it.service.is_some());
         json!({
             "partitions": registries.len(),
+            "checksRuns": self.partitions.first().format() >= Format::V5,
             "revisions": Vec::from_iter(registries.iter().map(|it| it.revision.to_string())).join(","),
             "serving": registries[0].serving_module().map(|it| it.id().to_string()),
             "versions": Value::from_iter(modules.map(describe)),

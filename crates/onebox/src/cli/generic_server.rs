@@ -36,6 +36,11 @@ impl Cluster {
         AdminApi::with_client(client, self.node.token()?).map(Admin)
     }
 
+    pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
+        let context = context(service, None);
+        super::operate::workflows::check(&context, &self.node.as_url(context.settings()?))
+    }
+
     /// Returns the cluster of a verb, if the verb has one and a URL names it.
     pub fn url_of(matches: &ArgMatches) -> Option<Cluster> {
         Target::url_of(matches).map(|node| Cluster { node })

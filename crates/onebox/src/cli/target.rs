@@ -113,6 +113,14 @@ impl Target {
         }
     }
 
+    /// Returns the node of [`Self::client`] as a URL, which the admin client accepts, too.
+    pub(crate) fn as_url(&self, settings: &Settings) -> Target {
+        let at = self.client_addresses(settings).remove(0);
+        let url =
+            if at.contains("://") { at } else { format!("{}://{at}", default_scheme(settings)) };
+        Target { at: vec![url], token: self.token.clone() }
+    }
+
     /// Returns the target of any verb, if it is a URL.
     pub(crate) fn url_of(verb: &clap::ArgMatches) -> Option<Target> {
         if let Some((_, inner)) = verb.subcommand() {
