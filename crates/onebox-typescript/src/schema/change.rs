@@ -22,7 +22,10 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         return Ok(change);
     }
     let checked = new.check().and_then(|new| new.check_replaces(&old.check()?));
-    checked.map_err(|errors| format!("the schema cannot replace the running one:\n{errors}"))?;
+    let advice = "After a merge, first take schema.lock from the deployed commit.";
+    checked.map_err(|errors| {
+        format!("the schema cannot replace the running one:\n{errors}\n{advice}")
+    })?;
     (change.changes_schema, change.new_data) = (true, new_data(was, now));
     for table in &now.tables {
         let Some(old) = was.info.tables.iter().find(|it| it.id == table.info.id) else { continue };
