@@ -62,6 +62,7 @@ fn failures_have_a_text_and_are_not_lost_without_an_await() {
         }
         return { text: "paid" };"#;
     let shop = Shop::start("awaits", workflow);
+    shop.post("/onebox/v1/tenants", json!({ "name": "buyer" }));
 
     for (kind, result) in [
         ("bare", "http.402"),

@@ -102,14 +102,18 @@ fn expected<'t>(tenants: &'t Tenants, service: &str) -> Expected<'t> {
             // The operator returns the messages to a tenant that does not exist.
             let destination =
                 if to.tenant.is_empty() { Some(number) } else { tenants.named(&to.tenant) };
-            // The messages of features have one order, and so do the steps of each run.
+            let destination = destination.filter(|_| to.service == service);
+            if let Some(destination) = destination.filter(|_| !to.tenant.is_empty()) {
+                expect(destination, service, sent.iter().map(|it| &it.request).collect());
+            }
+            // Replies and the own outbox have one order for features, and one for each run.
             let mut by_run = BTreeMap::<_, Vec<_>>::new();
             for message in sent {
                 let wake = message.reply.as_ref().and_then(|reply| Wake::of(&reply.request.value));
                 by_run.entry(wake.map(|wake| wake.run)).or_default().push(message);
             }
             for sent in by_run.values() {
-                if let Some(destination) = destination.filter(|_| to.service == service) {
+                if let Some(destination) = destination.filter(|_| to.tenant.is_empty()) {
                     expect(destination, service, sent.iter().map(|it| &it.request).collect());
                 }
                 let replies = sent.iter().filter_map(|message| message.reply.as_ref());
