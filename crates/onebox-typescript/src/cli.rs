@@ -15,7 +15,6 @@ use onebox_service::older_build::OlderBuild;
 use self::versions::Waivers;
 use crate::project::{Project, check_types};
 use crate::pushed::PushedService;
-use crate::schema::method::Body;
 use crate::version::Version;
 use crate::workload::ScriptWorkload;
 
@@ -122,9 +121,8 @@ fn run(verb: Verb) -> Result<(), String> {
             let project = open()?;
             if !unchecked {
                 check(&project)?;
-                let methods = &project.version.loaded.methods;
                 // Before format 5, the push can reach a node that does not check the runs.
-                if methods.iter().any(|it| matches!(it.body, Body::Workflow { .. }))
+                if project.version.program.has_workflows()
                     && cluster.connect()?.get(versions::PATH)?["checksRuns"] != true
                 {
                     cluster.check_runs(Arc::clone(&project.version) as _)?;
@@ -206,14 +204,10 @@ fn needs_project(matches: &ArgMatches) -> bool {
 /// Builds the project, and warns of missing code.
 fn open() -> Result<Project, String> {
     let project = Project::open()?;
-    let (session, missing) = project.version.program.test_session()?;
-    for (position, method) in project.version.loaded.methods.iter().enumerate() {
-        if matches!(method.body, Body::Workflow { .. }) && session.uses_finally(position) {
-            eprintln!(
-                "warning: a cancelled run of {} skips its `finally` blocks; clean up with flow.compensate",
-                method.name
-            );
-        }
+    let program = &project.version.program;
+    let (_, missing) = program.test_session()?;
+    if program.has_workflows() && program.uses_finally() {
+        eprintln!("warning: a cancelled run skips its `finally` blocks; use flow.compensate");
     }
     if !missing.is_empty() {
         eprintln!("warning: the code lacks {}", missing.join(", "));

@@ -173,12 +173,6 @@ impl Session {
         Ok(machine.undefined())
     }
 
-    /// Returns true if the function of the workflow at a position has the word `finally`.
-    pub(crate) fn uses_finally(&self, position: usize) -> bool {
-        self.helper(Entry::UsesFinally, [&self.number(position)])
-            .is_ok_and(|it| it.kind() == JsKind::Boolean(true))
-    }
-
     fn arrival(&self, entry: Option<u64>) -> Js<'_> {
         entry.map_or_else(|| self.machine().undefined(), |entry| self.number(entry as usize))
     }

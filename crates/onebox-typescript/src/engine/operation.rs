@@ -32,7 +32,7 @@ functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson
-    UsesFinally Retention Begin Advance Work Undo
+    Retention Begin Advance Work Undo
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }
 

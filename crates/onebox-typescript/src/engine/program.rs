@@ -91,9 +91,17 @@ impl Program {
         Ok(needed.into_iter().filter(|it| !missing.contains(it)).collect())
     }
 
+    pub(crate) fn has_workflows(&self) -> bool {
+        self.schema.methods.iter().any(|method| method.role() == "workflow")
+    }
+
+    /// Searches the whole script, because a workflow can call any function.
+    pub(crate) fn uses_finally(&self) -> bool {
+        self.script.split("finally").skip(1).any(|rest| rest.trim_start().starts_with(['{', '(']))
+    }
+
     fn start_for_requests(self: &Arc<Self>) -> Result<(Rc<Session>, Vec<String>), String> {
-        let has_workflows = self.schema.methods.iter().any(|method| method.role() == "workflow");
-        self.start(3 + usize::from(has_workflows))
+        self.start(3 + usize::from(self.has_workflows()))
     }
 
     fn start(self: &Arc<Self>, parts: usize) -> Result<(Rc<Session>, Vec<String>), String> {

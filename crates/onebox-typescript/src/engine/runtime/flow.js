@@ -249,7 +249,6 @@ api.asRefusal = (error) => (error instanceof FlowError ? error : asRefusal(error
 api.workflow = (method, code, options) => {
   retentions[register("workflow", method, code)] = options?.retention;
 };
-root.UsesFinally = (position) => /\bfinally\s*[{(]/.test(String(methods[position]));
 root.Retention = (position) => retentions[position] ?? api.days(7);
 root.Begin = (position, request) => {
   // A refusal would end each open run, and skip its compensations.
