@@ -9,7 +9,7 @@ mod notices;
 pub(crate) mod replica_host;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -36,8 +36,8 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(5);
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICENESS: i32 = 10;
 
-/// Lowers the priority of a thread whose jobs take long, also of a late flush. If that fails, they
-/// still run. On other systems than Linux, `nice` would slow down the whole process.
+/// Lowers the priority of a thread whose jobs take long. If that fails, they still run. On other
+/// systems than Linux, `nice` would slow down the whole process.
 pub(crate) fn lower_priority() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::nice(BACKGROUND_NICENESS);
@@ -122,14 +122,18 @@ pub(crate) fn start(parts: PartitionParts) {
     let frees = thread(JobThreadOptions { queued_max: 64, ..named("freer") });
     // If a preallocation waited for a flush, the log thread would have to write the segment itself.
     let segments = thread(named("segments"));
-    let background =
-        thread(JobThreadOptions { queued_max: 64, has_low_priority: true, ..named("worker") });
+    // A surge starves the worker, and only a privileged process can raise a priority again.
+    let exclusive = one_at_a_time(Arc::clone(&run));
+    let worker = JobThreadOptions { queued_max: 64, has_low_priority: true, ..named("worker") };
+    let [background, late_flushes] =
+        [worker, named("flusher")].map(|options| JobThread::new(options, &exclusive, &events));
     let (recent_syncs, disk_faults) = (handle.recent_syncs.clone(), handle.disk_faults.clone());
     let span = span_of(handle.partition, handle.partitions());
     let sync_duration = handle.sync_duration.clone();
     let measurements = Arc::clone(&handle.measurements);
     let effects = EffectHost {
         background,
+        late_flushes,
         prefetch,
         merges,
         frees,
@@ -219,6 +223,13 @@ fn runner(disk: Arc<dyn Disk>, scheduler: Arc<TurnScheduler>) -> Runner<Work> {
             true
         }
     })
+}
+
+/// Returns a runner for several threads whose jobs use the same files.
+fn one_at_a_time(run: Runner<Work>) -> Runner<Work> {
+    let run = Mutex::new(run);
+    // After a panic, no further work may run.
+    Arc::new(move |work| run.lock().is_ok_and(|run| run(work)))
 }
 
 /// Returns the tracing span of a partition. The span is empty if the node has only one partition.

@@ -39,6 +39,11 @@ pub struct FlushJob {
 }
 
 impl FlushJob {
+    /// Returns true if the flushes do not keep up with the writer, which will wait for this one.
+    pub fn is_late(&self) -> bool {
+        self.is_late
+    }
+
     /// Writes the memtable atomically and durably.
     ///
     /// # Errors

@@ -18,6 +18,7 @@ use crate::partition::turn_scheduler::TurnScheduler;
 /// Performs the effects of a turn: passes them to the threads of the partition.
 pub(super) struct EffectHost {
     pub(super) background: JobThread<Work>,
+    pub(super) late_flushes: JobThread<Work>,
     pub(super) prefetch: JobThread<Work>,
     pub(super) merges: JobThread<Work>,
     pub(super) frees: JobThread<Work>,
@@ -79,6 +80,7 @@ impl Host for EffectHost {
             Job::ReadEntries(_) => self.log_reads.send(Work::Run(job)),
             Job::Archive(_) => self.uploads.send(Work::Run(job)),
             Job::ReadArchive(_) => self.archive_reads.send(Work::Run(job)),
+            Job::Flush(ref flush) if flush.is_late() => self.late_flushes.send(Work::Run(job)),
             Job::Flush(_)
             | Job::TrimHistory(_)
             | Job::CopyToHistory(_)
