@@ -27,6 +27,9 @@ pub const WAITING_MIN: usize = 64;
 /// The time after a refusal, or after a caller has given up, for which a queue stays alert.
 pub const ALERT_FOR: u64 = 1_000_000;
 
+/// The same time after many callers have given up. They return together, seconds later.
+pub const CROWD_ALERT_FOR: u64 = 3_000_000;
+
 /// Queues of one partition and kind that have calls. Further tenants and methods share a queue.
 pub const BUSY_QUEUES_MAX: usize = 16;
 

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_service::mutant::mutant;
 
-use super::limits::{ALERT_FOR, BURST_MAX, LATENCY_TARGET_MIN, OUTAGE_MAX, WAIT_MAX, WAITING_MIN};
+use super::limits::{
+    ALERT_FOR, BURST_MAX, CROWD_ALERT_FOR, LATENCY_TARGET_MIN, OUTAGE_MAX, WAIT_MAX, WAITING_MIN,
+};
 use super::window::{Start, Window};
 use super::{Decision, Ending};
 
@@ -80,7 +82,7 @@ impl<W> Queue<W> {
             && let Some((_, oldest)) = self.waiting.pop_first()
         {
             decisions.push((oldest.waiter, Decision::Shed));
-            self.refuses_until = now + ALERT_FOR;
+            self.refuses_until = self.refuses_until.max(now + ALERT_FOR);
             self.newest_first_until = now + ALERT_FOR;
         }
     }
@@ -97,7 +99,7 @@ impl<W> Queue<W> {
             // Callers that give up together empty the queue, which then never stands for long.
             self.given_up = if now < self.newest_first_until { self.given_up + 1 } else { 1 };
             if self.given_up > WAITING_MIN {
-                self.refuses_until = now + ALERT_FOR;
+                self.refuses_until = now + CROWD_ALERT_FOR;
             }
         }
         // A call that has waited can also lose its caller just after its start.

@@ -87,11 +87,13 @@ impl Window {
 
     fn resize(&mut self, round: &Round) {
         let latency = round.latency / round.calls;
+        // The first window is a guess, and too large for slow calls.
+        let is_guess = self.base.is_none() && !round.was_full;
         let had_backlog = round.in_flight > self.size_min as u64 * round.calls;
         self.base = Some(self.base.filter(|_| had_backlog).map_or(latency, |it| it.min(latency)));
 
         let fitting = (round.in_flight * self.target() / round.latency) as usize;
-        if latency > self.target() {
+        if latency > self.target() || is_guess {
             self.size = fitting.clamp(self.size / 4, self.size).max(self.size_min);
         } else if round.was_full {
             // The added call lets the windows of several nodes converge to equal sizes.

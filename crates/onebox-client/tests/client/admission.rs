@@ -115,6 +115,14 @@ fn a_surge_keeps_the_peak_rate_and_leaves_no_backlog() {
 }
 
 #[test]
+fn the_first_seconds_of_a_surge_of_slow_calls_are_not_lost() {
+    let slow = Model { cost: 30 * MS, ..USUAL };
+    let results = run(slow, |ms| u64::from(ms % if ms < 1_000 { 100 } else { 3 } == 0));
+    let answered = results.count(1_000..4_000, 1_000);
+    assert!(answered >= 90, "{answered} of 100 possible calls were answered in time");
+}
+
+#[test]
 fn a_burst_and_the_backlog_of_a_failover_are_served() {
     let patient = Model { patience_ms: 10_000, ..USUAL };
     let burst =
@@ -144,10 +152,10 @@ fn a_call_does_not_begin_after_its_caller_has_left_or_too_late_for_its_deadline(
     let running =
         [(); WINDOW_FIRST].map(|()| node.arrive(0, arrival("a", 0, u64::MAX), || "running"));
     let left = node.arrive(0, arrival("a", 0, u64::MAX), || "left");
-    node.arrive(0, arrival("a", 0, 60 * MS), || "late");
+    node.arrive(0, arrival("a", 0, 10 * MS), || "late");
     node.arrive(0, arrival("a", 0, u64::MAX), || "patient");
     node.end(MS, left, Ending::Unanswered);
-    node.end(50 * MS, running[0], Ending::Answered);
+    node.end(8 * MS, running[0], Ending::Answered);
     assert_eq!(node.take_decisions(), [("late", Decision::Shed), ("patient", Decision::Admitted)]);
 }
 
@@ -172,7 +180,7 @@ fn a_backlog_that_would_take_too_long_is_refused_before_its_callers_give_up() {
 
 #[test]
 fn calls_are_refused_after_many_callers_have_given_up_together() {
-    for (left, pause_ms, refused) in [(200, 100, 200 - 64), (10, 100, 0), (200, 2_000, 0)] {
+    for (left, pause_ms, refused) in [(200, 2_000, 200 - 64), (10, 100, 0), (200, 4_000, 0)] {
         let mut node = Admission::new(2);
         let call = arrival("a", 0, u64::MAX);
         let tickets = Vec::from_iter((0..WINDOW_FIRST + left).map(|_| node.arrive(0, call, || ())));
