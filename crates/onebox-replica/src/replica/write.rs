@@ -28,14 +28,14 @@ use crate::capabilities::timers::firing;
 use crate::consensus::{CommittedEntry, CommittedPayload};
 use crate::health::confirmation::unconfirmed_reply;
 use crate::health::log_clock::{JumpLimits, LogClock};
-use crate::limits::{CLOCK_JUMP_MAX, REQUEST_COST, SHARED_TURN_COST_MAX};
+use crate::limits::{CLOCK_JUMP_MAX, REQUEST_COST, SHARED_TURN_COST_MAX, TURN_MICROS_MAX};
 use crate::log::encryption::decrypt_entry;
 use crate::protocol::caller::Token;
 use crate::protocol::clock::Clock;
 use crate::protocol::notice::Notice;
 use crate::protocol::slow_requests::SlowRequest;
 use crate::protocol::stop_reason::StopReason;
-use crate::tenants::fair_queue::{Queued, Size};
+use crate::tenants::fair_queue::{Class, Queued, Size};
 use crate::writer::outcome::ExecutionOutcome;
 use crate::writer::turn_time::Work;
 
@@ -90,7 +90,7 @@ impl Replica {
     pub(super) fn execute_queue(&mut self, clock: Clock) -> Result<(), StopReason> {
         let resigns = self.resigns_for_disk_space();
         let rows_max = self.executor.rows_used() + self.limits.turn_rows_max;
-        let mut turn_cost = 0;
+        let (mut turn_cost, mut has_caller) = (0, false);
         self.executor.writer.time.begin_queue();
         for _ in 0..self.limits.turn_requests_max {
             if self.executor.writer.time.is_over()
@@ -118,6 +118,13 @@ impl Replica {
             }
             let Role::Leader(leader) = &mut self.role else { return Ok(()) };
             let Some(task) = leader.queue.pop() else { return Ok(()) };
+            let is_request = task.class() == Class::Requests;
+            if has_caller && !is_request && self.executor.writer.time.is_background_slow {
+                // The entry with the requests can be replicated while this task runs.
+                leader.queue.put_back(task);
+                break;
+            }
+            has_caller |= is_request;
             match task {
                 Task::Attempt(token, _) if resigns => self.reply(token, Reply::NotLeader(None)),
                 Task::Attempt(..) | Task::Timer(..) => turn_cost += self.run_task(clock, &task)?,
@@ -143,6 +150,9 @@ impl Replica {
             Task::Attempt(..) => Work::Platform,
             Task::Timer(..) => Work::Timer,
         });
+        if task.class() != Class::Requests {
+            writer.time.is_background_slow = writer.time.of_task() > TURN_MICROS_MAX / 2;
+        }
         let counted =
             REQUEST_COST + task.bytes() as u64 / BYTES_PER_COST + writer.cost() - counted_before;
         let cost = counted.max(writer.time.of_task());

@@ -112,6 +112,15 @@ impl<T: Queued> FairQueue<T> {
         lane.items[item.class() as usize].push_back(item);
     }
 
+    /// Returns the item of the last [`pop`](Self::pop) to its place.
+    pub(crate) fn put_back(&mut self, item: T) {
+        let class = item.class() as usize;
+        self.push(item);
+        if let Some(lane) = self.round.front().and_then(|tenant| self.lanes.get_mut(tenant)) {
+            lane.items[class].rotate_right(1);
+        }
+    }
+
     /// Removes the next item. The caller executes it, and then calls [`charge`](Self::charge).
     pub fn pop(&mut self) -> Option<T> {
         self.pop_except(None)

@@ -30,6 +30,8 @@ pub(crate) struct TurnTime {
     used: u64,
     limit: u64,
     used_before_task: u64,
+    /// The last timer, message or row of an import took most of a turn.
+    pub(crate) is_background_slow: bool,
 }
 
 impl TurnTime {

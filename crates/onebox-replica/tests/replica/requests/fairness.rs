@@ -161,6 +161,17 @@ fn costly_timers_end_their_turns_and_leave_room_for_requests_and_other_tenants()
     }
     assert!(harness.timers().len() > 90, "{} timers are left", harness.timers().len());
     assert!(harness.event_counts()[&TenantId(2)] > before[&TenantId(2)]);
+    let write = harness.send(set(session, 103, "own", b"again"));
+    let before = harness.timers().len();
+    while harness.reply(write).is_none() {
+        if harness.host.frame.is_some() {
+            harness.sync_frame();
+        } else {
+            harness.turn();
+        }
+    }
+    let fired = before - harness.timers().len();
+    assert!(fired <= 2, "the write has waited for {fired} timers");
     harness.run_until_idle();
     assert_eq!(harness.timers().len(), 0);
 }
