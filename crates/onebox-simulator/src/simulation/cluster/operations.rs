@@ -95,6 +95,10 @@ impl Simulation {
             true => self.tenants.residents[self.ineffective.partition],
             false => self.tenants.draw(random),
         };
+        // On a node, the usual callers of a tenant wait in the same queues as those of its surge.
+        if !is_ineffective && self.is_surging(number) {
+            return self.add_caller();
+        }
         self.begin_operation_of(gateway, number);
     }
 

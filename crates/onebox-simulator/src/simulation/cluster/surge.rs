@@ -128,7 +128,14 @@ impl Simulation {
         }
     }
 
-    fn add_caller(&mut self) {
+    /// Returns true while the tenant with this number has its surge.
+    pub(crate) fn is_surging(&self, tenant: usize) -> bool {
+        self.phase == Phase::Faults
+            && tenant == self.tenants.residents[0]
+            && self.plan.load.as_ref().is_some_and(|load| load.surge.contains(&self.now))
+    }
+
+    pub(crate) fn add_caller(&mut self) {
         self.surge.last_caller += 1;
         let number = self.surge.last_caller;
         let gateway = self.surge.random.index(self.gateways.len());
