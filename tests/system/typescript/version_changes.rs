@@ -166,3 +166,18 @@ fn a_mirror_follows_a_push_and_keeps_its_columns_after_a_start_with_an_old_bundl
     note("c", "content || ' ' || color", "a b c red");
     assert!(!mirror.log().contains("replacing the rows"), "{}", mirror.log());
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_parked_result_prevents_a_new_field_without_presence() {
+    let _turn = turn();
+    let shop = Shop::start("parked-field", "return {};");
+    shop.post("/pay", json!({ "text": "throws" }));
+    await_condition("the result is parked", || shop.run("messages").unwrap().contains(".parked"));
+    shop.project.edit(SOURCE, "IS_BROKEN = true", "IS_BROKEN = false");
+    shop.project.edit(PROTO, "message Receipt {", "message Receipt { bool is_valid = 2;");
+    check_error(shop.run("push --unchecked"), "waiting shop.v1.ChargedRequest of tenant default");
+    shop.project.edit(PROTO, "bool is_valid", "optional bool is_valid");
+    shop.run("push --unchecked").unwrap();
+    await_condition("the result runs", || shop.notes("default") == "throws");
+}

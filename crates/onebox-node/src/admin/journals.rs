@@ -35,7 +35,8 @@ pub fn unfinished_runs(
                 continue;
             }
             loop {
-                let JournalPage { journals, next } = read_page(client, address, *cursor).await?;
+                let JournalPage { journals, next, .. } =
+                    read_page(client, address, *cursor).await?;
                 journals.into_iter().try_for_each(&mut *each)?;
                 if std::mem::replace(cursor, next) == next {
                     break;

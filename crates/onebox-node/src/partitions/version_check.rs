@@ -1,5 +1,5 @@
 //! The check before each push, trial and rollback: compares the version that will serve with the
-//! running one, and with the unfinished runs of all partitions.
+//! running one, and with the unfinished runs and waiting results of all partitions.
 //!
 //! The check stops no request. A run that takes another step after it is parked by a mismatch.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{
-    Journal, JournalCursor, JournalPage, RunOperation, WorkflowCommand,
+    Journal, JournalCursor, JournalPage, RunOperation, WaitingMessage, WorkflowCommand,
 };
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
@@ -20,6 +20,9 @@ use super::Partitions;
 use super::leader_commands::send;
 use super::pushes::{FUNCTION_COMMAND_TIME_MAX, fetch, with_loader};
 use crate::partition::handle::PartitionHandle;
+
+const FOR_NEW_FIELDS: &str =
+    "make the field `optional` and handle its absence, or add --accept-loss";
 
 /// A change of the version.
 #[derive(Clone)]
@@ -78,10 +81,12 @@ pub(crate) async fn check(
         };
         last = Some(Arc::clone(&comparison));
         let cursor = &mut progress.cursors[position];
-        let JournalPage { journals, next } = comparison.read_runs(handle, *cursor).await?;
+        let JournalPage { journals, next, messages } =
+            comparison.read_runs(handle, *cursor).await?;
         progress.visits += u32::from(std::mem::replace(cursor, next) == next);
         progress.runs += journals.len() as u64;
         with_loader(partitions, move |_| {
+            messages.iter().try_for_each(|it| comparison.check_message(it))?;
             journals.iter().try_for_each(|it| comparison.check_run(it))
         })
         .await?;
@@ -138,7 +143,7 @@ impl Comparison {
         from: JournalCursor,
     ) -> Outcome<JournalPage> {
         if self.switch.may_park_runs && self.incomplete_results.is_empty() {
-            return Ok(JournalPage { journals: Vec::new(), next: from });
+            return Ok(JournalPage { next: from, ..JournalPage::default() });
         }
         let command = WorkflowCommand::new("", RunOperation::ReadUnfinished(from));
         send(
@@ -147,6 +152,20 @@ impl Comparison {
             Instant::now() + FUNCTION_COMMAND_TIME_MAX,
         )
         .await
+    }
+
+    fn check_message(
+        &self,
+        WaitingMessage { tenant, request }: &WaitingMessage,
+    ) -> Result<(), String> {
+        if !self.incomplete_results.contains(request) {
+            return Ok(());
+        }
+        Err(format!(
+            "version {} cannot run a waiting {request} of tenant {tenant}: its result lacks a new \
+             field; {FOR_NEW_FIELDS}",
+            self.modules[1]
+        ))
     }
 
     fn check_run(&self, Journal { tenant, run, entries }: &Journal) -> Result<(), String> {
@@ -163,11 +182,7 @@ impl Comparison {
         let problem = if let Some(call) =
             calls.find(|it| self.incomplete_results.contains(&it.name) && has_result(it.number))
         {
-            format!(
-                "its stored result of {} lacks a new field; make the field `optional` and handle its \
-                 absence, or add --accept-loss",
-                call.name
-            )
+            format!("its stored result of {} lacks a new field; {FOR_NEW_FIELDS}", call.name)
         } else if !may_park_runs
             && let Err(mismatch) = workflow::check(&*self.new, run, entries)
             && workflow::check(&*self.old, run, entries).is_ok()

@@ -8,7 +8,9 @@ use onebox_service::{Code, Format, Keyspace, TenantId};
 use prost::{Message, Oneof};
 
 pub use self::decisions::{Decision, check_decision};
-pub use self::reads::{Journal, JournalCursor, JournalPage, RunFilter, RunList, no_such_run};
+pub use self::reads::{
+    Journal, JournalCursor, JournalPage, RunFilter, RunList, WaitingMessage, no_such_run,
+};
 use super::seam::{
     AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, refuse,
 };
@@ -81,6 +83,7 @@ impl Command for WorkflowCommand {
     }
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let service = leader.entry().writer.service.schema().name;
         let state = &leader.entry().writer.state;
         match self.operation {
             Some(RunOperation::List(filter)) => Ok(Response::done(&filter.list(
@@ -92,7 +95,9 @@ impl Command for WorkflowCommand {
                 let journal = Journal::read(state, self.find_tenant(state)?, run)?;
                 Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
             }
-            Some(RunOperation::ReadUnfinished(from)) => Ok(Response::done(&from.page(state)?)),
+            Some(RunOperation::ReadUnfinished(from)) => {
+                Ok(Response::done(&from.page(state, service)?))
+            }
             Some(RunOperation::Decide(decision)) => {
                 let tenant = self.find_tenant(state)?;
                 decision.execute(&mut leader.begin_entry()?, tenant)?;

@@ -33,7 +33,8 @@ pub trait Pushed: Send + Sync {
     /// Lists the data and the code that a compatible module would lose, or give another meaning.
     fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
 
-    /// Lists the requests of the outside calls whose stored results lack a field of the new module.
+    /// Lists the requests of the outside calls whose stored results lack a field of the new module,
+    /// and the requests that receive these results.
     fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
 
     /// Returns a module as a service that runs its own code on any data.

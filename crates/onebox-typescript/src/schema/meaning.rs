@@ -54,8 +54,9 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
     found.into_iter().map(|change| format!("{change}; {advice}")).collect()
 }
 
-/// Returns the requests of the outside calls whose results have a new field without presence. Code
-/// would take its default in a stored result for the answer of the provider.
+/// Returns the requests of the outside calls whose results have a new field without presence, and
+/// the requests that receive such results. Code would take the field's default in a stored result
+/// for the answer of the provider.
 pub(crate) fn incomplete_results(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
     let has_presence = |field: &Field| match field.label {
         Label::Optional | Label::Oneof(_) => true,
@@ -65,10 +66,16 @@ pub(crate) fn incomplete_results(was: &LoadedSchema, now: &LoadedSchema) -> Vec<
     let is_incomplete = |results| {
         fields(vec![results]).into_iter().any(|(_, old, new)| old.is_none() && !has_presence(new))
     };
-    results_of_calls(was, now)
-        .filter(|(_, results)| is_incomplete(*results))
-        .map(|(name, _)| name.to_owned())
-        .collect()
+    let mut requests = Vec::new();
+    for (call, [result, _]) in results_of_calls(was, now).filter(|(_, it)| is_incomplete(*it)) {
+        let is_result = |field: &Field| {
+            field.shape().is_some_and(|it| it.public_full_name == result.public_full_name)
+        };
+        let replies = was.methods.iter().filter(|it| it.request.fields.iter().any(is_result));
+        requests.extend(replies.map(|it| it.request.public_full_name.clone()));
+        requests.push(call.to_owned());
+    }
+    requests
 }
 
 fn results_of_calls<'s>(

@@ -5,7 +5,8 @@ use std::ops::ControlFlow;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{Entry, OpenRun, Run, RunState};
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
-use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId};
+use onebox_service::message::{MessageSent, Outbox};
+use onebox_service::{Address, Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
 use crate::capabilities::moves::Residence;
@@ -64,6 +65,12 @@ pub struct JournalCursor {
     /// The id at which the runs of the next tenant continue.
     #[prost(uint64, tag = "2")]
     run: u64,
+    /// The last examined message in the own outbox of the next tenant.
+    #[prost(uint64, tag = "3")]
+    own_message: u64,
+    /// The same in its outbox of parked messages.
+    #[prost(uint64, tag = "4")]
+    parked_message: u64,
 }
 
 /// Unfinished runs of a partition, by tenant and id.
@@ -75,6 +82,20 @@ pub struct JournalPage {
     /// The position after them. At the end, it equals the requested position.
     #[prost(message, required, tag = "2")]
     pub next: JournalCursor,
+    /// The requests that the tenants of this page have sent to themselves, such as results of calls.
+    #[prost(message, repeated, tag = "3")]
+    pub messages: Vec<WaitingMessage>,
+}
+
+/// A message that has not run yet, without its content.
+#[derive(Clone, PartialEq, Message)]
+pub struct WaitingMessage {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+    /// The full name of the request.
+    #[prost(string, tag = "2")]
+    pub request: String,
 }
 
 /// Returns the refusal for a missing run.
@@ -167,10 +188,18 @@ impl Journal {
 }
 
 impl JournalCursor {
-    pub(super) fn page(self, space: &dyn Keyspace) -> Result<JournalPage, CommandError> {
-        let (mut page, mut bytes) = (JournalPage { journals: Vec::new(), next: self }, 0);
+    pub(super) fn page(
+        self,
+        space: &dyn Keyspace,
+        service: &str,
+    ) -> Result<JournalPage, CommandError> {
+        let (mut page, mut bytes) = (JournalPage { next: self, ..JournalPage::default() }, 0);
         for last in (self.last_tenant..directory::last_tenant(space)?.0).take(EXAMINED_MAX) {
             let tenant = TenantId(last + 1);
+            if !is_resident(space, tenant)? {
+                page.next = JournalCursor { last_tenant: tenant.0, ..JournalCursor::default() };
+                continue;
+            }
             for id in unfinished(space, tenant, page.next.run)? {
                 let journal =
                     Journal::read(space, tenant, id)?.expect("an index entry has its run");
@@ -180,22 +209,58 @@ impl JournalCursor {
                     return Ok(page);
                 }
             }
-            page.next = JournalCursor { last_tenant: tenant.0, run: 0 };
+            while let Some(message) = page.next.next_message(space, tenant, service)? {
+                let request = message.request.name().to_owned();
+                page.messages.push(WaitingMessage {
+                    tenant: directory::tenant_name(space, tenant)?,
+                    request,
+                });
+                bytes += message.encoded_len();
+                if page.messages.len() == EXAMINED_MAX || bytes >= EXAMINED_BYTES_MAX {
+                    return Ok(page);
+                }
+            }
+            page.next = JournalCursor { last_tenant: tenant.0, ..JournalCursor::default() };
         }
         Ok(page)
     }
+
+    /// The parked messages come last, because messages move there between two pages.
+    fn next_message(
+        &mut self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        service: &str,
+    ) -> Result<Option<MessageSent>, Fault> {
+        let parked = Address::parked(service).to_string();
+        for (name, last) in [(service, &mut self.own_message), (&parked, &mut self.parked_message)]
+        {
+            if let Some(outbox) = Outbox::get(space, tenant, &name)?
+                && outbox.delivered.max(*last) < outbox.sent
+            {
+                *last = outbox.delivered.max(*last) + 1;
+                return MessageSent::get(space, tenant, &(name, *last));
+            }
+        }
+        Ok(None)
+    }
 }
 
-/// Returns the next unfinished runs. They are sorted by id alone, because a run can be parked or
-/// retried between two pages.
-fn unfinished(space: &dyn Keyspace, tenant: TenantId, from: u64) -> Result<Vec<u64>, CommandError> {
-    let (residence, mut ids) = (Residence::of(space, tenant)?, Vec::new());
+fn is_resident(space: &dyn Keyspace, tenant: TenantId) -> Result<bool, CommandError> {
+    let residence = Residence::of(space, tenant)?;
     if is_removed(space, tenant)? || residence.next.is_some() {
-        return Ok(ids);
+        return Ok(false);
     }
     if residence.is_suspended {
         return refuse(Code::Unavailable, "a tenant is moving; repeat the command after the move");
     }
+    Ok(true)
+}
+
+/// Returns the next unfinished runs. They are sorted by id alone, because a run can be parked or
+/// retried between two pages.
+fn unfinished(space: &dyn Keyspace, tenant: TenantId, from: u64) -> Result<Vec<u64>, Fault> {
+    let mut ids = Vec::new();
     for is_parked in [false, true] {
         let range = (&(is_parked, from), &(is_parked, u64::MAX));
         ids.extend(OpenRun::range(space, tenant, range, EXAMINED_MAX)?.iter().map(|it| it.id));
