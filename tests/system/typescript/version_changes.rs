@@ -181,3 +181,24 @@ fn a_parked_result_prevents_a_new_field_without_presence() {
     shop.run("push --unchecked").unwrap();
     await_condition("the result runs", || shop.notes("default") == "throws");
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_version_without_a_registered_compensation_does_not_end_its_run() {
+    let _turn = turn();
+    let workflow =
+        "await flow.call(Note, { text: 'taken' }); await flow.signal(Approved); return {};";
+    let shop = Shop::start("lost-undo", workflow);
+    let (step, undone) = ("'taken' })", "'taken' }).undoWith(Note, () => ({ text: 'returned' }))");
+    shop.project.edit(SOURCE, step, undone);
+    shop.run("push --unchecked").unwrap();
+    let run = shop.order("");
+    check_error(shop.run("rollback"), "has 0 of its 1 compensations");
+
+    shop.run("rollback --unchecked").unwrap();
+    shop.decide(&run, &["cancel"]);
+    await_condition("the run is parked", || shop.admin("workflows").contains("0 of its 1"));
+    shop.run("push --unchecked").unwrap();
+    shop.run(&format!("workflows retry {run}")).unwrap();
+    assert_eq!([shop.result(&run), shop.notes("default")], ["ABORTED", "taken returned"]);
+}

@@ -98,6 +98,9 @@ pub struct Run {
     /// because other rules could lead it to other steps.
     #[prost(uint32, tag = "18")]
     pub format: u32,
+    /// The compensations that the function has registered. Always 0 in a run of format 4.
+    #[prost(uint32, tag = "19")]
+    pub compensations: u32,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.

@@ -44,6 +44,9 @@ pub(super) fn advance<'t>(
         feed(&flow, future);
         flow.dropped_sleeps.take()
     };
+    if !flow.is_of_format_4() {
+        run_of(&flow).compensations = flow.compensations.registered.get();
+    }
     let (mut tx, received) = (flow.tx.into_inner(), flow.received.into_inner());
     let Replay { mut event, inputs, received: consumed, .. } = flow.replay.into_inner();
     let continuation = flow.continuation.into_inner().filter(|_| !event.run.has_ended());
@@ -98,6 +101,7 @@ pub(super) fn unpark(run: &mut Run, state: RunState) {
 fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
     let context = &mut Context::from_waker(Waker::noop());
     loop {
+        flow.replay.borrow().check_wait(flow.compensations.registered.get());
         let Some(input) = flow.replay.borrow_mut().next_input() else { return };
         flow.received.borrow_mut().add(input);
         if future.as_mut().poll(context).is_ready() || continues(flow) {
@@ -174,8 +178,14 @@ fn continued(
     unread: impl Iterator<Item = Entry>,
 ) -> WorkflowAdvanced {
     let seed = xxhash_rust::xxh3::xxh3_64(&run.seed.to_le_bytes());
-    let mut event =
-        WorkflowAdvanced::of(Run { first: run.next, seed, bytes: 0, consumed: 0, ..run });
+    let mut event = WorkflowAdvanced::of(Run {
+        first: run.next,
+        seed,
+        bytes: 0,
+        consumed: 0,
+        compensations: 0,
+        ..run
+    });
     event.append(now, Entry { data: request, ..Entry::new(EntryKind::Start, "") });
     for input in unread.filter(|it| it.kind() == EntryKind::Signal) {
         event.append(Time(input.time), input);

@@ -67,12 +67,17 @@ type Compensation =
 
 /// The compensations that have not run, in the order of their registration.
 #[derive(Default)]
-pub(super) struct Compensations(RefCell<Vec<Compensation>>);
+pub(super) struct Compensations {
+    waiting: RefCell<Vec<Compensation>>,
+    /// Includes those that have run.
+    pub(super) registered: Cell<u32>,
+}
 
 impl Compensations {
     pub(super) fn add(&self, undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static) {
         let undo = Rc::new(undo);
-        self.0.borrow_mut().push(Box::new(move |flow| {
+        self.registered.update(|count| count + 1);
+        self.waiting.borrow_mut().push(Box::new(move |flow| {
             let undo = Rc::clone(&undo);
             Box::pin(async move { undo(flow).await })
         }));
@@ -80,7 +85,7 @@ impl Compensations {
 
     /// Removes the newest compensation, and returns it with its number.
     pub(super) fn pop(&self) -> Option<(usize, Compensation)> {
-        let mut all = self.0.borrow_mut();
+        let mut all = self.waiting.borrow_mut();
         Some((all.len(), all.pop()?))
     }
 }

@@ -43,11 +43,21 @@ impl Replay {
         self.draws.draw(self.event.run.seed, step, (name, data))
     }
 
-    /// Returns the next input. Call it when the function waits.
-    pub(super) fn next_input(&mut self) -> Option<Entry> {
+    /// Ends the execution if the function waits, and has omitted a step or a compensation.
+    pub(super) fn check_wait(&self, compensations: u32) {
         if self.due_step().is_some() {
             self.mismatch("waits");
         }
+        let run = &self.event.run;
+        if self.received == run.consumed && compensations < run.compensations {
+            self.mismatch(&format!(
+                "has {compensations} of its {} compensations",
+                run.compensations
+            ));
+        }
+    }
+
+    pub(super) fn next_input(&mut self) -> Option<Entry> {
         let input = self.inputs.pop_front()?;
         self.received += 1;
         Some(input)
@@ -93,7 +103,7 @@ impl Replay {
         };
         let message = format!(
             "{stored}, but this build {action} there; restore the earlier code, or guard the change \
-             with `flow.has_change`"
+             with `flow.has_change` (`hasChange` in TypeScript)"
         );
         stop(Refusal::platform(Code::FailedPrecondition, message))
     }
