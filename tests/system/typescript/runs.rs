@@ -48,6 +48,8 @@ fn failures_have_a_text_and_are_not_lost_without_an_await() {
     let workflow = r#"
         const charge = () => flow.call(Charge, { card: "declined" });
         if (kind === "bare") charge();
+        if (kind === "first") flow.first({ charged: charge() });
+        if (kind === "continued") { charge(); return flow.continueAs(Order, {}); }
         if (kind === "limited") flow.within(hours(1), charge());
         if (kind === "each") [1].forEach(async () => { await flow.call(Note, {}); await charge(); });
         if (kind === "caught") flow.call(Charge, { card: "hangs" }).catch(() => {});
@@ -66,6 +68,8 @@ fn failures_have_a_text_and_are_not_lost_without_an_await() {
 
     for (kind, result) in [
         ("bare", "http.402"),
+        ("first", "http.402"),
+        ("continued", "http.402"),
         ("limited", "http.402"),
         ("each", "http.402"),
         ("caught", "paid"),

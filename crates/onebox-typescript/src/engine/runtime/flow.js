@@ -137,7 +137,9 @@ function race(steps, finish) {
     const result = steps[winner]?.poll();
     return result && finish(winner, result);
   };
-  return new Step(poll, () => Math.min(...steps.map((step) => step.arrival())));
+  const raced = new Step(poll, () => Math.min(...steps.map((step) => step.arrival())));
+  if (steps.some((step) => begunCalls.includes(step))) begunCalls.push(raced);
+  return raced;
 }
 
 /** @type {Settled} */
@@ -173,12 +175,10 @@ const flow = {
   within(duration, step) {
     checkIsStep(step);
     const sleep = host.Sleep(duration);
-    const limited = race([step, resultOf(sleep)], (winner, result) => {
+    return race([step, resultOf(sleep)], (winner, result) => {
       host.DropSleep(sleep);
       return winner === 0 ? result : DEADLINE;
     });
-    if (begunCalls.includes(step)) begunCalls.push(limited);
-    return limited;
   },
   first(steps) {
     Object.values(steps).forEach(checkIsStep);
@@ -193,9 +193,12 @@ const flow = {
     return failed && new FlowError(failed);
   },
   continueAs(method, request) {
-    host.ContinueAs(method, request);
-    waits = [];
-    return new Promise(() => {});
+    const begin = () => {
+      host.ContinueAs(method, request);
+      waits = [];
+      return new Promise(() => {});
+    };
+    return isOfFormat4 ? begin() : finishCalls([]).then(begin);
   },
 };
 
