@@ -1,4 +1,4 @@
-// Runs or shrinks plans one after the other, and prints the results.
+// Runs or shrinks plans, and prints the results.
 
 package main
 
@@ -62,26 +62,48 @@ func (b *batch) runPlans() error {
 		return err
 	}
 	counts.Add(steps.Expected(b.mix))
-	for number := 0; (b.plans == 0 || number < b.plans) && !b.isOver(); number++ {
-		p, err := b.plan(number)
-		if err != nil {
-			return err
+	type outcome struct {
+		report *report.Report
+		err    error
+	}
+	outcomes := make(chan outcome)
+	for begun, ended := 0, 0; ; ended++ {
+		for ; err == nil && begun-ended < b.jobs && b.wants(begun); begun++ {
+			go func(number int) {
+				result, err := b.runPlan(number)
+				outcomes <- outcome{result, err}
+			}(begun)
 		}
-		fmt.Print(p)
-		result, err := b.execute(p, func(*report.Report) bool { return b.isOver() })
-		if err != nil {
-			return err
+		if begun == ended {
+			break
 		}
-		counts.Add(result.Counts())
-		counts["failed plans"] += min(1, len(result.Findings()))
-		if b.counts != "" {
-			if err := counts.Save(b.counts); err != nil {
-				return err
-			}
+		next := <-outcomes
+		if err = cmp.Or(err, next.err); err == nil {
+			err = b.count(counts, next.report)
 		}
 	}
 	fmt.Print(counts)
-	return b.judge(counts)
+	return cmp.Or(err, b.judge(counts))
+}
+
+func (b *batch) wants(number int) bool { return (b.plans == 0 || number < b.plans) && !b.isOver() }
+
+func (b *batch) runPlan(number int) (*report.Report, error) {
+	p, err := b.plan(number)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Print(p)
+	return b.execute(p, func(*report.Report) bool { return b.isOver() })
+}
+
+func (b *batch) count(counts report.Counts, result *report.Report) error {
+	counts.Add(result.Counts())
+	counts["failed plans"] += min(1, len(result.Findings()))
+	if b.counts == "" {
+		return nil
+	}
+	return counts.Save(b.counts)
 }
 
 func (b *batch) judge(counts report.Counts) error {

@@ -16,7 +16,7 @@ import (
 type options struct {
 	binaries, planFile, shrink, out, counts string
 	seed                                    uint64
-	plans, countMin                         int
+	plans, jobs, countMin                   int
 	mix                                     steps.Mix
 	budget, patience                        time.Duration
 	printsOnly, keepsData                   bool
@@ -27,6 +27,7 @@ func main() {
 	flag.StringVar(&o.binaries, "binaries", "", "`folder` with onebox-server, ledger and payments")
 	flag.Uint64Var(&o.seed, "seed", 0, "first seed (default: random)")
 	flag.IntVar(&o.plans, "plans", 0, "number of plans (default: 1, or all that fit into the budget)")
+	flag.IntVar(&o.jobs, "jobs", 1, "plans that run at the same time")
 	flag.DurationVar(&o.budget, "budget", 0, "begin no step and no attempt to shrink after this time")
 	flag.IntVar(&o.mix.Steps, "steps", 24, "steps of each plan")
 	flag.BoolVar(&o.mix.Disasters, "disasters", false, "also draw disasters")
@@ -39,7 +40,7 @@ func main() {
 	flag.IntVar(&o.countMin, "count-min", 0, "fail if a verb, step or check has a lower count")
 	flag.BoolVar(&o.keepsData, "keep-data", false, "also keep the data of failed plans")
 	flag.Parse()
-	if flag.NArg() > 0 || o.binaries == "" && !o.printsOnly {
+	if flag.NArg() > 0 || o.jobs < 1 || o.binaries == "" && !o.printsOnly {
 		flag.Usage()
 		os.Exit(2)
 	}

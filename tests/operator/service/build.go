@@ -22,7 +22,9 @@ var source embed.FS
 // Builder builds each version once. It needs esbuild and tsc in PATH.
 type Builder struct {
 	server, folder string
-	bundles        map[Version]string
+	// mutex protects the bundles and the folder of the project.
+	mutex   sync.Mutex
+	bundles map[Version]string
 	// Check returns the output of the verb check for the plainest version.
 	Check func() (string, error)
 }
@@ -31,6 +33,8 @@ type Builder struct {
 func NewBuilder(server, folder string) *Builder {
 	b := &Builder{server: server, folder: folder, bundles: map[Version]string{}}
 	b.Check = sync.OnceValues(func() (string, error) {
+		b.mutex.Lock()
+		defer b.mutex.Unlock()
 		return b.run(Version{Access: "owner"}, "check")
 	})
 	return b
@@ -38,6 +42,8 @@ func NewBuilder(server, folder string) *Builder {
 
 // Bundle returns the path of a version's bundle.
 func (b *Builder) Bundle(version Version) (string, error) {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
 	if b.bundles[version] == "" {
 		path := filepath.Join(b.folder, fmt.Sprintf("%d.onebox", len(b.bundles)))
 		if _, err := b.run(version, "build", "--out", path); err != nil {
