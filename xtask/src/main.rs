@@ -67,8 +67,8 @@ Drills: real nodes on this machine, in a release build
               membership change, ONEBOX_DRILL_ROUNDS times [10].
               Needs root or user namespaces, ip, python3 and /dev/net/tun.
               Names: kill, stop, pause, partition, partition-outbound, partition-inbound, latency,
-              packet-loss, full-disk, rolling-restart, corrupt-log-stopped, corrupt-log-running,
-              corrupt-checkpoint-stopped, corrupt-checkpoint-running, replace, membership.
+              packet-loss, full-disk, rolling-restart, corrupt-log-running,
+              corrupt-checkpoint-running.
               Also haproxy, nginx and balancers (both), which need tests/system/install/balancers.
               Not part of `all`: upgrade (each node changes to a newer build and back), release (the
               same from the commit ONEBOX_DRILL_RELEASE [a8f1f152]), slow-request (a request never

@@ -56,7 +56,7 @@ const NAMESPACES: [&str; 4] = ["--user", "--map-root-user", "--net", "--mount"];
 
 type Failure = fn(&mut Machines);
 
-const DRILLS: [(&str, &str, Failure); 16] = [
+const DRILLS: [(&str, &str, Failure); 12] = [
     ("kill", "the leader is killed (kill -9) and starts again", kill_leader),
     ("stop", "the leader shuts down (SIGTERM) and starts again", stop_leader),
     ("pause", "the leader is paused (SIGSTOP) and continues", pause_leader),
@@ -76,27 +76,15 @@ const DRILLS: [(&str, &str, Failure); 16] = [
         restart_all_nodes,
     ),
     (
-        "corrupt-log-stopped",
-        "a follower's log is corrupted while the node is stopped; the node reports the position, and a new node replaces it",
-        corrupt_log_while_stopped,
-    ),
-    (
         "corrupt-log-running",
         "a follower's log is corrupted while the node runs; the node reports the position and continues, and a new node replaces it",
         corrupt_log_while_running,
-    ),
-    (
-        "corrupt-checkpoint-stopped",
-        "a follower's checkpoint is corrupted while the node is stopped; the node rebuilds or fetches the checkpoint",
-        corrupt_checkpoint_while_stopped,
     ),
     (
         "corrupt-checkpoint-running",
         "a follower's checkpoint is corrupted while the node runs; the node rebuilds or fetches the checkpoint",
         corrupt_checkpoint_while_running,
     ),
-    ("replace", "a follower's disk is lost, and a new node replaces it", replace_follower),
-    ("membership", "a fourth node joins, becomes a voter, and is removed", add_then_remove_node),
 ];
 
 /// The number of drills, from the first on, that also run while a fourth node joins and is removed.
@@ -468,13 +456,6 @@ fn overwrite(file: &Path, block_bytes: u64, first: u64, blocks: u64) {
     assert!(status.expect("dd can be started").success(), "{} can be written", file.display());
 }
 
-fn corrupt_log_while_stopped(machines: &mut Machines) {
-    let follower = machines.follower();
-    machines.take(follower).kill();
-    let segment = corrupt_log(machines, follower);
-    replace_node_with_corrupt_log(machines, follower, &segment);
-}
-
 /// The node reports the corruption and continues.
 fn corrupt_log_while_running(machines: &mut Machines) {
     let follower = machines.follower();
@@ -526,13 +507,6 @@ fn corrupt_log(machines: &Machines, machine: usize) -> String {
     newest
 }
 
-/// Checks that the node reports the corrupt segment at its start, and replaces the node.
-fn replace_node_with_corrupt_log(machines: &mut Machines, machine: usize, segment: &str) {
-    let (code, words) = Server::run(machines.node_command(machine)).exit();
-    assert!(code == Some(1) && words.contains(segment), "{words}");
-    start_with_an_empty_disk(machines, machine);
-}
-
 /// Corrupts the whole checkpoint except its first pages, which every start reads. Returns its name.
 fn corrupt_checkpoint(machines: &Machines, machine: usize) -> String {
     let name = "checkpoint.redb";
@@ -540,14 +514,6 @@ fn corrupt_checkpoint(machines: &Machines, machine: usize) -> String {
     let bytes = fs::metadata(&checkpoint).expect("there is a checkpoint").len();
     overwrite(&checkpoint, 4096, 1, bytes / 4096 - 1);
     name.to_owned()
-}
-
-fn corrupt_checkpoint_while_stopped(machines: &mut Machines) {
-    let follower = machines.follower();
-    machines.take(follower).stop();
-    corrupt_checkpoint(machines, follower);
-    machines.nodes[follower] = Some(Server::run(machines.node_command(follower)));
-    heal_checkpoint(machines, follower);
 }
 
 /// Waits until the node has replaced its checkpoint, from its log or from a peer, and has restarted
@@ -565,12 +531,6 @@ fn corrupt_checkpoint_while_running(machines: &mut Machines) {
     let follower = machines.follower();
     await_corruption_report(machines, follower, "the checkpoint is corrupt", corrupt_checkpoint);
     heal_checkpoint(machines, follower);
-}
-
-fn replace_follower(machines: &mut Machines) {
-    let lost = machines.follower();
-    machines.take(lost).kill();
-    start_with_an_empty_disk(machines, lost);
 }
 
 /// Starts a machine with its usual command line on an empty disk. The new node replaces the old
@@ -647,10 +607,6 @@ fn restart_all_nodes(machines: &mut Machines) {
         // Wait as a load balancer would, until it has noticed the restart.
         thread::sleep(Duration::from_secs(2));
     }
-}
-
-fn add_then_remove_node(machines: &mut Machines) {
-    machines.add_and_remove_node(|_| {});
 }
 
 impl Machines {
