@@ -202,3 +202,17 @@ fn a_version_without_a_registered_compensation_does_not_end_its_run() {
     shop.run(&format!("workflows retry {run}")).unwrap();
     assert_eq!([shop.result(&run), shop.notes("default")], ["ABORTED", "taken returned"]);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_spec_fails_if_apply_reads_a_variable_of_its_feature() {
+    let (_turn, project) = (turn(), Shop::project("variables", "return {};"));
+    project.edit(SOURCE, "import { apply,", "import { spec, apply,");
+    let spec =
+        "let last = ''; spec('a note').when(Note, { text: 'a' }).records(Noted, { text: 'a' });";
+    project.edit(SOURCE, "feature(Note, note);", &format!("feature(Note, note); {spec}"));
+    project.edit(SOURCE, "tx.record(Noted,", "last = text; tx.record(Noted,");
+    project.run("spec").unwrap();
+    project.edit(SOURCE, "${text}", "${last}");
+    check_error(project.run("spec"), "replay");
+}

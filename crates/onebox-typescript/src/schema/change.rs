@@ -15,7 +15,7 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     if running != pushed {
         return Err(format!(
             "the schema cannot replace the running one: it is {pushed}, and the data is of \
-             {running}"
+             {running}; restore the name of the service and schema.lock from the deployed commit"
         ));
     }
     if (&old.main, &old.files) == (&new.main, &new.files) {
