@@ -11,6 +11,7 @@ use onebox_service::{Code, Outcome, Refusal};
 use tokio::time::Instant;
 
 use crate::partition::handle::PartitionHandle;
+use crate::partition::residences;
 use crate::partitions::Partitions;
 
 /// The longest wait between two redirects.
@@ -73,7 +74,32 @@ pub(crate) async fn follow<T, F: Future<Output = Outcome<T>>>(
     outcome
 }
 
+/// Replaces a redirect that this process cannot follow, because it lacks an added partition.
+pub(crate) fn make_temporary<T>(outcome: &mut Outcome<T>) {
+    if outcome.as_ref().is_err_and(|refusal| refusal.tenant_partition().is_some()) {
+        *outcome = Err(residences::lagging());
+    }
+}
+
 /// Returns true if a replica has neither the tenant nor its placement.
 pub(crate) fn is_unknown_tenant<T>(outcome: &Outcome<T>) -> bool {
     outcome.as_ref().is_err_and(|refusal| refusal.code == Code::NotFound && refusal.kind.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_redirect_becomes_temporary() {
+        let other = Refusal::platform(Code::FailedPrecondition, "no stock");
+        for (refusal, code) in [
+            (Refusal::wrong_partition("acme", 1), Code::Unavailable),
+            (other, Code::FailedPrecondition),
+        ] {
+            let mut outcome: Outcome<()> = Err(refusal);
+            make_temporary(&mut outcome);
+            assert_eq!(outcome.unwrap_err().code, code);
+        }
+    }
 }

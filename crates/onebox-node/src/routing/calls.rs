@@ -25,9 +25,7 @@ use crate::routing::running_calls::RunningCalls;
 /// The call starts before the function returns, so that the reads of a stream run in parallel.
 pub(super) fn send_to_tenant(partitions: &Arc<Partitions>, mut call: Call) -> Pending<Answer> {
     let mut handle = partitions.of_tenant(&call.tenant);
-    if handle.partitions() == 1 {
-        return send(&handle, call);
-    }
+
     let is_read = handle.service().schema().info(call.method).read_only;
     // A position is valid only in its own partition, which either has the tenant or redirects.
     let named = match &call.consistency {

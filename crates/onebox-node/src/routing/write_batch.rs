@@ -10,13 +10,19 @@ use onebox_service::attempt::Command;
 
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
-use crate::partitions::redirects::Redirects;
+use crate::partitions::redirects::{Redirects, make_temporary};
 use crate::routing::running_calls::RunningCalls;
 
 /// See [`onebox_gateway::Backend::write_batch`].
 pub(super) fn send(partitions: &Arc<Partitions>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
     if partitions.count() == 1 {
-        return send_to(partitions.first(), calls);
+        // Copies of the calls would slow down all streams.
+        let answers = send_to(partitions.first(), calls);
+        return Box::pin(async move {
+            let mut answers = answers.await;
+            answers.iter_mut().for_each(|answer| make_temporary(&mut answer.outcome));
+            answers
+        });
     }
     let (answers, partitions) = (distribute(partitions, calls.clone()), Arc::clone(partitions));
     let mut redirects = Redirects::within(calls.first().map(|it| it.deadline).unwrap_or_default());

@@ -32,6 +32,7 @@ use crate::access::client_ids::{ClientIds, Position, write_position};
 use crate::machine::clocks::Clocks;
 use crate::partition::handle::READ_ID_PREFIX;
 use crate::partition::queries::run_query;
+use crate::partitions::redirects;
 
 /// A value of a partition, with its name and its description.
 type Gauge = (&'static str, &'static str, fn(&Published) -> f64);
@@ -200,7 +201,7 @@ impl Reads {
                 samples: None,
             };
             let log = |fault: Fault| tracing::error!(%fault, "a query cannot read a row");
-            let outcome = run_query(
+            let mut outcome = run_query(
                 &query,
                 &query.view,
                 &*reads.service,
@@ -209,6 +210,7 @@ impl Reads {
                 &log,
             )
             .0;
+            redirects::make_temporary(&mut outcome);
             Ok(answer(position, outcome))
         });
         query.await.map_err(unavailable)?
