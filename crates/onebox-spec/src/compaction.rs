@@ -63,15 +63,25 @@ pub(crate) fn check(
         });
         stream = compacted.map_err(|failure| WrongRule::RuleFailed(message_of(failure)))?;
     }
+    let difference = apply_and_compare(service, (empty, expected), tenant, &stream);
+    difference.map_err(WrongRule::ApplyFailed)?.map_or(Ok(()), |row| Err(WrongRule::Row(row)))
+}
+
+/// Returns the first row that the events write differently than in `expected`.
+pub(crate) fn apply_and_compare(
+    service: &dyn Service,
+    (empty, expected): (&mut State, &dyn Keyspace),
+    tenant: TenantId,
+    events: &[StreamEvent],
+) -> Result<Option<RowDifference>, String> {
     let compared = empty.with_rollback(|rows| {
         let version = *service.versions().end();
         let mut replay = EventReplay::begin(service, rows, version).map_err(Failure::Fault)?;
-        replay.apply(rows, tenant, &stream)?;
+        replay.apply(rows, tenant, events)?;
         compare_tables(service.schema(), tenant, [expected, rows], &mut Default::default())
             .map_err(Failure::Fault)
     });
-    let difference = compared.map_err(|failure| WrongRule::ApplyFailed(message_of(failure)))?;
-    difference.map_or(Ok(()), |row| Err(WrongRule::Row(row)))
+    compared.map_err(message_of)
 }
 
 fn message_of(failure: Failure) -> String {

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use onebox_replica::copies::event_replay::events_of;
+use onebox_service::compaction::StreamEvent;
 use onebox_service::spec::{Spec, Then};
 use onebox_service::{Caller, EncodedEvent, MethodId};
 use prost::bytes::Buf;
@@ -34,6 +35,17 @@ struct SpecRun {
     later: Vec<(Caller, MethodId, Vec<u8>)>,
     digests: (u128, u128),
     rows: TenantRows,
+}
+
+impl SpecRun {
+    /// Returns the given events and the recorded ones.
+    fn events(&self) -> [Vec<StreamEvent>; 2] {
+        [&self.given_entries, &self.request_entries].map(|entries| {
+            let records =
+                entries.iter().flat_map(|it| events_of(it).expect("a sandbox has sealed it"));
+            Vec::from_iter(records.flat_map(|record| record.events))
+        })
+    }
 }
 
 /// Runs a spec in all modes except [`Mode::Plain`], whose result was `got`.
@@ -65,10 +77,7 @@ fn compacted(runner: &mut Runner, spec: &Spec, run: &SpecRun) -> SpecResult {
     let mode = Mode::Compacted;
     let (invalid, Runner { service, catalogue, sandbox, replay_sandbox }) =
         (SpecFailure::invalid(mode), runner);
-    let [given, recorded] = [&run.given_entries[..], &run.request_entries[..]].map(|entries| {
-        let records = entries.iter().flat_map(|it| events_of(it).expect("a sandbox has sealed it"));
-        Vec::from_iter(records.flat_map(|record| record.events))
-    });
+    let [given, recorded] = run.events();
     let all = [&given[..], &recorded].concat();
     // Rules need all events of a tenant, and given rows have no events.
     if !spec.rows.is_empty() || all.iter().all(|it| service.compaction_rule(it.id()).is_none()) {
@@ -143,6 +152,24 @@ fn replayed(runner: &mut Runner, spec: &Spec, got: &Then, run: &SpecRun) -> Spec
             mode,
             "the replay resulted in a different state than the request",
         )));
+    }
+    // Such entries have the rows, so their replay has not run `apply`. Given rows have no events.
+    if runner.service.logs_rows() && spec.rows.is_empty() {
+        let states = (runner.sandbox.state_mut(), runner.replay_sandbox.state() as _);
+        let message = match compaction::apply_and_compare(
+            &*runner.service,
+            states,
+            tenant.id,
+            &run.events().concat(),
+        ) {
+            Ok(None) => return Ok(()),
+            Ok(Some(row)) => {
+                format!("a replay of the events writes other rows into table {}", row.table.name)
+            }
+            Err(why) => format!("a replay of the events fails: {why}"),
+        };
+        let advice = "apply must not use a variable that a feature or another apply has changed";
+        return Err(Box::new(SpecFailure::new(mode, format!("{message}; {advice}"))));
     }
     Ok(())
 }

@@ -208,11 +208,14 @@ fn a_version_without_a_registered_compensation_does_not_end_its_run() {
 fn a_spec_fails_if_apply_reads_a_variable_of_its_feature() {
     let (_turn, project) = (turn(), Shop::project("variables", "return {};"));
     project.edit(SOURCE, "import { apply,", "import { spec, apply,");
-    let spec =
-        "let last = ''; spec('a note').when(Note, { text: 'a' }).records(Noted, { text: 'a' });";
-    project.edit(SOURCE, "feature(Note, note);", &format!("feature(Note, note); {spec}"));
+    let spec = "spec('a note').when({ text: 'a' }).returns({}).records(Noted, { text: 'a' })";
+    project.edit(
+        SOURCE,
+        "feature(Note, note);",
+        &format!("let last = ''; feature(Note, note, [{spec}]);"),
+    );
     project.edit(SOURCE, "tx.record(Noted,", "last = text; tx.record(Noted,");
     project.run("spec").unwrap();
     project.edit(SOURCE, "${text}", "${last}");
-    check_error(project.run("spec"), "replay");
+    check_error(project.run("spec"), "other rows into table pages");
 }
