@@ -207,12 +207,12 @@ fn a_version_without_a_registered_compensation_does_not_end_its_run() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_spec_fails_if_apply_reads_a_variable_of_its_feature() {
     let (_turn, project) = (turn(), Shop::project("variables", "return {};"));
-    project.edit(SOURCE, "import { apply,", "import { spec, apply,");
+    project.edit(SOURCE, "import { apply,", "import { specs, apply,");
     let spec = "spec('a note').when({ text: 'a' }).returns({}).records(Noted, { text: 'a' })";
     project.edit(
         SOURCE,
         "feature(Note, note);",
-        &format!("let last = ''; feature(Note, note, [{spec}]);"),
+        &format!("let last = ''; feature(Note, note); specs(Note, (spec) => [{spec}]);"),
     );
     project.edit(SOURCE, "tx.record(Noted,", "last = text; tx.record(Noted,");
     project.run("spec").unwrap();
