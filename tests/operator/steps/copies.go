@@ -19,7 +19,7 @@ var copySteps = []kind{
 	{name: "export", run: export, weight: 2, verbs: "export", overlaps: true},
 	{name: "test-archive", run: testArchive, weight: 2, needs: hasArchive, overlaps: true},
 	{name: "prune", run: prune, weight: 2, needs: hasArchive, verbs: "archive prune", overlaps: true},
-	{name: "compact", run: compact, weight: 4, needs: hasArchive, overlaps: true,
+	{name: "compact", run: compact, weight: 5, needs: hasArchive, overlaps: true,
 		verbs: "archive compact, archive drop-originals"},
 }
 
@@ -63,7 +63,7 @@ func prune(w *world) {
 // compact gives up the originals only while no reader needs them, as the manual demands. The verb
 // may still refuse, because of a subscription's stored position or of another timeline.
 func compact(w *world) {
-	drops := w.flip()
+	drops := w.flip() || w.flip()
 	if drops {
 		w.audit()
 		for _, tenant := range load.Tenants {

@@ -45,6 +45,8 @@ func pushDefect(w *world) {
 		return report.Expect(err == nil, "after %s, the unrelated %v", cause, err)
 	})
 
+	// A retry before the correction must keep the work, too.
+	w.retryStuckWork(tenant)
 	w.insistOn(correct)
 	w.Report.Eventually(report.WorkEnds, func() error {
 		err := w.holds(job.Row, job.Value)()

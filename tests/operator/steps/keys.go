@@ -12,7 +12,7 @@ import (
 
 var keySteps = []kind{
 	{name: "revoke-key", run: revokeKey, weight: 2, verbs: "keys revoke", overlaps: true},
-	{name: "rotate-master-key", run: rotateMasterKey, weight: 3, needs: isEncrypted,
+	{name: "rotate-master-key", run: rotateMasterKey, weight: 4, needs: isEncrypted,
 		verbs: "keyring rotate"},
 }
 
