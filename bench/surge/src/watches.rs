@@ -18,28 +18,33 @@ use crate::{Options, Result, begin_table, ledger, percentile};
 
 /// The number of connections that wait for their first results at the same time.
 const OPENING_MAX: u64 = 50;
+const TURNS: u32 = 20;
 
 pub(crate) async fn run(options: &Options) -> Result {
     let watches = options.connections * options.watches_per_connection;
     // The last two accounts have no watch.
     let bank = watches;
-    let cluster = ledger::start(&Program::ledger(&options.binaries), watches + 2).await?;
+    let program = Program::ledger(&options.binaries);
+    let control = ledger::start(&program, watches + 2).await?;
+    let cluster = ledger::start(&program, watches + 2).await?;
     let node = cluster.first_leader().address;
     let process = cluster.first_leader().process.id();
     let term = cluster.term().await?;
     let pay = move |id: String, to| http::post("/v1/transfers", &ledger::transfer(&id, bank, to));
-    let unwatched = Generator::new(&[node], move |n| pay(format!("other-{n:09}"), bank + 1));
+    let unwatched = [control.first_leader(), cluster.first_leader()].map(|leader| {
+        let request = move |n| pay(format!("other-{n:09}"), bank + 1);
+        (Generator::new(&[leader.address], request), leader.process.id())
+    });
     let watched =
         Generator::new(&[node], move |n| pay(format!("{n:09}"), ledger::scatter(n, watches)));
     let duration = options.duration_or(10);
-    let write = async |generator: &Rc<Generator>| {
+    let write = async |generator: &Rc<Generator>, process: u32, duration: Duration| {
         let meters = [process, std::process::id()].map(Meter::start);
         let calls = generator.open_loop(options.rate, Instant::now(), duration).await;
         let [node_percent, generator_percent] = meters.map(|meter| meter.percent_of_core());
         Phase { calls, node_percent, generator_percent }
     };
 
-    let alone = write(&unwatched).await;
     let mib_before = resident_mib(process);
     let received = Rc::new(RefCell::new(Received::default()));
     let _connections = timeout(2 * http::SETUP_TIME_MAX, open(node, options, &received))
@@ -48,8 +53,18 @@ pub(crate) async fn run(options: &Options) -> Result {
         .map_err(|error| {
             format!("only {} watches began: {error}", received.borrow().users.len())
         })?;
-    let idle = write(&unwatched).await;
-    let busy = write(&watched).await;
+    // The clusters take turns, because a machine's speed drifts by more than the watches cost.
+    let mut phases = <[Phase; 2]>::default();
+    for _ in 0..TURNS {
+        for (phase, (generator, process)) in phases.iter_mut().zip(&unwatched) {
+            let turn = write(generator, *process, 2 * duration / TURNS).await;
+            phase.calls.extend(turn.calls);
+            phase.node_percent += turn.node_percent / f64::from(TURNS);
+        }
+    }
+    let [alone, idle] = phases;
+    drop(control);
+    let busy = write(&watched, process, duration).await;
     sleep(PATIENCE).await;
     let kib = (resident_mib(process) - mib_before) * 1024.0 / watches as f64;
     let elections = cluster.term().await? - term;
@@ -79,6 +94,7 @@ pub(crate) async fn run(options: &Options) -> Result {
 }
 
 /// A period of writes, with the shares of a core.
+#[derive(Default)]
 struct Phase {
     calls: Vec<Call>,
     node_percent: f64,
