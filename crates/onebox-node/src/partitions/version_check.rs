@@ -81,8 +81,11 @@ pub(crate) async fn check(
         };
         last = Some(Arc::clone(&comparison));
         let cursor = &mut progress.cursors[position];
-        let JournalPage { journals, next, messages } =
+        cursor.with_messages = !comparison.incomplete_results.is_empty();
+        let JournalPage { journals, mut next, messages } =
             comparison.read_runs(handle, *cursor).await?;
+        // A leader of release 0.2.0 drops this field.
+        next.with_messages = cursor.with_messages;
         progress.visits += u32::from(std::mem::replace(cursor, next) == next);
         progress.runs += journals.len() as u64;
         with_loader(partitions, move |_| {

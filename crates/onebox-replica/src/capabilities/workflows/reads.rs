@@ -71,6 +71,9 @@ pub struct JournalCursor {
     /// The same in its outbox of parked messages.
     #[prost(uint64, tag = "4")]
     parked_message: u64,
+    /// The page lists messages, too. Release 0.2.0 knows no position among them.
+    #[prost(bool, tag = "5")]
+    pub with_messages: bool,
 }
 
 /// Unfinished runs of a partition, by tenant and id.
@@ -197,7 +200,7 @@ impl JournalCursor {
         for last in (self.last_tenant..directory::last_tenant(space)?.0).take(EXAMINED_MAX) {
             let tenant = TenantId(last + 1);
             if !is_resident(space, tenant)? {
-                page.next = JournalCursor { last_tenant: tenant.0, ..JournalCursor::default() };
+                page.next = self.after(tenant);
                 continue;
             }
             for id in unfinished(space, tenant, page.next.run)? {
@@ -209,7 +212,9 @@ impl JournalCursor {
                     return Ok(page);
                 }
             }
-            while let Some(message) = page.next.next_message(space, tenant, service)? {
+            while self.with_messages
+                && let Some(message) = page.next.next_message(space, tenant, service)?
+            {
                 let request = message.request.name().to_owned();
                 page.messages.push(WaitingMessage {
                     tenant: directory::tenant_name(space, tenant)?,
@@ -220,9 +225,13 @@ impl JournalCursor {
                     return Ok(page);
                 }
             }
-            page.next = JournalCursor { last_tenant: tenant.0, ..JournalCursor::default() };
+            page.next = self.after(tenant);
         }
         Ok(page)
+    }
+
+    fn after(self, tenant: TenantId) -> JournalCursor {
+        JournalCursor { last_tenant: tenant.0, run: 0, own_message: 0, parked_message: 0, ..self }
     }
 
     /// The parked messages come last, because messages move there between two pages.
