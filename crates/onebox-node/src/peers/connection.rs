@@ -68,7 +68,13 @@ impl Stream for Batches {
                     batch.packets.push(packet);
                 }
                 Poll::Ready(None) if batch.packets.is_empty() => return Poll::Ready(None),
-                Poll::Pending if batch.packets.is_empty() => return Poll::Pending,
+                Poll::Pending if batch.packets.is_empty() => {
+                    // The task has used up its budget, and a heartbeat may be among the rest.
+                    if !self.packets.is_empty() {
+                        self.wakeup.wake_now();
+                    }
+                    return Poll::Pending;
+                }
                 Poll::Ready(None) | Poll::Pending => break,
             }
         }
