@@ -14,6 +14,8 @@ let crash;
 let begunCalls = [];
 /** A promise may have lost a race, so the end of the function must not wait for it. */
 let hasRacedPromises = false;
+/** `continueAs` waits for forgotten calls. Signals belong to the new run meanwhile. */
+let isContinuing = false;
 /** A run keeps the rules of the format in which it began. */
 let isOfFormat4 = false;
 
@@ -169,7 +171,7 @@ const flow = {
     host.ExpectSignal(type);
     return new Step(
       () => host.TakeSignal(type),
-      () => host.SignalArrival(type),
+      () => (isContinuing ? undefined : host.SignalArrival(type)),
     );
   },
   within(duration, step) {
@@ -198,7 +200,11 @@ const flow = {
       waits = [];
       return new Promise(() => {});
     };
-    return isOfFormat4 ? begin() : finishCalls([]).then(begin);
+    if (isOfFormat4) return begin();
+    isContinuing = true;
+    return finishCalls([])
+      .finally(() => (isContinuing = false))
+      .then(begin);
   },
 };
 
@@ -233,6 +239,7 @@ function afterReactions() {
 async function drive(code) {
   waits = [];
   begunCalls = [];
+  isContinuing = false;
   try {
     const earlier = host.Rejections();
     const result = await code();
