@@ -18,7 +18,6 @@ mod registry;
 mod relay;
 mod server;
 pub(crate) mod tls;
-mod wakeup;
 pub(crate) mod wire;
 
 use std::collections::hash_map::Entry;
@@ -45,10 +44,9 @@ pub(crate) use self::registry::PeerRegistry;
 use self::relay::RelayChannels;
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};
-use self::wakeup::Wakeup;
 use self::wire::{
     Body, Hello, KnownPeer, NodeAddress, OutdatedClient, Packet, PeerRequest, PeerResponse,
-    ReplicaMessage, RequestBody,
+    ReplicaMessage,
 };
 use crate::directory::cluster_key::ClusterKey;
 use crate::machine::mutex::lock;
@@ -327,17 +325,17 @@ pub(crate) struct Outbox {
     /// The connection must end without the waiting packets: a response did not fit into the outbox,
     /// or the dialer has given up.
     must_close: Arc<AtomicBool>,
-    wakeup: Arc<Wakeup>,
 }
 
 impl Outbox {
     /// Creates an outbox and the stream of its batches.
     fn new() -> (Outbox, connection::Batches) {
         let (packets, receiver) = mpsc::channel(OUTBOX_PACKETS_MAX);
-        let (bytes, must_close, wakeup) = Default::default();
-        let outbox = Outbox { packets, bytes, must_close, wakeup };
-        let batches = connection::Batches::new(receiver, &outbox);
-        (outbox, batches)
+        let bytes = Arc::new(AtomicUsize::new(0));
+        let must_close = Arc::new(AtomicBool::new(false));
+        let batches =
+            connection::Batches::new(receiver, Arc::clone(&bytes), Arc::clone(&must_close));
+        (Outbox { packets, bytes, must_close }, batches)
     }
 
     /// Returns true if the connection has ended.
@@ -358,22 +356,7 @@ impl Outbox {
             self.bytes.fetch_sub(length, Ordering::Relaxed);
             return Err(SendError::Full);
         }
-        let is_of_call = matches!(
-            packet.body,
-            Some(
-                Body::Response(_)
-                    | Body::Request(PeerRequest {
-                        body: Some(RequestBody::Attempt(_) | RequestBody::Read(_)),
-                        ..
-                    })
-            )
-        );
-        let is_deferred = is_of_call && self.wakeup.defer();
-        let sent = self.packets.try_send(packet);
-        if !is_deferred {
-            self.wakeup.wake_now();
-        }
-        sent.map_err(|error| {
+        self.packets.try_send(packet).map_err(|error| {
             self.bytes.fetch_sub(length, Ordering::Relaxed);
             match error {
                 TrySendError::Full(_) => SendError::Full,

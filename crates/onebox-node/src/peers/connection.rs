@@ -20,7 +20,6 @@ use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::tls::Security;
-use super::wakeup::Wakeup;
 use super::wire::{Batch, Body, Hello, Packet, PeerRequest, PeerResponse};
 use super::{
     BATCH_BYTES_MAX, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX, check,
@@ -40,13 +39,15 @@ pub(super) struct Batches {
     packets: mpsc::Receiver<Packet>,
     bytes: Arc<AtomicUsize>,
     must_close: Arc<AtomicBool>,
-    wakeup: Arc<Wakeup>,
 }
 
 impl Batches {
-    pub(super) fn new(packets: mpsc::Receiver<Packet>, outbox: &Outbox) -> Batches {
-        let Outbox { bytes, must_close, wakeup, .. } = outbox.clone();
-        Batches { packets, bytes, must_close, wakeup }
+    pub(super) fn new(
+        packets: mpsc::Receiver<Packet>,
+        bytes: Arc<AtomicUsize>,
+        must_close: Arc<AtomicBool>,
+    ) -> Batches {
+        Batches { packets, bytes, must_close }
     }
 }
 
@@ -57,8 +58,6 @@ impl Stream for Batches {
         if self.must_close.load(Ordering::Relaxed) {
             return Poll::Ready(None);
         }
-        let waker = self.wakeup.register(context.waker());
-        let context = &mut Context::from_waker(&waker);
         let mut batch = Batch::default();
         let mut bytes = 0;
         while bytes < BATCH_BYTES_MAX {
@@ -68,13 +67,7 @@ impl Stream for Batches {
                     batch.packets.push(packet);
                 }
                 Poll::Ready(None) if batch.packets.is_empty() => return Poll::Ready(None),
-                Poll::Pending if batch.packets.is_empty() => {
-                    // The task has used up its budget, and a heartbeat may be among the rest.
-                    if !self.packets.is_empty() {
-                        self.wakeup.wake_now();
-                    }
-                    return Poll::Pending;
-                }
+                Poll::Pending if batch.packets.is_empty() => return Poll::Pending,
                 Poll::Ready(None) | Poll::Pending => break,
             }
         }
