@@ -343,6 +343,21 @@ fn a_removed_node_can_be_added_again_under_load() {
     cluster.await_all_ready();
 }
 
+#[test]
+fn the_creator_of_a_cluster_votes_again_after_its_removal_and_addition() {
+    let _turn = turn();
+    let mut cluster = Cluster::start("cluster-creator");
+    let node = cluster.name(0);
+    for verb in ["remove", "add"] {
+        await_condition(verb, || cluster.admin(&[verb, &node]).is_ok());
+    }
+    cluster.server(0).await_line(&format!("learners=\"{node}\" in_progress=false"));
+    cluster.take(0).stop();
+    cluster.start_node(0);
+    cluster.server(0).await_voter();
+    assert!(!cluster.admin(&["status"]).unwrap().contains(" learner "));
+}
+
 /// Race to avoid: the node restarts under its old id, has lost entries that it acknowledged, and
 /// votes.
 #[test]

@@ -5,13 +5,10 @@ use std::time::Duration;
 
 use onebox_gateway::erased;
 use onebox_replica::PeerId;
-use onebox_replica::capabilities::placement::vacancy;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tracing::Instrument;
 
-use crate::directory::data_format::partition_folders;
-use crate::directory::folder::Folder;
 use crate::machine::beat;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::run_ends;
@@ -39,18 +36,13 @@ pub(super) struct PartitionTasks {
 /// The way in which a node without the setting `replicas` becomes a member.
 #[derive(Clone, Copy)]
 pub(super) struct Joining {
-    has_created_homes: bool,
     vote: bool,
     replaces: Option<PeerId>,
 }
 
 impl Joining {
     pub(super) fn new(cluster: &Cluster, settings: &Settings) -> Joining {
-        // The creator of the cluster must then join their partitions like any other node.
-        let has_deleted_replicas = partition_folders(&settings.data)
-            .any(|folder| matches!(vacancy::floor(&Folder::existing(&folder)), Ok(Some(_))));
-        let has_created_homes = !cluster.joined && !has_deleted_replicas;
-        Joining { has_created_homes, vote: settings.vote, replaces: cluster.replaces }
+        Joining { vote: settings.vote, replaces: cluster.replaces }
     }
 }
 
@@ -62,9 +54,8 @@ impl PartitionTasks {
         runtime.spawn(erased::task(mover::run(Arc::clone(partitions), Arc::clone(handle))));
         if handle.is_placed() {
             runtime.spawn(erased::task(Arc::clone(handle).watch_remote(Arc::clone(peers))));
-        } else if let Some(Joining { has_created_homes, vote, replaces }) = self.joining
-            && (!has_created_homes || handle.partition >= handle.homes)
-        {
+        } else if let Some(Joining { vote, replaces }) = self.joining {
+            // The creator of the cluster may have been removed, or have deleted its replicas.
             let node = PeerId(peers.local_node());
             let member = cluster::become_member(Arc::clone(handle), node, vote, replaces);
             runtime.spawn(erased::task(
