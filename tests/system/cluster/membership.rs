@@ -351,7 +351,7 @@ fn the_creator_of_a_cluster_votes_again_after_its_removal_and_addition() {
     for verb in ["remove", "add"] {
         await_condition(verb, || cluster.admin(&[verb, &node]).is_ok());
     }
-    cluster.server(0).await_line(&format!("learners=\"{node}\" in_progress=false"));
+    cluster.server(0).await_line(&format!(r#""learners":"{node}","in_progress":false"#));
     cluster.take(0).stop();
     cluster.start_node(0);
     cluster.server(0).await_voter();
