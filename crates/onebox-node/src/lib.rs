@@ -60,6 +60,7 @@ pub use onebox_gateway::{
     CONSOLE_POLICY, GITHUB_EVENT, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner,
     WebhookSettings, erased, refusal_to_json, sign_webhook, webhook_headers,
 };
+pub use outgoing_http::known_fields::KNOWN_FIELDS;
 
 pub use admin_api::{Formats, MessageFormat};
 pub use directory::folder;

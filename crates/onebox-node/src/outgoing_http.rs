@@ -4,6 +4,7 @@
 
 mod call;
 mod endpoints;
+pub(crate) mod known_fields;
 mod webhook;
 
 use std::collections::BTreeMap;

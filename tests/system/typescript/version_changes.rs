@@ -219,3 +219,35 @@ fn a_spec_fails_if_apply_reads_a_variable_of_its_feature() {
     project.edit(SOURCE, "${text}", "${last}");
     check_error(project.run("spec"), "other rows into table pages");
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn results_that_the_check_has_missed_wait_until_a_new_field_is_optional() {
+    let _turn = turn();
+    let workflow = r#"
+        const receipt = await flow.call(Charge, { card: "visa" });
+        flow.record(Noted, { text: "charged" });
+        await flow.signal(Approved);
+        return { text: `${receipt.isValid}` };"#;
+    let shop = Shop::start("missed-results", workflow);
+    let run = shop.order("");
+    shop.post("/pay", json!({ "text": "throws" }));
+    await_condition("both results are stored", || {
+        shop.notes("default") == "charged" && shop.run("messages").unwrap().contains(".parked")
+    });
+    shop.project.edit(SOURCE, "IS_BROKEN = true", "IS_BROKEN = false");
+    shop.project.edit(PROTO, "message Receipt {", "message Receipt { bool is_valid = 2;");
+    shop.run("push --unchecked --accept-loss").unwrap();
+    shop.decide(&run, &["approve"]);
+    await_condition("both are parked", || {
+        [shop.admin("workflows"), shop.run("messages").unwrap()]
+            .iter()
+            .all(|it| it.contains("older than field is_valid"))
+    });
+
+    shop.project.edit(PROTO, "bool is_valid", "optional bool is_valid");
+    shop.run("push --unchecked").unwrap();
+    shop.run(&format!("workflows retry {run}")).unwrap();
+    assert_eq!(shop.result(&run), "undefined");
+    await_condition("the reply runs", || shop.notes("default") == "charged throws");
+}

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::endpoints::{Endpoint, KEY};
 use super::webhook::retry_after;
-use super::{OutgoingHttp, no_response, root_cause};
+use super::{OutgoingHttp, known_fields, no_response, root_cause};
 use crate::machine::clocks::micros;
 
 /// Bytes of the body with which an outside endpoint responds.
@@ -36,6 +36,7 @@ impl OutgoingHttp {
     pub(crate) async fn call_endpoint(
         &self,
         schema: impl Fn() -> Result<&'static Schema, String>,
+        is_pushed: bool,
         call: EndpointCalled,
         left: Duration,
     ) -> Completion {
@@ -55,7 +56,8 @@ impl OutgoingHttp {
             };
             returns()?;
             let _slot = endpoint.slots.acquire().await;
-            let answer = timeout(endpoint.timeout, self.exchange(endpoint, call, returns)).await;
+            let answer =
+                timeout(endpoint.timeout, self.exchange(endpoint, call, returns, is_pushed)).await;
             answer.map_err(|_| no_response(endpoint.timeout))?
         };
         let answer = timeout(left, attempt).await.unwrap_or_else(|_| Err(no_response(left)));
@@ -67,6 +69,7 @@ impl OutgoingHttp {
         endpoint: &Endpoint,
         EndpointCalled { http, key, .. }: EndpointCalled,
         returns: impl Fn() -> Result<MessageDescriptor, String>,
+        is_pushed: bool,
     ) -> Result<Answer, String> {
         // The slash ends the host, whatever the path is.
         let url = format!("{}/{}", endpoint.url, http.path.trim_start_matches('/'));
@@ -105,10 +108,13 @@ impl OutgoingHttp {
         let text = text.map(|text| without_token(text, endpoint));
         let body = match head.status {
             StatusCode::NO_CONTENT => Ok(Vec::new()),
-            status if status.is_success() && returns()?.fields().len() == 0 => Ok(Vec::new()),
             status if status.is_success() => {
                 let returns = returns()?;
-                text.and_then(|text| response_of(&text, &returns))
+                let response = match returns.fields().len() {
+                    0 => Ok(Vec::new()),
+                    _ => text.and_then(|text| response_of(&text, &returns)),
+                };
+                response.map(|it| if is_pushed { known_fields::marked(it, returns) } else { it })
             }
             // Such a body often quotes a part of the token.
             StatusCode::UNAUTHORIZED => Err("(check the setting endpoint_tokens)".to_owned()),

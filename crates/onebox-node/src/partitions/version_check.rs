@@ -21,8 +21,7 @@ use super::leader_commands::send;
 use super::pushes::{FUNCTION_COMMAND_TIME_MAX, fetch, with_loader};
 use crate::partition::handle::PartitionHandle;
 
-const FOR_NEW_FIELDS: &str =
-    "make the field `optional` and handle its absence, or add --accept-loss";
+const FOR_NEW_FIELDS: &str = "make the field `optional` and handle its absence";
 
 /// A change of the version.
 #[derive(Clone)]

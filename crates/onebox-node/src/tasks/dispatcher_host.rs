@@ -131,7 +131,8 @@ impl Destinations {
             Action::Call { call, micros_left } => {
                 let schema = || active_schema(handle);
                 let left = Duration::from_micros(micros_left);
-                return self.http.call_endpoint(schema, *call, left).await;
+                let is_pushed = handle.service().pushed().is_some();
+                return self.http.call_endpoint(schema, is_pushed, *call, left).await;
             }
             Action::Produce(batch) => return self.kafka.produce(batch).await,
             Action::Fetch(fetch) => {

@@ -1,5 +1,6 @@
 //! The binary form of a message, byte for byte as prost writes it.
 
+use onebox::generic_server::KNOWN_FIELDS;
 use prost::Message as _;
 use prost::encoding::{
     DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
@@ -49,7 +50,11 @@ impl Shape {
         while !bytes.is_empty() {
             let (number, found) = decode_key(&mut bytes)?;
             let Some(position) = self.fields.iter().position(|it| it.number == number) else {
-                skip_field(found, number, &mut bytes, DecodeContext::default())?;
+                if (number, found) == (KNOWN_FIELDS, WireType::LengthDelimited) {
+                    self.check_known(delimited(&mut bytes)?)?;
+                } else {
+                    skip_field(found, number, &mut bytes, DecodeContext::default())?;
+                }
                 continue;
             };
             if let Some(rival) = self.rival(message, position) {
@@ -58,6 +63,18 @@ impl Shape {
             merge_field(&self.fields[position], &mut message[position], found, &mut bytes, depth)?;
         }
         Ok(())
+    }
+
+    /// Fails if the result of an outside call was decoded without a field that code cannot miss.
+    fn check_known(&self, mut numbers: &[u8]) -> Decoded<()> {
+        let mut unknown = Vec::from_iter(self.fields.iter().filter(|it| !it.has_presence()));
+        while !numbers.is_empty() {
+            let known = decode_varint(&mut numbers)?;
+            unknown.retain(|it| u64::from(it.number) != known);
+        }
+        let Some(Field { public_name, .. }) = unknown.first() else { return Ok(()) };
+        Err(format!("the result is older than field {public_name}; make that field `optional`")
+            .into())
     }
 
     fn sort_maps(&self, message: &mut [Value]) {

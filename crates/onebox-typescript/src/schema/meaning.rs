@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::LoadedSchema;
-use crate::message::shape::{Field, Kind, Label, Shape};
+use crate::message::shape::{Field, Kind, Shape};
 
 /// Describes each stored declaration that has another public name.
 pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
@@ -58,13 +58,8 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
 /// the requests that receive such results. Code would take the field's default in a stored result
 /// for the answer of the provider.
 pub(crate) fn incomplete_results(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
-    let has_presence = |field: &Field| match field.label {
-        Label::Optional | Label::Oneof(_) => true,
-        Label::Plain => field.shape().is_some(),
-        Label::List | Label::PackedList | Label::Map => false,
-    };
     let is_incomplete = |results| {
-        fields(vec![results]).into_iter().any(|(_, old, new)| old.is_none() && !has_presence(new))
+        fields(vec![results]).into_iter().any(|(_, old, new)| old.is_none() && !new.has_presence())
     };
     let mut requests = Vec::new();
     for (call, [result, _]) in results_of_calls(was, now).filter(|(_, it)| is_incomplete(*it)) {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use clap::ArgMatches;
 pub use onebox_harness::this_program::restore_name;
+pub use onebox_node::KNOWN_FIELDS;
 use onebox_service::Service;
 use serde_json::Value;
 

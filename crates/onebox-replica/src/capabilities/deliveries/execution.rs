@@ -48,8 +48,8 @@ pub(super) struct Incoming<'i> {
     pub(super) name: &'i str,
     pub(super) body: &'i [u8],
     pub(super) has_reply: bool,
-    /// The request has the result of a message or a call, which a refusal would lose.
-    pub(super) is_result: bool,
+    /// A refusal would lose the result of a message or a call.
+    pub(super) origin: Origin,
     pub(super) is_skipped: bool,
 }
 
@@ -221,7 +221,7 @@ fn receive(
             name: message.request.name(),
             body: &message.request.value,
             has_reply: message.has_reply,
-            is_result: row.origin() != Origin::Sent,
+            origin: row.origin(),
             is_skipped: number <= batch.outbox.skipped,
         };
         let earlier = inbox.earlier_receipt(&entry.writer.state, number, request_hash).transpose();
@@ -295,7 +295,7 @@ fn follow(
             name: &String::from_utf8_lossy(&event.name),
             body: &event.data,
             has_reply: false,
-            is_result: false,
+            origin: Origin::Sent,
             is_skipped: false,
         };
         match execute_incoming(entry, &incoming) {
@@ -355,7 +355,7 @@ pub(super) fn execute_incoming(
         }
         Err(Failure::Refused(Refusal {
             code: Code::ResourceExhausted, kind: "", message, ..
-        })) if has_hit_limit || incoming.is_result => {
+        })) if has_hit_limit || incoming.origin != Origin::Sent => {
             return refuse(Code::Internal, format!("the code for {name} failed: {message}"));
         }
         Err(Failure::Refused(refusal)) if refusal.is_temporary() => {
@@ -450,7 +450,10 @@ fn run_incoming(
             })?
         }
     };
-    let body = body.map_err(|bad| refused(Code::InvalidArgument, bad.to_string()))?;
+    let body = body.map_err(|bad| match incoming.origin {
+        Origin::CallResult => Failure::Bug(bad.to_string()),
+        Origin::Sent | Origin::Reply => refused(Code::InvalidArgument, bad.to_string()),
+    })?;
     let now = entry.writer.open.time;
     // The size of the entry so far distinguishes the requests in it.
     let sequence = Sequence(entry.writer.open_bytes() as u64);

@@ -11,6 +11,7 @@ use onebox_service::kafka::{
     CONSUMER_SERIES_MAX, Consumer, FetchedRecord, FetchedRecords, PARKED_RECORDS_MAX, ParkedRecord,
     RecordContent, RecordId, SeriesMark,
 };
+use onebox_service::message::Origin;
 use onebox_service::mutant::mutant;
 use onebox_service::timer::AnyRequest;
 
@@ -163,7 +164,7 @@ impl Progress<'_> {
             name: request.name(),
             body: &request.value,
             has_reply: false,
-            is_result: false,
+            origin: Origin::Sent,
             is_skipped: false,
         };
         execute_incoming(entry, &incoming)?;
