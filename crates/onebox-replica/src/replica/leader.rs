@@ -16,6 +16,9 @@ use super::reads::{HeldResponse, LinearizableReads};
 use crate::consensus::leadership_transfer::LeadershipTransfer;
 use crate::protocol::caller::Token;
 
+/// From this number of callers in an entry on, a saved sync is worth a wait for that entry's commit.
+const CROWDED_ENTRY_CALLERS: usize = 8;
+
 /// The state of a leader.
 pub(crate) struct Leader {
     /// Requests that wait for execution.
@@ -105,6 +108,12 @@ impl Leader {
 
     pub(crate) fn entries_in_flight(&self) -> usize {
         self.in_flight.len()
+    }
+
+    /// Returns true if the last entry in flight has many callers, and the open entry has fewer.
+    pub(crate) fn expects_more_callers(&self) -> bool {
+        let callers = self.in_flight.back().map_or(0, |last| last.replies.len());
+        callers >= CROWDED_ENTRY_CALLERS && self.open_replies.len() < callers
     }
 
     pub(crate) fn committed_unacknowledged(&self) -> usize {

@@ -288,21 +288,23 @@ impl Replica {
 
     fn has_room_for_entry(&self) -> bool {
         let Some(leader) = self.leader() else { return false };
-        let may_send = leader.entries_in_flight() < self.limits.entries_in_flight_max
-            || self.can_pipeline(leader);
+        let is_due = self.executor.open_bytes() >= self.limits.entry_bytes_max
+            || leader.micros_since_seal() >= self.limits.pipeline_interval_min;
+        let may_send = if leader.entries_in_flight() < self.limits.entries_in_flight_max {
+            is_due || !leader.expects_more_callers()
+        } else {
+            is_due && self.can_pipeline(leader)
+        };
         // A follower may need the flush for its snapshot, and applies nothing until then.
         let may_run_ahead = leader.committed_unacknowledged() < self.limits.entries_unapplied_max
             || self.executor.writer.state.is_flush_blocked();
         may_send && may_run_ahead && !self.consensus.is_disk_behind()
     }
 
-    /// Returns true if a further entry should be sent while earlier ones wait for distant followers.
+    /// Returns true if a further entry may be sent while earlier ones wait for distant followers.
     fn can_pipeline(&self, leader: &Leader) -> bool {
         let limits = &self.limits;
-        let is_due = self.executor.open_bytes() >= limits.entry_bytes_max
-            || leader.micros_since_seal() >= limits.pipeline_interval_min;
-        is_due
-            && leader.entries_in_flight() < limits.entries_pipelined_max
+        leader.entries_in_flight() < limits.entries_pipelined_max
             && self.consensus.entries_unpersisted() < limits.entries_in_flight_max as u64
             // At the limit itself, the consensus would reject the executed entry.
             && self.consensus.uncommitted_bytes() < limits.uncommitted_bytes_max / 2

@@ -42,3 +42,25 @@ fn a_leader_pipelines_entries_only_while_it_waits_for_distant_followers() {
     let small = Limits { entry_bytes_max: 500, ..limits };
     assert_eq!(sealed(small, 0, true), 9, "a full entry does not wait for the interval");
 }
+
+#[test]
+fn a_small_entry_waits_for_the_commit_of_one_with_many_callers() {
+    for (callers, expected) in [([20, 5], 1), ([20, 20], 2), ([3, 1], 2)] {
+        let (mut cluster, leader) = Cluster::new(Limits::default(), AckPolicy::Committed);
+        let session = cluster.session(leader);
+        let harness = &mut cluster.harnesses[leader];
+        let (before, mut tokens) = (harness.replica.status().last, Vec::new());
+        for count in callers {
+            for _ in 0..count {
+                let sequence = tokens.len() as u64 + 1;
+                tokens.push(harness.send(set(session, sequence, "key", &[sequence as u8])));
+            }
+            harness.turn();
+        }
+        assert_eq!(harness.replica.status().last.0 - before.0, expected, "{callers:?}");
+        cluster.run_until_idle(&mut |_, _| true);
+        for token in tokens {
+            assert!(matches!(cluster.harnesses[leader].reply(token), Some(Reply::Done { .. })));
+        }
+    }
+}
