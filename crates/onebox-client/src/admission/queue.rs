@@ -122,7 +122,10 @@ impl<W> Queue<W> {
         while self.has_room()
             && let Some((number, call)) = self.pop(now)
         {
-            if call.deadline > now + self.window.base() {
+            // The leftovers of a surge would delay the return to normal latency.
+            let is_left_over =
+                now < self.refuses_until && now - call.since > WAIT_MAX + self.window.base();
+            if call.deadline > now + self.window.base() && !is_left_over {
                 self.start(now, number);
                 decisions.push((call.waiter, Decision::Admitted));
             } else {

@@ -193,3 +193,10 @@ fn calls_are_refused_after_many_callers_have_given_up_together() {
         assert_eq!(node.take_decisions(), vec![((), Decision::Shed); refused], "{left} have left");
     }
 }
+
+#[test]
+fn the_leftovers_of_a_surge_do_not_delay_later_calls() {
+    let slow = Model { cost: 20 * MS, patience_ms: 10_000, ..USUAL };
+    let results = run(slow, |ms| u64::from(ms < 8_000 || ms % 100 == 0));
+    assert_eq!(results.count(9_500..10_500, 21), 10);
+}
