@@ -67,7 +67,11 @@ pub fn run(
         let is_lost = mirror.lags().all(|lag| lag.error.is_some());
         if is_lost || mirror.lacks_partitions()? {
             let status = |address| admin::status(service.schema(), settings, address, 0);
-            let statuses = addresses.iter().map(|address| (address, status(address)));
+            // All nodes at the given addresses may have been replaced.
+            let leader = followed.as_mut().and_then(|(_, leaders)| leaders.find(0).ok());
+            let of_leader = leader.iter().map(|(address, status)| (address, Ok(status.clone())));
+            let statuses =
+                of_leader.chain(addresses.iter().map(|address| (address, status(address))));
             let known = followed.as_ref().map(|(timeline, _)| *timeline);
             let found = choose_timeline(statuses, known, &mirror.ended_timelines()?);
             log.failure("the cluster".to_owned(), found.as_ref().err().map(String::as_str));
@@ -76,14 +80,16 @@ pub fn run(
             {
                 tracing::info!(%timeline, partitions = partitions.all, "mirroring a cluster");
                 mirror.follow(&local_cluster(settings, &keyring, timeline, partitions)?)?;
-                let leaders = Leaders::new(
-                    service.schema(),
-                    "mirror",
-                    settings,
-                    timeline,
-                    addresses.to_vec(),
-                );
-                followed = Some((timeline, leaders?));
+                if known != Some(timeline) {
+                    let leaders = Leaders::new(
+                        service.schema(),
+                        "mirror",
+                        settings,
+                        timeline,
+                        addresses.to_vec(),
+                    );
+                    followed = Some((timeline, leaders?));
+                }
             }
         }
         let Some((_, leaders)) = &mut followed else {
@@ -99,9 +105,13 @@ pub fn run(
                 "another mirror has taken over the database; run one mirror for each".to_owned(),
             ),
         })?;
+        if mirror.lags().any(|lag| lag.error.is_none()) && !mirror.lacks_partitions()? {
+            log.failures.remove("the cluster");
+        }
         log.report(&mirror, clocks.read().wall);
         if !has_more {
-            let has_failed = is_lost || mirror.database_error().is_some();
+            let has_failed =
+                is_lost || mirror.database_error().is_some() || mirror.lacks_partitions()?;
             thread::sleep(if has_failed { RETRY_INTERVAL } else { POLL_INTERVAL });
         }
     }
@@ -235,9 +245,7 @@ impl Log {
         for (partition, lag) in mirror.lags().enumerate() {
             self.failure(format!("partition {partition}"), lag.error.as_deref());
         }
-        if mirror.lags().any(|lag| lag.error.is_none()) {
-            self.failures.remove("the cluster");
-        }
+
         for lag in mirror.lags() {
             let Some((entry, complete_until)) = lag.written else { return };
             lag_ms = lag_ms.max(now.0.saturating_sub(complete_until.0) / 1_000);
