@@ -7,4 +7,5 @@ pub(crate) mod gateway;
 pub(crate) mod index;
 pub(crate) mod live_queries;
 pub(crate) mod metrics;
+pub(crate) mod publications;
 pub(crate) mod webhook_senders;

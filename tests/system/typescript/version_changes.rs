@@ -251,3 +251,23 @@ fn results_that_the_check_has_missed_wait_until_a_new_field_is_optional() {
     assert_eq!(shop.result(&run), "undefined");
     await_condition("the reply runs", || shop.notes("default") == "charged throws");
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_watches_of_all_partitions_get_a_pushed_field() {
+    let (_turn, project) = (turn(), Shop::project("watched-field", "return {};"));
+    let server = &project.serve(&[], &[("ONEBOX_PARTITIONS", "4")]);
+    let watches = ["a", "b", "c", "d", "e"].map(|name| {
+        server.connect().succeed(&Request::post("/onebox/v1/tenants", &json!({ "name": name })));
+        let mut watch =
+            Stream::open(server.address(), "/notes", &format!("Onebox-Tenant: {name}\r\n"));
+        watch.next();
+        watch
+    });
+    project.edit(PROTO, "message Text {", "message Text { string color = 2;");
+    project.edit(SOURCE, "text: reader.pages", "color: 'red', text: reader.pages");
+    project.run_at(server, "push --unchecked").unwrap();
+    for mut watch in watches {
+        assert!((0..2).any(|_| watch.next().1["color"] == "red"));
+    }
+}

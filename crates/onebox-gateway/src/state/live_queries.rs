@@ -14,6 +14,7 @@ use crate::bounds::limiter::Permit;
 use crate::bounds::limits::{LIVE_RUNS_MAX, SHARES_MAX};
 use crate::request::problem::Problem;
 use crate::state::gateway::Gateway;
+use crate::state::publications::Publications;
 
 /// A request that several clients can send.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -88,6 +89,7 @@ pub(crate) struct LiveQueries {
     /// By tenant.
     slots: Mutex<HashMap<String, Arc<Semaphore>>>,
     hasher: RandomState,
+    pub(crate) publications: Publications,
 }
 
 impl LiveQueries {

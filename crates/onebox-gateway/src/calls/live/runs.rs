@@ -96,8 +96,10 @@ impl Runs {
         let Query { ref tenant, method, ref body, ref caller } = self.query;
         let id = WatchId::of(tenant, self.gateway.schema().info(method).name, caller, body);
         let slots = live_queries.slots_of(tenant);
+        let mut publications = live_queries.publications.follow(&self.gateway.service);
         loop {
             let slot = slots.acquire().await;
+            publications.mark_unchanged();
             let started = Instant::now();
             let call = Call {
                 method,
@@ -128,9 +130,16 @@ impl Runs {
             };
             let next_run =
                 Instant::now() + (started.elapsed() * PAUSE_PER_RUN).clamp(RUN_INTERVAL, PAUSE_MAX);
-            while !backend.query_changed(tenant.clone(), position.clone(), id, WAIT_MAX).await?
-                && !is_over_limit
-            {}
+            loop {
+                let changed = backend.query_changed(tenant.clone(), position.clone(), id, WAIT_MAX);
+                let is_changed = tokio::select! {
+                    is_changed = changed => is_changed?,
+                    Ok(()) = publications.changed() => true,
+                };
+                if is_changed || is_over_limit {
+                    break;
+                }
+            }
             tokio::time::sleep_until(next_run).await;
         }
     }
