@@ -25,6 +25,7 @@ use onebox_service::{
 use self::api::Api;
 use crate::bundle::Bundle;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
+use crate::schema::Body;
 use crate::schema::method::{Method, redact};
 use crate::schema::{LoadedSchema, change, meaning};
 use crate::version::{Version, forward_to_method};
@@ -191,6 +192,15 @@ impl Pushed for PushedService {
 
     fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
         Ok(meaning::incomplete_results(self.load(old)?.loaded, self.load(new)?.loaded))
+    }
+
+    fn has_workflows(&self, code: &[u8]) -> Result<bool, String> {
+        Ok(self
+            .load(code)?
+            .loaded
+            .methods
+            .iter()
+            .any(|it| matches!(it.body, Body::Workflow { .. })))
     }
 
     fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String> {

@@ -18,7 +18,7 @@ use super::report::{Cluster, Member};
 use super::{AdminApi, invalid, rejected};
 use crate::partitions::pushes::{self, Activation, RUST_BUILD};
 use crate::partitions::tenant_search::find_tenant;
-use crate::partitions::version_check::{self, Progress, Switch};
+use crate::partitions::version_check::{Check, Progress, Switch};
 
 /// The time for which one request with a cursor checks runs.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(1);
@@ -49,19 +49,10 @@ impl AdminApi {
                     accepts_loss: request.get("acceptLoss") == "true",
                     may_park_runs: request.get("unchecked") == "true",
                 };
-                if let Some(progress) = self.check_switch(request, &registries, &switch).await? {
+                if let Some(progress) = self.check_and_switch(request, &registries, &switch).await?
+                {
                     let cursor = STANDARD.encode(progress.encode_to_vec());
                     return Ok(json!({ "checkedRuns": progress.runs, "cursor": cursor }));
-                }
-                if switch.is_rollback {
-                    pushes::roll_back(partitions, &registries, (module, caller)).await?;
-                } else {
-                    pushes::activate(
-                        partitions,
-                        &registries,
-                        Activation { module, caller, tenants: &switch.tenants },
-                    )
-                    .await?;
                 }
                 module
             }
@@ -71,8 +62,8 @@ impl AdminApi {
         Ok(json!({ "version": module.to_string() }))
     }
 
-    /// Without a cursor, the check takes as long as it needs.
-    async fn check_switch(
+    /// Returns the progress of an unfinished check. Without a cursor, it takes as long as it needs.
+    async fn check_and_switch(
         &self,
         request: &AdminRequest,
         registries: &[Registry],
@@ -87,7 +78,19 @@ impl AdminApi {
         let progress =
             progress.ok_or_else(|| invalid("field cursor: use start, or the last cursor"))?;
         let until = (!cursor.is_empty()).then(|| Instant::now() + CHECK_TIME_MAX);
-        version_check::check(&self.partitions, registries, switch, progress, until).await
+        let (partitions, module, caller) = (&*self.partitions, switch.module, &request.caller[..]);
+        let mut check = Check::new(partitions, registries, switch, progress);
+        if !check.run(until).await? {
+            return Ok(Some(check.progress));
+        }
+        if switch.is_rollback {
+            check.finish(pushes::roll_back(partitions, registries, (module, caller))).await?;
+        } else {
+            let activation = Activation { module, caller, tenants: &switch.tenants };
+            let commands = pushes::prepare_activation(partitions, registries, activation).await?;
+            check.finish(pushes::activate(partitions, commands)).await?;
+        }
+        Ok(None)
     }
 
     /// Returns the module of a request, and gives the registries the revisions that it expects.

@@ -82,25 +82,31 @@ pub(crate) async fn store(
     Ok(store.module.id())
 }
 
-/// Activates a stored module, unless a partition has another revision than in `registries`.
-pub(crate) async fn activate(
+/// Returns the command for each partition that activates a stored module at its present revision.
+pub(crate) async fn prepare_activation(
     partitions: &Partitions,
     registries: &[Registry],
     Activation { module, caller, tenants }: Activation<'_>,
-) -> Outcome<()> {
+) -> Outcome<Vec<FunctionCommand>> {
     let mut commands = Vec::new();
     for (handle, registry) in partitions.all().zip(registries) {
         let change = change(partitions, (handle, registry), fetch(handle, module).await?).await?;
         let change = ServiceChange { tenants: tenants.to_vec(), ..change };
-        commands.push((handle, of_service(Verb::Activate, (module, caller), registry, change)));
+        commands.push(of_service(Verb::Activate, (module, caller), registry, change));
     }
-    let mut reached = BTreeMap::new();
-    for (handle, activation) in commands.into_iter().rev() {
+    Ok(commands)
+}
+
+/// Sends the commands of [`prepare_activation`].
+pub(crate) async fn activate(
+    partitions: &Partitions,
+    commands: Vec<FunctionCommand>,
+) -> Outcome<()> {
+    let (count, mut reached) = (commands.len() as u32, BTreeMap::new());
+    for (handle, activation) in Vec::from_iter(partitions.all().zip(commands)).into_iter().rev() {
         switch(handle, activation, &mut reached).await?;
     }
-    partitions
-        .confirm_count(registries.len() as u32, Instant::now() + FUNCTION_COMMAND_TIME_MAX)
-        .await
+    partitions.confirm_count(count, Instant::now() + FUNCTION_COMMAND_TIME_MAX).await
 }
 
 /// Deactivates a module. If data begins to depend on it meanwhile, all partitions keep it.

@@ -1,19 +1,24 @@
 //! The check before each push, trial and rollback: compares the version that will serve with the
 //! running one, and with the unfinished runs and waiting results of all partitions.
 //!
-//! The check stops no request. A run that takes another step after it is parked by a mismatch.
+//! The first pass stops no request. The leaders then hold their queues for a second pass over the
+//! runs that have changed, and for the switch.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{
-    Journal, JournalCursor, JournalPage, RunOperation, WaitingMessage, WorkflowCommand,
+    HOLD_MICROS_MAX, Journal, JournalCursor, JournalPage, RunOperation, WaitingMessage,
+    WorkflowCommand,
 };
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::journal::EntryKind;
 use onebox_service::{Outcome, Service, workflow};
 use prost::Message;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Partitions;
@@ -22,6 +27,11 @@ use super::pushes::{FUNCTION_COMMAND_TIME_MAX, fetch, with_loader};
 use crate::partition::handle::PartitionHandle;
 
 const FOR_NEW_FIELDS: &str = "make the field `optional` and handle its absence";
+
+/// With more unfinished runs, a hold would delay requests for too long.
+const HELD_RUNS_MAX: u64 = 10_000;
+/// The rest of the hold is for the switch.
+const SECOND_PASS_TIME_MAX: Duration = Duration::from_micros(HOLD_MICROS_MAX * 2 / 3);
 
 /// A change of the version.
 #[derive(Clone)]
@@ -38,13 +48,16 @@ pub(crate) struct Switch {
 /// The position of a check that takes several requests.
 #[derive(Clone, Message)]
 pub(crate) struct Progress {
-    /// The finished visits of partitions. A second pass finds the tenants that have moved.
+    /// The finished visits of partitions. A second visit finds the tenants that have moved.
     #[prost(uint32, tag = "1")]
     visits: u32,
     #[prost(message, repeated, tag = "2")]
     cursors: Vec<JournalCursor>,
     #[prost(uint64, tag = "3")]
     pub(crate) runs: u64,
+    /// The log time of each partition at its first page.
+    #[prost(btree_map = "uint32, uint64", tag = "4")]
+    began_at: BTreeMap<u32, u64>,
 }
 
 /// The running version and the next one.
@@ -54,49 +67,104 @@ struct Comparison {
     old: Arc<dyn Service>,
     new: Arc<dyn Service>,
     incomplete_results: Vec<String>,
+    has_workflows: bool,
 }
 
-/// Returns the progress if the time `until` has come before the end of the check.
-pub(crate) async fn check(
-    partitions: &Partitions,
-    registries: &[Registry],
-    switch: &Switch,
-    mut progress: Progress,
-    until: Option<Instant>,
-) -> Outcome<Option<Progress>> {
-    let all = Vec::from_iter(partitions.all().zip(registries));
-    progress.cursors.resize(all.len(), JournalCursor::default());
-    let mut last: Option<Arc<Comparison>> = None;
-    while (progress.visits as usize) < 2 * all.len() {
-        let position = progress.visits as usize % all.len();
-        let (handle, registry) = all[position];
-        let Some(modules) = switch.modules_in(registry) else {
-            progress.visits += 1;
-            continue;
+/// The part of a check that one request performs.
+pub(crate) struct Check<'a> {
+    partitions: &'a Partitions,
+    registries: &'a [Registry],
+    switch: &'a Switch,
+    pub(crate) progress: Progress,
+    last: Option<Arc<Comparison>>,
+}
+
+impl<'a> Check<'a> {
+    pub(crate) fn new(
+        partitions: &'a Partitions,
+        registries: &'a [Registry],
+        switch: &'a Switch,
+        mut progress: Progress,
+    ) -> Check<'a> {
+        progress.cursors.resize(registries.len(), JournalCursor::default());
+        Check { partitions, registries, switch, progress, last: None }
+    }
+
+    /// Continues the pass. Returns false if the time `until` has come before its end.
+    pub(crate) async fn run(&mut self, until: Option<Instant>) -> Outcome<bool> {
+        let all = Vec::from_iter(self.partitions.all().zip(self.registries));
+        let mut is_late = false;
+        while (self.progress.visits as usize) < 2 * all.len() {
+            let (handle, registry) = all[self.progress.visits as usize % all.len()];
+            match self.switch.modules_in(registry) {
+                Some(_) if is_late => return Ok(false),
+                Some(modules) => self.check_page(handle, modules).await?,
+                None => self.progress.visits += 1,
+            }
+            is_late = until.is_some_and(|until| Instant::now() > until);
+        }
+        Ok(true)
+    }
+
+    /// Checks what has changed since the first pass began, and switches before anything else changes.
+    pub(crate) async fn finish(mut self, switch: impl Future<Output = Outcome<()>>) -> Outcome<()> {
+        if self.progress.runs > HELD_RUNS_MAX
+            || !self.last.as_ref().is_some_and(|it| it.reads_runs())
+        {
+            return switch.await;
+        }
+        self.progress.visits = 0;
+        for (partition, cursor) in (0..).zip(&mut self.progress.cursors) {
+            *cursor = JournalCursor::default();
+            cursor.changed_since = self.progress.began_at.get(&partition).copied().unwrap_or(0);
+        }
+        let until = Instant::now() + SECOND_PASS_TIME_MAX;
+        self.hold(true).await;
+        let result = match self.run(Some(until)).await {
+            Ok(_) => switch.await,
+            Err(refusal) => Err(refusal),
         };
-        let comparison = match last.filter(|it| it.modules == modules) {
+        self.hold(false).await;
+        result
+    }
+
+    /// Ignores failures: a leader of release 0.2.0 lacks the command, and a hold ends by itself.
+    async fn hold(&self, begins: bool) {
+        let until = Instant::now() + SECOND_PASS_TIME_MAX;
+        let sends = self.partitions.all().cloned().map(|handle| async move {
+            let command = WorkflowCommand::new("", RunOperation::Hold(begins));
+            send::<()>(&handle, PartitionCommand::Workflows(command), until).await
+        });
+        let sends = JoinSet::from_iter(sends);
+        sends.join_all().await;
+    }
+
+    async fn check_page(
+        &mut self,
+        handle: &PartitionHandle,
+        modules: [ModuleId; 2],
+    ) -> Outcome<()> {
+        let Check { partitions, switch, progress, last, .. } = self;
+        let comparison = match last.take().filter(|it| it.modules == modules) {
             Some(known) => known,
             None => Arc::new(Comparison::new(partitions, handle, modules, switch.clone()).await?),
         };
-        last = Some(Arc::clone(&comparison));
-        let cursor = &mut progress.cursors[position];
+        *last = Some(Arc::clone(&comparison));
+        let cursor = &mut progress.cursors[handle.partition as usize];
         cursor.with_messages = !comparison.incomplete_results.is_empty();
-        let JournalPage { journals, mut next, messages } =
+        let JournalPage { journals, mut next, messages, time } =
             comparison.read_runs(handle, *cursor).await?;
-        // A leader of release 0.2.0 drops this field.
-        next.with_messages = cursor.with_messages;
+        // A leader of release 0.2.0 drops these fields.
+        (next.with_messages, next.changed_since) = (cursor.with_messages, cursor.changed_since);
         progress.visits += u32::from(std::mem::replace(cursor, next) == next);
         progress.runs += journals.len() as u64;
+        progress.began_at.entry(handle.partition).or_insert(time);
         with_loader(partitions, move |_| {
             messages.iter().try_for_each(|it| comparison.check_message(it))?;
             journals.iter().try_for_each(|it| comparison.check_run(it))
         })
-        .await?;
-        if until.is_some_and(|until| Instant::now() > until) {
-            return Ok(Some(progress));
-        }
+        .await
     }
-    Ok(None)
 }
 
 impl Switch {
@@ -134,9 +202,15 @@ impl Comparison {
                 ));
             }
             let incomplete_results = if is_exempt { Vec::new() } else { loader.incomplete_results(&old, &new)? };
-            Ok(Comparison { modules, switch, old: loader.service_of(&old)?, new: loader.service_of(&new)?, incomplete_results })
+            let has_workflows = loader.has_workflows(&old)?;
+            let (old, new) = (loader.service_of(&old)?, loader.service_of(&new)?);
+            Ok(Comparison { modules, switch, old, new, incomplete_results, has_workflows })
         })
         .await
+    }
+
+    fn reads_runs(&self) -> bool {
+        (self.has_workflows && !self.switch.may_park_runs) || !self.incomplete_results.is_empty()
     }
 
     async fn read_runs(
@@ -144,7 +218,7 @@ impl Comparison {
         handle: &PartitionHandle,
         from: JournalCursor,
     ) -> Outcome<JournalPage> {
-        if self.switch.may_park_runs && self.incomplete_results.is_empty() {
+        if !self.reads_runs() {
             return Ok(JournalPage { next: from, ..JournalPage::default() });
         }
         let command = WorkflowCommand::new("", RunOperation::ReadUnfinished(from));

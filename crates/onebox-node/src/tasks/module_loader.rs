@@ -105,7 +105,9 @@ async fn push_first(partitions: &Arc<Partitions>) -> Outcome<()> {
     }
     let code = with_loader(partitions, |loader| Ok(loader.first_module().to_vec())).await?;
     let module = pushes::store(partitions, code, ("first start", "")).await?;
-    pushes::activate(partitions, &registries, Activation { module, caller: "", tenants: &[] }).await
+    let activation = Activation { module, caller: "", tenants: &[] };
+    let commands = pushes::prepare_activation(partitions, &registries, activation).await?;
+    pushes::activate(partitions, commands).await
 }
 
 fn unreadable(fault: Fault) -> Refusal {

@@ -282,6 +282,8 @@ pub(crate) trait LeaderContext {
     fn begin_entry(&mut self) -> Result<EntryContext<'_>, Fault>;
     /// Queues the next due timer of a tenant, unless one is queued.
     fn queue_timer(&mut self, tenant: TenantId, name: &str);
+    /// Executes no queued work for this time. Replaces an earlier hold.
+    fn hold_queue(&mut self, micros: u64);
     /// Returns the committed rows.
     fn published(&self) -> &View;
 

@@ -19,6 +19,9 @@ use crate::tenants::directory;
 /// Runs that one command lists or retries.
 const LISTED_RUNS_MAX: usize = 200;
 
+/// The microseconds after which a [hold](RunOperation::Hold) ends by itself.
+pub const HOLD_MICROS_MAX: u64 = 1_000_000;
+
 /// A command about runs.
 #[derive(Clone, PartialEq, Message)]
 pub struct WorkflowCommand {
@@ -26,7 +29,7 @@ pub struct WorkflowCommand {
     #[prost(string, tag = "1")]
     pub tenant: String,
     /// `None` if only a newer build has the operation.
-    #[prost(oneof = "RunOperation", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "RunOperation", tags = "2, 3, 4, 5, 6, 7")]
     pub operation: Option<RunOperation>,
 }
 
@@ -48,6 +51,10 @@ pub enum RunOperation {
     /// Retries a page of parked runs, and returns its [`RunList`]. See [`RunFilter::before`].
     #[prost(uint64, tag = "6")]
     RetryParked(u64),
+    /// Begins or ends a hold, in which the leader executes no request and no timer. No run can then
+    /// change between the check of a push and its activation. Ignores the tenant of the command.
+    #[prost(bool, tag = "7")]
+    Hold(bool),
 }
 
 impl WorkflowCommand {
@@ -70,7 +77,7 @@ impl Command for WorkflowCommand {
         use RunOperation::*;
         let writes = match self.operation {
             Some(Decide(_) | RetryParked(_)) => true,
-            Some(List(_) | Read(_) | ReadUnfinished(_)) | None => false,
+            Some(List(_) | Read(_) | ReadUnfinished(_) | Hold(_)) | None => false,
         };
         Policy {
             runs_on: if writes { RunsOn::Writer } else { RunsOn::Leader },
@@ -84,6 +91,7 @@ impl Command for WorkflowCommand {
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let service = leader.entry().writer.service.schema().name;
+        let time = leader.entry().writer.open.time.0;
         let state = &leader.entry().writer.state;
         match self.operation {
             Some(RunOperation::List(filter)) => Ok(Response::done(&filter.list(
@@ -96,7 +104,11 @@ impl Command for WorkflowCommand {
                 Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
             }
             Some(RunOperation::ReadUnfinished(from)) => {
-                Ok(Response::done(&from.page(state, service)?))
+                Ok(Response::done(&JournalPage { time, ..from.page(state, service)? }))
+            }
+            Some(RunOperation::Hold(begins)) => {
+                leader.hold_queue(if begins { HOLD_MICROS_MAX } else { 0 });
+                Ok(Response::done(&()))
             }
             Some(RunOperation::Decide(decision)) => {
                 let tenant = self.find_tenant(state)?;

@@ -137,6 +137,12 @@ impl LeaderContext for Turn<'_> {
         }
     }
 
+    fn hold_queue(&mut self, micros: u64) {
+        if let Role::Leader(leader) = &mut self.replica.role {
+            leader.queue_held_until = self.clock.uptime + micros;
+        }
+    }
+
     fn published(&self) -> &View {
         &self.replica.view
     }

@@ -23,6 +23,8 @@ const CROWDED_ENTRY_CALLERS: usize = 8;
 pub(crate) struct Leader {
     /// Requests that wait for execution.
     pub(crate) queue: Queue,
+    /// The uptime before which none of them is executed.
+    pub(crate) queue_held_until: u64,
     pub(crate) reads: LinearizableReads,
     pub(crate) transfer: LeadershipTransfer,
     /// Responses to send once the open entry is acknowledged.
@@ -54,6 +56,7 @@ impl Leader {
         let inherited = SealedEntry { index: applied, time, replies: Vec::new() };
         Leader {
             queue: Queue::default(),
+            queue_held_until: 0,
             reads: LinearizableReads::default(),
             transfer: LeadershipTransfer::default(),
             open_replies: Vec::new(),

@@ -88,6 +88,9 @@ impl Replica {
 
     /// Executes queued work into the open entry, and seals it whenever it is full.
     pub(super) fn execute_queue(&mut self, clock: Clock) -> Result<(), StopReason> {
+        if self.leader().is_some_and(|leader| clock.uptime < leader.queue_held_until) {
+            return Ok(());
+        }
         let resigns = self.resigns_for_disk_space();
         let rows_max = self.executor.rows_used() + self.limits.turn_rows_max;
         let (mut turn_cost, mut has_caller) = (0, false);

@@ -37,6 +37,9 @@ pub trait Pushed: Send + Sync {
     /// and the requests that receive these results.
     fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
 
+    /// Returns true if a module declares a workflow.
+    fn has_workflows(&self, code: &[u8]) -> Result<bool, String>;
+
     /// Returns a module as a service that runs its own code on any data.
     fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String>;
 

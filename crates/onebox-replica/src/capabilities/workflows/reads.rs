@@ -74,6 +74,9 @@ pub struct JournalCursor {
     /// The page lists messages, too. Release 0.2.0 knows no position among them.
     #[prost(bool, tag = "5")]
     pub with_messages: bool,
+    /// The page omits the runs whose last entry is older than this log time.
+    #[prost(uint64, tag = "6")]
+    pub changed_since: u64,
 }
 
 /// Unfinished runs of a partition, by tenant and id.
@@ -88,6 +91,9 @@ pub struct JournalPage {
     /// The requests that the tenants of this page have sent to themselves, such as results of calls.
     #[prost(message, repeated, tag = "3")]
     pub messages: Vec<WaitingMessage>,
+    /// No later entry of a journal is older than this log time.
+    #[prost(uint64, tag = "4")]
+    pub time: u64,
 }
 
 /// A message that has not run yet, without its content.
@@ -197,6 +203,7 @@ impl JournalCursor {
         service: &str,
     ) -> Result<JournalPage, CommandError> {
         let (mut page, mut bytes) = (JournalPage { next: self, ..JournalPage::default() }, 0);
+        let mut examined = 0;
         for last in (self.last_tenant..directory::last_tenant(space)?.0).take(EXAMINED_MAX) {
             let tenant = TenantId(last + 1);
             if !is_resident(space, tenant)? {
@@ -204,11 +211,14 @@ impl JournalCursor {
                 continue;
             }
             for id in unfinished(space, tenant, page.next.run)? {
-                let journal =
-                    Journal::read(space, tenant, id)?.expect("an index entry has its run");
-                (page.next.run, bytes) = (id + 1, bytes + journal.encoded_len());
-                page.journals.push(journal);
-                if page.journals.len() == EXAMINED_MAX || bytes >= EXAMINED_BYTES_MAX {
+                if self.selects(space, tenant, id)? {
+                    let journal =
+                        Journal::read(space, tenant, id)?.expect("an index entry has its run");
+                    bytes += journal.encoded_len();
+                    page.journals.push(journal);
+                }
+                (page.next.run, examined) = (id + 1, examined + 1);
+                if examined == EXAMINED_MAX || bytes >= EXAMINED_BYTES_MAX {
                     return Ok(page);
                 }
             }
@@ -228,6 +238,15 @@ impl JournalCursor {
             page.next = self.after(tenant);
         }
         Ok(page)
+    }
+
+    fn selects(self, space: &dyn Keyspace, tenant: TenantId, id: u64) -> Result<bool, Fault> {
+        if self.changed_since == 0 {
+            return Ok(true);
+        }
+        let run = Run::get(space, tenant, &id)?.expect("an index entry has its run");
+        let last = Entry::get(space, tenant, &(id, run.next.saturating_sub(1)))?;
+        Ok(last.is_none_or(|it| it.time >= self.changed_since))
     }
 
     fn after(self, tenant: TenantId) -> JournalCursor {

@@ -1,5 +1,7 @@
 //! Tests of the limits on queues, entries, disk and replay. Each test is named after its limit.
 
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::workflows::{HOLD_MICROS_MAX, RunOperation, WorkflowCommand};
 use onebox_replica::limits::CLOCK_JUMP_MAX;
 use onebox_replica::{Input, Limits, Notice};
 use onebox_service::attempt::Reply;
@@ -473,4 +475,27 @@ fn clock_jump_max() {
     let (wall, time) = jump(&mut harness, 0);
     assert_eq!(time, wall, "after a restart log time follows the wall clock");
     assert_eq!(harness.rows(index::SESSION), 1);
+}
+
+#[test]
+fn a_hold_delays_requests_until_its_end_or_its_time_limit() {
+    let hold = |harness: &mut Harness, begins| {
+        let command = WorkflowCommand::new("", RunOperation::Hold(begins));
+        harness.command(PartitionCommand::Workflows(command));
+    };
+    for is_ended in [true, false] {
+        let mut harness = Harness::new(Limits::default());
+        let session = harness.session();
+        hold(&mut harness, true);
+        let token = harness.send(set(session, 1, "cell", b"value"));
+        harness.run_until_idle();
+        assert!(harness.reply(token).is_none());
+        if is_ended {
+            hold(&mut harness, false);
+        } else {
+            harness.advance_clock(HOLD_MICROS_MAX);
+        }
+        harness.run_until_idle();
+        assert!(matches!(harness.reply(token), Some(Reply::Done { .. })));
+    }
 }

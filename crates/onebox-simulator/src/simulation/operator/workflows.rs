@@ -35,6 +35,9 @@ impl Simulation {
             return Some((RunOperation::RetryParked(0), "workflows: retries"));
         }
         let runs = Vec::from_iter(history.runs.open().map(|run| run.id));
+        if !runs.is_empty() && self.fails_one_in(32) {
+            return Some((RunOperation::Hold(!self.random.one_in(3)), "workflows: holds"));
+        }
         (!runs.is_empty() && self.fails_one_in(8)).then(|| {
             let (run, action) = (self.random.choose(&runs), WakeAction::Cancel.into());
             (RunOperation::Decide(Decision { run, action, next: None }), "workflows: cancellations")
