@@ -63,17 +63,17 @@ func prune(w *world) {
 // compact gives up the originals only while no reader needs them, as the manual demands. The verb
 // may still refuse, because of a subscription's stored position or of another timeline.
 func compact(w *world) {
-	drops := w.flip() || w.flip()
-	if drops {
+	w.must("backup", "--to", w.Desk.Archive())
+	w.must("archive compact", "--timeline", w.Timeline)
+	if w.flip() {
 		w.audit()
 		for _, tenant := range load.Tenants {
 			w.must("subscription seek", "feed", "now", "--tenant", tenant)
 		}
-	}
-	w.must("backup", "--to", w.Desk.Archive())
-	w.must("archive compact", "--timeline", w.Timeline)
-	if drops && w.Run("archive drop-originals", "--timeline", w.Timeline, "--yes").Err == nil {
-		w.load.LacksOldEvents = true
+		w.must("backup", "--to", w.Desk.Archive())
+		if w.Run("archive drop-originals", "--timeline", w.Timeline, "--yes").Err == nil {
+			w.load.LacksOldEvents = true
+		}
 	}
 	testArchive(w)
 }
