@@ -68,8 +68,8 @@ impl Leaders {
         Ok(Leaders { configured, discovered, leaders, connections, runtime })
     }
 
-    /// Returns the address and the status of a partition's leader.
-    pub(crate) fn find(&mut self, partition: u32) -> Result<(Address, ClusterStatus), String> {
+    /// Returns the address of a partition's leader, and its last committed entry.
+    pub(crate) fn find(&mut self, partition: u32) -> Result<(Address, LogIndex), String> {
         let mut candidates = [&self.discovered[..], &self.configured[..]].concat();
         candidates.extend(self.leaders.remove(&partition));
         if candidates.is_empty() {
@@ -82,7 +82,7 @@ impl Leaders {
             erased::block_on(&self.runtime, search).map_err(|it| it.reasons)?;
         self.leaders.insert(partition, address.clone());
         self.discovered = status.known.iter().map(|known| address.of_member(known)).collect();
-        Ok((address, status))
+        Ok((address, LogIndex(status.committed)))
     }
 
     /// Returns the requested chunk of the leader's snapshot, or the first chunk of another one.
@@ -178,7 +178,7 @@ async fn within_timeout<T>(request: impl Future<Output = Result<T, String>>) -> 
 
 impl Primary for Leaders {
     fn committed(&mut self, partition: u32) -> Result<LogIndex, String> {
-        Ok(LogIndex(self.find(partition)?.1.committed))
+        Ok(self.find(partition)?.1)
     }
 
     fn entries(&mut self, partition: u32, from: LogIndex) -> Result<Vec<LogEntry>, String> {

@@ -66,12 +66,10 @@ pub fn run(
         // A restored cluster may have taken the place of the followed one.
         let is_lost = mirror.lags().all(|lag| lag.error.is_some());
         if is_lost || mirror.lacks_partitions()? {
-            let status = |address| admin::status(service.schema(), settings, address, 0);
             // All nodes at the given addresses may have been replaced.
             let leader = followed.as_mut().and_then(|(_, leaders)| leaders.find(0).ok());
-            let of_leader = leader.iter().map(|(address, status)| (address, Ok(status.clone())));
-            let statuses =
-                of_leader.chain(addresses.iter().map(|address| (address, status(address))));
+            let asked = leader.iter().map(|(address, _)| address).chain(addresses);
+            let statuses = asked.map(|it| (it, admin::status(service.schema(), settings, it, 0)));
             let known = followed.as_ref().map(|(timeline, _)| *timeline);
             let found = choose_timeline(statuses, known, &mirror.ended_timelines()?);
             log.failure("the cluster".to_owned(), found.as_ref().err().map(String::as_str));
