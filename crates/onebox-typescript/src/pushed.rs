@@ -25,7 +25,7 @@ use onebox_service::{
 use self::api::Api;
 use crate::bundle::Bundle;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
-use crate::schema::Body;
+use crate::schema::method::Body;
 use crate::schema::method::{Method, redact};
 use crate::schema::{LoadedSchema, change, meaning};
 use crate::version::{Version, forward_to_method};

@@ -271,3 +271,24 @@ fn the_watches_of_all_partitions_get_a_pushed_field() {
         assert!((0..2).any(|_| watch.next().1["color"] == "red"));
     }
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_that_begins_behind_the_cursor_of_the_check_prevents_a_rollback() {
+    let _turn = turn();
+    let shop = Shop::start("late-run", "await flow.signal(Approved); return {};");
+    shop.project.edit(SOURCE, "await flow.signal", "flow.hasChange('new'); await flow.signal");
+    shop.run("push --unchecked").unwrap();
+    shop.order("");
+    let listed: serde_json::Value = shop.admin("versions").parse().unwrap();
+    // This check began at the log time 1, and has passed the only tenant.
+    let rollback = json!({
+        "action": "rollback",
+        "version": listed["serving"],
+        "revisions": listed["revisions"],
+        "cursor": "CAESAggBIgIQAQ==",
+    });
+    let response =
+        shop.server.connect().request(&Request::post("/onebox/v1/admin/versions", &rollback));
+    assert!(response.body.to_string().contains("cannot continue run 1"), "{}", response.body);
+}

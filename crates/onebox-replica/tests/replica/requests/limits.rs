@@ -481,7 +481,10 @@ fn clock_jump_max() {
 fn a_hold_delays_requests_until_its_end_or_its_time_limit() {
     let hold = |harness: &mut Harness, begins| {
         let command = WorkflowCommand::new("", RunOperation::Hold(begins));
-        harness.command(PartitionCommand::Workflows(command));
+        let token = harness.token();
+        harness
+            .inputs
+            .push(onebox_replica::Input::command(token, PartitionCommand::Workflows(command)));
     };
     for is_ended in [true, false] {
         let mut harness = Harness::new(Limits::default());
