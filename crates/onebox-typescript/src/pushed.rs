@@ -25,7 +25,6 @@ use onebox_service::{
 use self::api::Api;
 use crate::bundle::Bundle;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
-use crate::schema::method::Body;
 use crate::schema::method::{Method, redact};
 use crate::schema::{LoadedSchema, change, meaning};
 use crate::version::{Version, forward_to_method};
@@ -195,12 +194,7 @@ impl Pushed for PushedService {
     }
 
     fn has_workflows(&self, code: &[u8]) -> Result<bool, String> {
-        Ok(self
-            .load(code)?
-            .loaded
-            .methods
-            .iter()
-            .any(|it| matches!(it.body, Body::Workflow { .. })))
+        Ok(self.load(code)?.program.has_workflows())
     }
 
     fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String> {

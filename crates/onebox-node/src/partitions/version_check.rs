@@ -16,7 +16,7 @@ use onebox_replica::capabilities::workflows::{
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::journal::EntryKind;
-use onebox_service::{Outcome, Service, workflow};
+use onebox_service::{Format, Outcome, Service, workflow};
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -30,8 +30,8 @@ const FOR_NEW_FIELDS: &str = "make the field `optional` and handle its absence";
 
 /// With more unfinished runs, a hold would delay requests for too long.
 const HELD_RUNS_MAX: u64 = 10_000;
-/// The rest of the hold is for the switch.
-const SECOND_PASS_TIME_MAX: Duration = Duration::from_micros(HOLD_MICROS_MAX * 2 / 3);
+/// The wait for a leader. The other partitions are held meanwhile.
+const HOLD_COMMAND_TIME_MAX: Duration = Duration::from_micros(HOLD_MICROS_MAX / 2);
 
 /// A change of the version.
 #[derive(Clone)]
@@ -108,7 +108,8 @@ impl<'a> Check<'a> {
 
     /// Checks what has changed since the first pass began, and switches before anything else changes.
     pub(crate) async fn finish(mut self, switch: impl Future<Output = Outcome<()>>) -> Outcome<()> {
-        if self.progress.runs > HELD_RUNS_MAX
+        if self.partitions.first().format() < Format::V5
+            || self.progress.runs > HELD_RUNS_MAX
             || !self.last.as_ref().is_some_and(|it| it.reads_runs())
         {
             return switch.await;
@@ -118,9 +119,8 @@ impl<'a> Check<'a> {
             *cursor = JournalCursor::default();
             cursor.changed_since = self.progress.began_at.get(&partition).copied().unwrap_or(0);
         }
-        let until = Instant::now() + SECOND_PASS_TIME_MAX;
         self.hold(true).await;
-        let result = match self.run(Some(until)).await {
+        let result = match self.run(None).await {
             Ok(_) => switch.await,
             Err(refusal) => Err(refusal),
         };
@@ -128,9 +128,9 @@ impl<'a> Check<'a> {
         result
     }
 
-    /// Ignores failures: a leader of release 0.2.0 lacks the command, and a hold ends by itself.
+    /// Ignores failures, because the check is valid without a hold, and a hold ends by itself.
     async fn hold(&self, begins: bool) {
-        let until = Instant::now() + SECOND_PASS_TIME_MAX;
+        let until = Instant::now() + HOLD_COMMAND_TIME_MAX;
         let sends = self.partitions.all().cloned().map(|handle| async move {
             let command = WorkflowCommand::new("", RunOperation::Hold(begins));
             send::<()>(&handle, PartitionCommand::Workflows(command), until).await
