@@ -290,5 +290,5 @@ fn a_run_that_begins_behind_the_cursor_of_the_check_prevents_a_rollback() {
     });
     let response =
         shop.server.connect().request(&Request::post("/onebox/v1/admin/versions", &rollback));
-    assert!(response.body.to_string().contains("cannot continue run 1"), "{}", response.body);
+    assert!(response.to_string().contains("cannot continue run 1"), "{response}");
 }
