@@ -180,6 +180,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         BeginTimeline => record.apply::<timelines::EndedTimeline>(entry),
         ResetTime => record.apply::<timelines::time_reset::ResetStep>(entry),
         Fence => record.apply::<timelines::Fence>(entry),
+        BeginArchive => record.apply::<timelines::begun_archive::BegunArchive>(entry),
         PauseOutgoing => record.apply::<timelines::PauseOutgoing>(entry),
         ResumeOutgoing => record.apply::<timelines::ResumeOutgoing>(entry),
         SetApiKey => record.apply::<api_keys::ApiKey>(entry),
@@ -204,6 +205,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
 /// Runs the background work of a leader, before the requests of a turn.
 pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
     timelines::commands::step(leader)?;
+    timelines::begun_archive::step(leader)?;
     indexes::step(leader)?;
     erasure::removal::step(leader)?;
     migrations::schedule::step(leader)?;

@@ -20,6 +20,7 @@ use super::samples::SampleBatch;
 use super::upload::other_log;
 use super::{Archive, ArchiveEnd, CheckpointUpload, Descriptor, EntriesUpload};
 use crate::capabilities::timelines::Fence;
+use crate::capabilities::timelines::begun_archive::BegunArchive;
 use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
 use crate::protocol::notice::Notice;
 use crate::transfer::snapshot_transfer::{metadata_of, read_chunk};
@@ -52,6 +53,17 @@ impl ArchiveConfig {
     /// Returns the store's fault, or corruption.
     pub fn open(&self) -> Result<Option<Archive>, Fault> {
         Archive::open(&self.store, TimelineId(self.descriptor.timeline), self.descriptor.partition)
+    }
+
+    fn exists(&self) -> Result<bool, Fault> {
+        let Descriptor { timeline, partition, .. } = self.descriptor;
+        Ok(self.store.get(&Descriptor::name(TimelineId(timeline), partition))?.is_some())
+    }
+
+    fn missing(&self) -> Fault {
+        let detail = "the store lacks the archive of this cluster; mount its folder, or correct the \
+                      setting archive; if the archive is lost, `backup --to URL` begins it anew";
+        Fault::new(FaultKind::Archive, "use", self.descriptor.path(""), detail)
     }
 
     /// Returns the fence in the archive. A damaged object still fences, for the unknown site 0.
@@ -88,6 +100,8 @@ pub(crate) struct Archiver {
     samples_at: u64,
     is_uploading_samples: bool,
     was_leader: bool,
+    /// The state named this archive at the last step.
+    is_recorded: bool,
     fence: Option<Fence>,
     /// The tick at which a shutdown began to wait for the last upload.
     draining_since: Option<u64>,
@@ -105,6 +119,7 @@ impl Archiver {
             samples_at: 0,
             is_uploading_samples: false,
             was_leader: false,
+            is_recorded: false,
             fence: None,
             draining_since: None,
         }
@@ -117,6 +132,15 @@ impl Archiver {
     /// Returns the fence that a promotion has left in the archive.
     pub(crate) fn requested_fence(&self) -> Option<Fence> {
         self.fence
+    }
+
+    /// Returns the archive if it has entries, and the state may not name it.
+    pub(crate) fn unrecorded(&self) -> Option<BegunArchive> {
+        (!self.is_recorded && self.status.end.index > LogIndex(0)).then(|| self.record())
+    }
+
+    fn record(&self) -> BegunArchive {
+        BegunArchive { timeline: self.config.descriptor.timeline }
     }
 
     /// Returns the next step if it is due. A leader passes its last committed and synced entry.
@@ -143,6 +167,8 @@ impl Archiver {
         }
         // A row that cannot be read stops the replica when the scrub reads it.
         let ended = EndedTimelines::read(state).unwrap_or_default();
+        let must_exist = self.record().is_recorded(state).unwrap_or(true);
+        self.is_recorded = must_exist;
         let members = state.membership().and_then(Membership::decode).unwrap_or_default();
         // After a recovery, the entries that the only member lacks are lost.
         let is_alone = members.peers().len() == 1;
@@ -152,7 +178,16 @@ impl Archiver {
         let keep_from = flushed.min(LogIndex(reader.first_kept().0.saturating_sub(1)));
         let (config, reader) = (self.config.clone(), reader.fork());
         let keys = state.keys().clone();
-        let job = ArchiveJob { config, keys, worker, reader, upload_until, inherited, keep_from };
+        let job = ArchiveJob {
+            config,
+            keys,
+            worker,
+            reader,
+            upload_until,
+            inherited,
+            keep_from,
+            must_exist,
+        };
         Some(Box::new(job))
     }
 
@@ -271,6 +306,8 @@ pub struct ArchiveJob {
     inherited: Option<LogIndex>,
     /// The first entry that the replica needs on its disk.
     keep_from: LogIndex,
+    /// The log states that the archive has begun.
+    must_exist: bool,
 }
 
 /// The result of an [`ArchiveJob`].
@@ -304,6 +341,11 @@ impl ArchiveJob {
     }
 
     fn step(&mut self) -> Result<StepResult, Fault> {
+        if self.must_exist && !self.config.exists()? {
+            // Only the fence stays valid, because an operator may begin the archive anew.
+            self.worker = Worker { fence: self.worker.fence, ..Worker::default() };
+            return Err(self.config.missing());
+        }
         if self.upload_until.is_some() && self.worker.fence.is_none() {
             self.worker.fence = self.config.read_fence()?;
             // The leader accepts writes until this step ends, and an upload may take long.

@@ -312,6 +312,8 @@ pub(crate) trait LeaderContext {
     fn queued(&self, tenant: &str) -> usize;
     /// Returns a fence that a second site has left in the archive.
     fn requested_fence(&self) -> Option<super::timelines::Fence>;
+    /// Returns an archive that exists, and that the state did not name at the last upload.
+    fn unrecorded_archive(&self) -> Option<super::timelines::begun_archive::BegunArchive>;
     /// Checks that the builds of all members support a version of `apply`.
     fn check_version_support(&self, version: u32) -> Result<(), String>;
     /// Checks that the builds of all members support a format.

@@ -15,6 +15,7 @@
 //! A new timeline begins with outgoing work paused, because the original cluster may still be
 //! running, or may have done the same work already. FORMAT.md has the layouts of the rows.
 
+pub(crate) mod begun_archive;
 pub(crate) mod commands;
 pub(crate) mod time_reset;
 

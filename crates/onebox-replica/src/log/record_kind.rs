@@ -78,6 +78,8 @@ pub enum RecordKind {
     /// Removes the rows of a tenant for an erased one. `request` is an encoded
     /// [`ForgetErased`](crate::capabilities::erasure::peers::ForgetErased).
     ForgetErased = 29,
+    /// States that the timeline has an archive. `request` is an encoded `BegunArchive`.
+    BeginArchive = 30,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -136,6 +138,7 @@ impl RecordKind {
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
             ForgetErased => Properties { format: Format::V4, has_ties: true, ..plain },
             PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
+            BeginArchive => Properties { format: Format::V5, ..plain },
         }
     }
 

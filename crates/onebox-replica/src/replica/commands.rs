@@ -14,6 +14,7 @@ use crate::capabilities::seam::{
     Admission, AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response,
     Room, RunsOn,
 };
+use crate::capabilities::timelines::begun_archive::BegunArchive;
 use crate::capabilities::timelines::{FENCED, Fence};
 use crate::health::log_clock::LogClock;
 use crate::protocol::caller::Token;
@@ -191,6 +192,10 @@ impl LeaderContext for Turn<'_> {
 
     fn queued(&self, tenant: &str) -> usize {
         self.replica.leader().map_or(0, |leader| leader.queue.len_of(tenant))
+    }
+
+    fn unrecorded_archive(&self) -> Option<BegunArchive> {
+        self.replica.archiver.as_ref().and_then(Archiver::unrecorded)
     }
 
     fn requested_fence(&self) -> Option<Fence> {

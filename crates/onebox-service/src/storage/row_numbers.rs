@@ -161,4 +161,6 @@ row_numbers! {
     SERVING_MODULE = 74;
     /// The kinds of data whose first use ends the rollback of such a module.
     UNSTORED_DATA = 75;
+    /// The timeline whose archive has begun.
+    BEGUN_ARCHIVE = 76;
 }

@@ -1,0 +1,65 @@
+//! Records in the log that a timeline has an archive.
+//!
+//! A folder that is not mounted, or a wrong prefix, looks like an empty store. Without this record,
+//! a leader would begin a second archive there, and the real one would end unnoticed.
+
+use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
+use prost::Message;
+
+use super::platform_key;
+use crate::capabilities::seam::{
+    Build, EntryContext, LeaderContext, Place, PlatformRecord, decode_message,
+};
+use crate::log::entry::RecordKind;
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct BegunArchive {
+    /// A restored state has the row of an earlier timeline.
+    #[prost(fixed32, tag = "1")]
+    pub(crate) timeline: u32,
+}
+
+impl BegunArchive {
+    pub(crate) fn is_recorded(self, space: &dyn Keyspace) -> Result<bool, Fault> {
+        Ok(space.get(&key())?.is_some_and(|row| Self::decode(&row[..]) == Ok(self)))
+    }
+}
+
+impl PlatformRecord for BegunArchive {
+    const KIND: RecordKind = RecordKind::BeginArchive;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
+        decode_message(request, "the beginning of an archive")
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
+        entry.writer.state.put(&key(), &self.encode_to_vec())
+    }
+}
+
+/// Logs the archive to which this leader has uploaded.
+pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
+    let Some(archive) = leader.unrecorded_archive() else { return Ok(()) };
+    // Log time begins with the first write.
+    if leader.published().position().time == Time(0) || !leader.can_take_background_step() {
+        return Ok(());
+    }
+    let EntryContext { writer, memory } = leader.entry();
+    if writer.active_format()? < Format::V5
+        || archive.is_recorded(&writer.state)?
+        || memory.timelines.is_fenced(&writer.state)?
+    {
+        return Ok(());
+    }
+    leader.begin_entry()?.log(TenantId::PLATFORM, &archive)
+}
+
+fn key() -> Vec<u8> {
+    platform_key(row_numbers::BEGUN_ARCHIVE, &())
+}
