@@ -14,7 +14,7 @@ use onebox_store::history::HistoryTrim;
 use onebox_store::log::{
     self, Batch, HardState, HistoryCopy, LogEntry, LogOptions, Reset, SegmentNumber,
 };
-use onebox_store::state::{CHECKPOINT_FILE, SnapshotSource, StatePosition, View};
+use onebox_store::state::{CHECKPOINT_FILE, ScrubProgress, SnapshotSource, StatePosition, View};
 use onebox_store::{Disk, LogIndex};
 use prost::Message;
 
@@ -312,6 +312,20 @@ impl Follower {
             Some(hash) if hash != trim.hash => Err(other_log(&archive, trim.last)),
             Some(_) => archive.check_chunks(trim.first, trim.last).map(|()| true),
         }
+    }
+
+    /// Reads all rows and all entries back from the disk.
+    pub(super) fn verify(&mut self) -> Result<(), Fault> {
+        let mut rows = self.state.executor.state().scrub_job();
+        while let ScrubProgress::Ongoing { .. } = rows.step(usize::MAX)? {}
+        let reader = &mut self.log.reader;
+        reader.scrub().finish(&*self.disk)?;
+        let (mut next, end) = (reader.first(), reader.last().next());
+        while next < end {
+            let entries = reader.read(next, end, self.config.chunk_bytes as u64)?;
+            next = entries.last().expect("a read returns at least one entry").index.next();
+        }
+        Ok(())
     }
 
     /// Returns the checkpoint and the entries, for a promotion that must give up some of them. The

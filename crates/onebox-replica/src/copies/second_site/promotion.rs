@@ -38,12 +38,16 @@ pub struct Takeover {
 /// Fences the primary and fetches its remaining entries. The call can be repeated.
 ///
 /// # Errors
-/// The disk failed, or this build cannot apply an entry.
+/// The disk failed, or this build cannot apply an entry. Damage is found before the first fence.
 pub fn take_over(
     followers: &mut [Follower],
     primary: &mut dyn Primary,
     loss: DataLoss,
 ) -> Result<Takeover, Fault> {
+    followers.iter_mut().try_for_each(Follower::verify).map_err(|mut fault| {
+        fault.detail += "; let a site with an empty --data follow, and promote that one";
+        fault
+    })?;
     // The primary serves during this first pass. One obstacle prevents all fences.
     let (mut may_fence, mut pauses) = (true, PAUSES_MAX);
     for follower in &mut *followers {
