@@ -412,7 +412,8 @@ impl Site {
         followers: Vec<Follower>,
         inconsistency: Inconsistency,
     ) -> Result<String, StartError> {
-        let needs_cut = inconsistency == Inconsistency::Avoided && followers.len() > 1;
+        let has_several = followers.len() > 1 || followers[0].growth()?.partitions() > 1;
+        let needs_cut = inconsistency != Inconsistency::Allowed && has_several;
         let mut copies =
             Vec::from_iter(followers.iter().filter(|_| needs_cut).map(Follower::survivor));
         let clusters = vec![cluster_of(&**service, self.count())];

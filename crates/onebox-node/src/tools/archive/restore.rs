@@ -59,7 +59,7 @@ pub fn restore(
         services[number].from.partitions[partition as usize].clone()
     };
     let mut copies = Vec::new();
-    if options.inconsistency == Inconsistency::Avoided && partitions.len() > 1 {
+    if options.inconsistency != Inconsistency::Allowed && partitions.len() > 1 {
         for &(number, partition, until) in &partitions {
             let keys = directories[number].disk(partition)?.keys();
             let copy =

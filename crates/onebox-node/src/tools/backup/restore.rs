@@ -29,7 +29,9 @@ use crate::settings::Settings;
 use crate::startup::cluster;
 use crate::startup::opening::replica_config;
 use crate::tools::added_partitions::{self, Mentioned};
-use crate::tools::consistent_cut::{CutPlan, Inconsistency, RestoredService, cluster_of};
+use crate::tools::consistent_cut::{
+    CutPlan, Inconsistency, RestoredService, cluster_of, if_several,
+};
 use crate::tools::offline_replica::OfflineReplica;
 
 /// The content of a backup.
@@ -110,7 +112,7 @@ fn plan(
             progress(RestoreProgress::Cut(partition, at.index.0));
         }
     };
-    let plan = CutPlan::find(clusters, inconsistency, &mut copies, entries)?;
+    let plan = CutPlan::find(clusters, inconsistency, if_several(&mut copies), entries)?;
     Ok((summaries, copies, plan))
 }
 

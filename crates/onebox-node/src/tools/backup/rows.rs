@@ -18,7 +18,7 @@ use super::restore::NewData;
 use super::session::Session;
 use crate::admin::Address;
 use crate::settings::Settings;
-use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of};
+use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of, if_several};
 
 /// The copied rows of a partition, and its later entries, which stay on the node.
 struct LiveCopy<'s, 'a> {
@@ -68,7 +68,12 @@ pub fn copy_rows(
         copies.iter_mut().zip(confirmed).for_each(|(copy, last)| copy.last = last);
     }
     let clusters = vec![cluster_of(&**service, count)];
-    let plan = CutPlan::find(clusters, Inconsistency::Avoided, &mut copies, &mut |_, _, _| {})?;
+    let plan = CutPlan::find(
+        clusters,
+        Inconsistency::Reduced,
+        if_several(&mut copies),
+        &mut |_, _, _| {},
+    )?;
     let mut ends = Vec::new();
     for copy in copies {
         let (partition, rows) = (copy.partition, copy.rows);

@@ -72,7 +72,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             target,
             events_only: false,
             is_for_reading: true,
-            inconsistency: Inconsistency::Avoided,
+            inconsistency: Inconsistency::Reduced,
         };
         let from = arguments.source.open(context, target.timeline())?;
         let (settings, data) = (settings.clone(), data.clone());

@@ -46,11 +46,18 @@ pub(crate) struct Consistency {
     /// Keeps all entries of each partition, also those whose cause another partition lacks
     #[arg(long)]
     allow_inconsistent: bool,
+    /// Continues if a tenant or a message is lost although the partitions are cut
+    #[arg(long)]
+    allow_misfits: bool,
 }
 
 impl Consistency {
     pub(crate) fn choice(&self) -> Inconsistency {
-        if self.allow_inconsistent { Inconsistency::Allowed } else { Inconsistency::Avoided }
+        match (self.allow_inconsistent, self.allow_misfits) {
+            (true, _) => Inconsistency::Allowed,
+            (false, true) => Inconsistency::Reduced,
+            (false, false) => Inconsistency::Avoided,
+        }
     }
 }
 
