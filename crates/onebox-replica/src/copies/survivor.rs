@@ -1,7 +1,7 @@
 //! Recovers a partition whose majority is lost for good: selects the surviving replica with the
 //! most complete log, and copies its data to a new partition.
 //!
-//! Only entries that no survivor has are lost, and their effects in other partitions. The survivor
+//! Only entries that neither a survivor nor the archive has are lost, and their effects. The survivor
 //! with the highest last term, and among those the one with the highest last entry, has every
 //! committed entry that any survivor has. Raft elects leaders by the same rule.
 //!
@@ -22,7 +22,7 @@ use super::archived_state::{Moment, Progress};
 use super::consistent_cut::archive_copy::ArchivedCopy;
 use super::consistent_cut::{PartitionCopy, Ties};
 use super::restore::RestoredPartition;
-use crate::archive::Archive;
+use crate::archive::{Archive, ArchiveEnd, Cut};
 use crate::capabilities::erasure::erased_key;
 use crate::capabilities::placement::vacancy;
 use crate::capabilities::timelines::fence_key;
@@ -78,6 +78,8 @@ pub struct Survivor {
     is_fenced: bool,
     /// Has the older states and entries, for a cut before the checkpoint.
     archive: Option<ArchivedCopy>,
+    /// Has the entries after the checkpoint, if it is more complete than the log.
+    tail: Option<Archive>,
 }
 
 impl Survivor {
@@ -111,21 +113,45 @@ impl Survivor {
     pub(crate) fn of(rows: SnapshotSource, log: LogReader) -> Survivor {
         let (last, members, archive) = (log.last(), Membership::default(), None);
         let (committed, is_unclean, is_fenced) = (last, false, false);
-        Survivor { rows, log, committed, last, members, is_unclean, is_fenced, archive }
+        Survivor { rows, log, committed, last, members, is_unclean, is_fenced, archive, tail: None }
     }
 
     /// Lets a cut go back to the checkpoints in the archive of the survivor's timeline. An archive
-    /// that ends before the survivor's first entry is ignored.
+    /// that ends before the survivor's first entry, or begins after its checkpoint, is ignored.
     ///
     /// # Errors
     /// The store failed, or has no checkpoint that is old enough.
     pub fn use_archive(&mut self, mut archive: Archive) -> Result<(), Fault> {
-        if archive.end()?.index.next() >= self.first_entry() {
+        let oldest = archive.cut.as_ref().map_or(archive.start().0, Cut::oldest_state);
+        if archive.end()?.index.next() >= self.first_entry() && oldest <= self.checkpoint() {
             let until = Moment::Entry(self.checkpoint());
             let keys = self.rows.keys().clone();
             self.archive = Some(ArchivedCopy::open(archive, keys, until, false)?);
         }
         Ok(())
+    }
+
+    /// Continues the checkpoint with the entries of the archive, if they are more complete than the log.
+    /// Returns the end of the archive in this case.
+    ///
+    /// # Errors
+    /// The store failed, or its later entries do not continue the checkpoint.
+    pub fn use_later_entries(&mut self, mut archive: Archive) -> Result<Option<ArchiveEnd>, Fault> {
+        let end = archive.end()?;
+        if end.index <= self.checkpoint() {
+            return Ok(None);
+        }
+        let term = archive.entries(end.index, 0)?.first().map(|it| it.term).unwrap_or_default();
+        if (LogEnd { term, index: end.index }) <= self.log_end() {
+            return Ok(None);
+        }
+        if archive.hash_at(self.checkpoint())? != Some(self.rows.metadata().log_hash) {
+            let detail =
+                "the archive is ahead of the survivor, and does not continue it; use `restore`";
+            return Err(archive.fault("recover with", detail));
+        }
+        (self.tail, self.last, self.committed) = (Some(archive), end.index, end.index);
+        Ok(Some(end))
     }
 
     /// Applies the membership changes and fences after the checkpoint. Some may not be committed.
@@ -309,11 +335,14 @@ impl PartitionCopy for Survivor {
     }
 
     fn entries(&mut self, from: LogIndex) -> Result<Vec<LogEntry>, Fault> {
-        let is_archived = from < self.first_entry();
-        let Some(archive) = self.archive.as_mut().filter(|_| is_archived) else {
-            return self.log.read(from, self.last.next(), COPY_BYTES as u64);
+        let (first, checkpoint) = (self.first_entry(), self.checkpoint());
+        let mut entries = match (&mut self.archive, &mut self.tail) {
+            _ if from > self.last => Vec::new(),
+            (_, Some(tail)) if from > checkpoint => tail.entries(from, COPY_BYTES)?,
+            (Some(archive), _) if from < first => archive.entries(from)?,
+            (_, Some(_)) => self.log.read(from, checkpoint.next(), COPY_BYTES as u64)?,
+            (_, None) => self.log.read(from, self.last.next(), COPY_BYTES as u64)?,
         };
-        let mut entries = archive.entries(from)?;
         entries.retain(|entry| entry.index <= self.last);
         Ok(entries)
     }

@@ -74,7 +74,9 @@ pub struct PartitionPlan {
     is_majority: bool,
     /// The data directory with the most complete log.
     pub data: PathBuf,
-    /// The last entry of that log.
+    /// The archive continues that log.
+    pub ends_in_archive: bool,
+    /// The last entry of that log, or of the archive.
     pub last: u64,
     /// The last entry that is known to be committed. The entries after it are kept.
     pub committed: u64,
@@ -159,15 +161,16 @@ impl RecoveryPlan {
         let mut survivors = Vec::from_iter(
             selected.filter_map(|(number, it)| stopped[it.from].partitions[number].take()),
         );
-        if survivors.len() > 1 && !settings.archive.is_empty() {
-            // The store may be lost, too. The report then warns if the cut needs it.
-            let timeline = Some(timeline_of(stopped[0].cluster));
-            let archive = ClusterArchive::open(service.schema(), &settings.archive, timeline);
-            let archives = archive.map(|archive| archive.partitions).unwrap_or_default();
-            survivors
-                .iter_mut()
-                .zip(archives)
-                .for_each(|(it, archive)| drop(it.use_archive(archive)));
+        // A majority has all acknowledged writes, and needs no further source.
+        if reason == RecoveryReason::MajorityLost && !settings.archive.is_empty() {
+            let (url, timeline) = (&settings.archive, Some(timeline_of(stopped[0].cluster)));
+            let archive = ClusterArchive::open(service.schema(), url, timeline);
+            archive.and_then(|it| add_archive(it, &mut survivors, &mut partitions)).map_err(|error| {
+                format!(
+                    "cannot use the archive {url}, which may have writes that the survivors lack: \
+                     {error}\nTo accept their loss, add --without-archive"
+                )
+ })?;
         }
         let clusters = vec![cluster_of(&**service, PartitionCount { homes, all: all as u32 })];
         let cut = CutPlan::find(clusters, inconsistency, &mut survivors, &mut |_, _, _| {})?;
@@ -239,6 +242,26 @@ impl RecoveryPlan {
         }
         new.finish()
     }
+}
+
+/// Gives the survivors the older states and the later entries of their archive.
+fn add_archive(
+    archive: ClusterArchive,
+    survivors: &mut [Survivor],
+    plans: &mut [PartitionPlan],
+) -> Result<(), String> {
+    if archive.partitions.len() > survivors.len() {
+        return Err("it has an added partition that no survivor has; use `restore`".to_owned());
+    }
+    for ((archive, survivor), plan) in archive.partitions.into_iter().zip(survivors).zip(plans) {
+        survivor.use_archive(archive.clone()).map_err(|it| it.to_string())?;
+        if let Some(end) = survivor.use_later_entries(archive).map_err(|it| it.to_string())? {
+            (plan.last, plan.committed, plan.complete_until) =
+                (end.index.0, end.index.0, end.time.0);
+            plan.ends_in_archive = true;
+        }
+    }
+    Ok(())
 }
 
 impl StoppedNode {
@@ -390,6 +413,7 @@ fn plan_partition(
         from,
         is_majority,
         data: node.data.clone(),
+        ends_in_archive: false,
         last: survivor.log_end().index.0,
         committed: survivor.committed().0,
         complete_until,

@@ -84,6 +84,7 @@ impl Simulation {
         let archived = &self.partitions[partition].archived;
         if let Some(archive) = self.archive.as_ref().filter(|_| archived.exists()) {
             survivor.use_archive(open(archive, partition)?)?;
+            survivor.use_later_entries(open(archive, partition)?)?;
         }
         let is_joining =
             self.partitions[partition].checker.is_before_timeline(survivor.log_end().index);

@@ -28,6 +28,9 @@ pub(super) struct Args {
     /// The data directory of the new node; it must be empty or missing
     #[arg(long, value_name = "DIR", value_parser = values::path())]
     to: PathBuf,
+    /// Ignores the setting archive: neither reads its writes, nor fences the old cluster there
+    #[arg(long)]
+    without_archive: bool,
     /// Does not ask for a confirmation
     #[arg(long)]
     yes: bool,
@@ -39,7 +42,10 @@ pub(super) fn run(
     reason: RecoveryReason,
     inconsistency: Inconsistency,
 ) -> Result<ExitCode, String> {
-    let (service, settings) = (&context.service, context.settings()?);
+    let (service, settings) = (&context.service, &mut context.settings()?.clone());
+    if arguments.without_archive {
+        settings.archive.clear();
+    }
     let Args { data: stopped, survivor, token, to, .. } = arguments;
     let access = url_access(context, token.as_deref())?;
     let running = survivor.iter().map(|at| Address::parse(at, &access));
@@ -85,6 +91,9 @@ fn describe(partitions: &[PartitionPlan]) -> String {
             data.display(),
             lost.join(" ")
         ));
+        if plan.ends_in_archive {
+            text += "  its last entries come from the archive\n";
+        }
     }
     if partitions.iter().any(|plan| plan.events_from > 1) {
         text.push_str(
