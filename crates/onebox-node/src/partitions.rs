@@ -24,6 +24,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use onebox_client::home_partition;
 use onebox_gateway::{Health, erased};
 use onebox_replica::request_ids::RequestOwner;
+use onebox_replica::succession::Testimony;
 use onebox_service::attempt::{Reply, RequestId};
 use onebox_service::{Code, Format, Refusal, Service};
 use tokio::sync::watch;
@@ -287,6 +288,17 @@ impl PeerHandler for Partitions {
 
     fn handle_disconnect(&self, node: u64) {
         self.all().for_each(|handle| handle.handle_disconnect(node));
+    }
+
+    fn testimony(&self) -> Testimony {
+        let first = self.first();
+        Testimony {
+            timeline: first.client_ids.timeline.0,
+            ended: first.ended_timelines().iter().map(|it| it.id.0).collect(),
+            is_paused: first.overview().is_paused,
+            committed: self.all().map(|it| it.overview().applied.0).collect(),
+            api_keys_version: first.newest_api_keys().0,
+        }
     }
 
     fn format(&self) -> Format {

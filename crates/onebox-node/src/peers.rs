@@ -17,6 +17,7 @@ mod rediscovery;
 mod registry;
 mod relay;
 mod server;
+pub(crate) mod survey;
 pub(crate) mod tls;
 pub(crate) mod wire;
 
@@ -28,6 +29,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use onebox_gateway::erased;
+use onebox_replica::succession::Testimony;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Time};
 use onebox_store::LogIndex;
@@ -84,6 +86,8 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
     fn handle_disconnect(&self, node: u64);
     /// Returns the newest format that a partition has activated.
     fn format(&self) -> Format;
+    /// Returns the facts that a starting process checks.
+    fn testimony(&self) -> Testimony;
 }
 
 /// Why a packet was not sent.
@@ -242,7 +246,8 @@ impl Peers {
 
     /// The reply to a node without a cluster, or to an admin client. A joining node stores the key.
     fn hello_with_key(&self) -> Hello {
-        Hello { cluster_key: self.key.to_bytes(), ..self.hello() }
+        let testimony = Some(Box::new(self.handler.testimony()));
+        Hello { cluster_key: self.key.to_bytes(), testimony, ..self.hello() }
     }
 
     /// Logs a rejected handshake.
@@ -462,6 +467,9 @@ mod tests {
         fn handle_disconnect(&self, _: u64) {}
         fn format(&self) -> Format {
             Format::NEWEST
+        }
+        fn testimony(&self) -> Testimony {
+            Testimony::default()
         }
     }
 

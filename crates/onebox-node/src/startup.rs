@@ -3,6 +3,7 @@
 pub(crate) mod awaiting_cluster;
 pub(crate) mod cluster;
 mod endpoint;
+mod evidence;
 mod local_replicas;
 pub(crate) mod node;
 pub(crate) mod opening;

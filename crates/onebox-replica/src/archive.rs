@@ -31,6 +31,7 @@ use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::objects::{ObjectStore, corruption};
 use onebox_store::{LogHash, LogIndex};
+use prost::Message;
 
 pub use self::archiver::{ArchiveConfig, ArchiveStatus};
 pub use self::cut::Cut;
@@ -38,10 +39,10 @@ pub use self::objects::{CheckpointName, Descriptor};
 use self::objects::{Chunk, Manifest, TIMELINES, newest_first, time_of};
 use self::prune_mark::PruneMark;
 pub use self::upload::{CheckpointUpload, EntriesUpload};
-use crate::TimelineId;
 use crate::capabilities::growth::PARTITIONS_MAX;
 use crate::log::encryption::decrypt_rows;
 use crate::protocol::peer::SnapshotChunk;
+use crate::{PeerId, TimelineId};
 
 /// The archive of one partition on one timeline.
 #[derive(Debug, Clone)]
@@ -161,6 +162,15 @@ impl Archive {
             cached_mark: Arc::default(),
             cached: None,
         }
+    }
+
+    /// Creates the object that makes a leader of this timeline log a fence. The first object stays.
+    ///
+    /// # Errors
+    /// Returns the store's fault.
+    pub fn fence(&self, successor: PeerId) -> Result<(), Fault> {
+        objects::create(&*self.store, &self.descriptor.fence_name(), &successor.0.encode_to_vec())
+            .map(drop)
     }
 
     /// Returns the description of the timeline.

@@ -22,6 +22,7 @@ mod peer_activity;
 mod rejoin;
 mod stand_in;
 mod storage;
+pub mod succession;
 mod unsynced;
 mod validate;
 

@@ -218,6 +218,11 @@ impl Replica {
         self.archiver = Some(Archiver::new(config, samples));
     }
 
+    /// Passes a fence that the host has found in the archive. A leader logs it before any request.
+    pub fn request_fence(&mut self, fence: capabilities::timelines::Fence) {
+        self.archiver.iter_mut().for_each(|archiver| archiver.request_fence(fence));
+    }
+
     /// Sets the observer of executions.
     pub fn set_observer(&mut self, observer: Box<dyn ExecutionObserver>) {
         self.observer = Some(observer);

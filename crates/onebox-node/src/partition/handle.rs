@@ -12,6 +12,7 @@
 //! Locks: a thread may hold `requests` while it adds an input to the scheduler's inbox, but must
 //! release it before it runs a turn, because the turn returns replies through this handle.
 
+mod api_keys;
 mod batches;
 mod calls;
 mod client_effects;

@@ -11,6 +11,7 @@ use onebox_replica::capabilities::moves::MoveCommand;
 use onebox_replica::capabilities::timers::TimerCommand;
 use onebox_replica::capabilities::{EncodedCommand, PartitionCommand};
 use onebox_replica::refusal_message::RefusalMessage;
+use onebox_replica::succession::Testimony;
 use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
 use onebox_service::attempt::{
     Attempt, Command, ImportRow, Reply, RequestId, RequestStatus, Sequence, SessionId,
@@ -95,6 +96,9 @@ pub(crate) struct Hello {
     /// The purpose of an observer, like `mirror`. Otherwise empty.
     #[prost(string, tag = "11")]
     pub(crate) observer: String,
+    /// Only in the reply to a hello without a cluster.
+    #[prost(message, optional, boxed, tag = "12")]
+    pub(crate) testimony: Option<Box<Testimony>>,
 }
 
 /// The address of a node.

@@ -12,9 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::{Page, Pending, Tls, erased};
-use onebox_replica::PeerId;
+use onebox_replica::{PeerId, succession};
 use onebox_service::Service;
-use tokio::task::JoinSet;
 
 use crate::access::client_ids::ClientIds;
 use crate::admin_api::relay::Relay;
@@ -26,9 +25,10 @@ use crate::partition::handle::PartitionHandle;
 use crate::partition::turn_scheduler::TurnScheduler;
 use crate::partitions::Partitions;
 use crate::peers::network_threads::network_runtime;
+use crate::peers::survey::Survey;
 use crate::peers::tls::{HostProof, Security};
 use crate::peers::wire::Hello;
-use crate::peers::{self, GATEWAY_NODE, Identity, PeerRegistry, Peers};
+use crate::peers::{GATEWAY_NODE, Identity, PeerRegistry, Peers};
 use crate::routing::backend::{NodeBackend, Replicas};
 use crate::routing::clients::{ClientPort, client_access, listen};
 use crate::routing::event_reads::EventReads;
@@ -115,37 +115,25 @@ struct ClusterSearch<'a> {
 }
 
 impl ClusterSearch<'_> {
-    /// Returns the hello of the first peer that belongs to a cluster.
+    /// Returns the hello of the first peer whose cluster is not replaced.
     async fn find_cluster(&self, waiting: &WaitingBackend) -> Hello {
         loop {
-            let (mut probes, mut errors) = (self.probe(BTreeSet::new()), Vec::new());
-            while let Some(Ok(probe)) = probes.join_next().await {
-                match probe {
-                    Ok(hello) => return hello,
-                    Err(error) => errors.push(error),
-                }
+            let survey = self.survey(BTreeSet::new()).await;
+            if let Some(hello) =
+                survey.hellos_except(&succession::replaced(&survey.testimonies)).next()
+            {
+                return hello.clone();
             }
-            errors.sort();
+            let errors = Vec::from_iter(survey.errors);
             waiting.set_reason(format!("cannot find the cluster: {}", errors.join("; ")));
             tokio::time::sleep(PROBE_INTERVAL).await;
         }
     }
 
     /// Requests the hello of the configured peers and of further addresses.
-    fn probe(&self, mut addresses: BTreeSet<String>) -> JoinSet<Result<Hello, String>> {
+    async fn survey(&self, mut addresses: BTreeSet<String>) -> Survey {
         addresses.extend(self.settings.peers().map(str::to_owned));
-        let probe = |address: String| {
-            let security = self.security.clone();
-            let hello = Hello::without_cluster(self.service.schema().service);
-            async move {
-                match peers::fetch_hello(&security, &address, hello).await {
-                    Ok(hello) if !hello.cluster.is_empty() => Ok(hello),
-                    Ok(_) => Err(format!("{address} belongs to no cluster yet")),
-                    Err(error) => Err(format!("{address}: {error}")),
-                }
-            }
-        };
-        addresses.into_iter().map(probe).collect()
+        Survey::of(&self.security, self.service.schema().service, addresses).await
     }
 
     /// Creates the handles of all partitions, and connects them to the nodes in a hello.
@@ -192,7 +180,8 @@ impl ClusterSearch<'_> {
     }
 
     /// Searches for new addresses while a leader is missing. Completes if only nodes of another
-    /// cluster respond, as after a restore. That cluster has another key and other sessions.
+    /// cluster respond, as after a restore. That cluster has another key and other sessions. Nodes
+    /// of an ended timeline do not count.
     async fn follow_cluster(&self, partitions: &Partitions, peers: &Arc<Peers>) {
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
@@ -200,7 +189,10 @@ impl ClusterSearch<'_> {
                 continue;
             }
             let known = peers.known().into_iter().map(|peer| peer.address).collect();
-            let hellos = self.probe(known).join_all().await.into_iter().flatten();
+            let survey = self.survey(known).await;
+            let mut ended = succession::replaced(&survey.testimonies);
+            ended.extend(partitions.first().ended_timelines().iter().map(|it| it.id.0));
+            let hellos = survey.hellos_except(&ended);
             let (own, other): (Vec<_>, Vec<_>) =
                 hellos.partition(|hello| hello.cluster == peers.cluster());
             if let ([], [Hello { cluster, .. }, ..]) = (&own[..], &other[..]) {

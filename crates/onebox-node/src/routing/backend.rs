@@ -93,9 +93,12 @@ impl Backend for NodeBackend {
     }
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
-        let access = self.authentication.check(token, &self.partitions.first().api_keys());
+        let keys = self.partitions.first().api_keys();
+        let access = self.authentication.check(token, keys.as_deref().unwrap_or_default());
         access.map_err(|refusal| {
-            if authentication::is_api_key(token) && !self.partitions.health().ready {
+            if authentication::is_api_key(token)
+                && (keys.is_none() || !self.partitions.health().ready)
+            {
                 let message = "this node is not ready, and may not know all API keys yet";
                 return Refusal::platform(Code::Unavailable, message);
             }

@@ -33,6 +33,7 @@ use crate::routing::event_reads::EventReads;
 use crate::routing::prepared_call::PrepareThreads;
 use crate::settings::Settings;
 use crate::startup::endpoint::{open_endpoint, start_admin_socket, start_alone};
+use crate::startup::evidence::Evidence;
 use crate::startup::local_replicas::LocalReplicas;
 use crate::startup::opening::{PartitionOpener, recover_checkpoint};
 use crate::startup::partition_tasks::{Joining, PartitionTasks};
@@ -94,6 +95,8 @@ pub fn serve(
     identity::check_schema(&settings.data, service.schema())?;
     let node = identity::node_id(&settings.data)?;
     let peer_id = PeerId::of(node);
+    let evidence = Evidence::collect(settings, schema.service, node, store.as_ref());
+    let evidence = erased::block_on(&runtime, evidence)?;
     let endpoint = erased::block_on(&runtime, async {
         tokio::select! {
             endpoint = open_endpoint(settings, node, &service, &clients) => Some(endpoint),
@@ -110,6 +113,7 @@ pub fn serve(
         cluster: endpoint.as_ref().map(|endpoint| endpoint.cluster.clone()),
         store,
         clocks: Clocks::start(),
+        evidence,
     };
     let client_ids = match &endpoint {
         Some(endpoint) => ClientIds::new(endpoint.cluster.creator, endpoint.key),
@@ -117,6 +121,7 @@ pub fn serve(
     };
     let opened = opener.open_all(client_ids)?;
     let partitions = Partitions::new(opened.iter().map(|it| Arc::clone(&it.slot.handle)).collect());
+    partitions.first().expect_api_keys(opener.evidence.api_keys_version());
     partitions.set_tracer(&Tracer::start(settings, schema.name, runtime.handle())?);
     if opener.is_placed() {
         let placement = NodePlacement::new(settings, peer_id.0)?;

@@ -39,6 +39,7 @@ use crate::partition::threads::{self, PartitionParts, PartitionReport, Reports, 
 use crate::partition::turn_scheduler::TurnScheduler;
 use crate::settings::{DurabilitySetting, Settings};
 use crate::startup::cluster::Cluster;
+use crate::startup::evidence::Evidence;
 
 /// The shortest election timeout, in heartbeat intervals. Each replica draws a random timeout
 /// between this value and twice this value.
@@ -58,6 +59,7 @@ pub(crate) struct PartitionOpener {
     /// The store of the archive.
     pub(crate) store: Option<Arc<dyn ObjectStore>>,
     pub(crate) clocks: Clocks,
+    pub(crate) evidence: Evidence,
 }
 
 /// The parts of a partition that outlive its replica.
@@ -233,6 +235,7 @@ impl PartitionOpener {
         let mut opened =
             if self.cluster.is_some() { open_or_rebuild(data, &disk, open)? } else { open()? };
 
+        self.evidence.apply(&self.settings.data, partition, &mut opened.replica)?;
         opened.replica.set_observer(handle.measurements.observer(self.clocks));
         opened.replica.set_stopwatch(Box::new(TurnStopwatch::start(self.clocks)));
         handle.set_published(opened.replica.view().position().index);

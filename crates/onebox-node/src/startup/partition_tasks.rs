@@ -52,6 +52,9 @@ impl PartitionTasks {
         runtime.spawn(erased::task(Arc::clone(handle).run_request_ticks()));
         runtime.spawn(erased::task(run_ends::watch(Arc::clone(handle))));
         runtime.spawn(erased::task(mover::run(Arc::clone(partitions), Arc::clone(handle))));
+        if handle.partition == 0 && self.joining.is_some() {
+            runtime.spawn(erased::task(Arc::clone(handle).watch_api_keys(Arc::clone(peers))));
+        }
         if handle.is_placed() {
             runtime.spawn(erased::task(Arc::clone(handle).watch_remote(Arc::clone(peers))));
         } else if let Some(Joining { vote, replaces }) = self.joining {

@@ -9,12 +9,13 @@ mod restore;
 
 use std::sync::Arc;
 
+use onebox_replica::PeerId;
 pub use onebox_replica::TimelineId;
 use onebox_replica::archive::{self, Archive, Descriptor};
 pub use onebox_replica::copies::{Progress, Verified};
 use onebox_service::{Schema, Time, Timestamp};
-use onebox_store::LogIndex;
 use onebox_store::objects::ObjectStore;
+use onebox_store::{LogIndex, NodeId};
 
 pub use self::restore::{ArchiveRestore, RestoreOptions, restore, verify};
 use crate::access::client_ids::{ClientIds, Position};
@@ -107,6 +108,12 @@ impl ClusterArchive {
         let store = open_store(url)?;
         let all = descriptors(schema, &store, url)?;
         Ok(all.iter().map(|descriptor| ClusterArchive::of(&store, descriptor)).collect())
+    }
+
+    /// Ends the writes of the cluster as soon as its leaders read the archive.
+    pub(crate) fn fence(&self, successor: NodeId) -> Result<(), String> {
+        let fenced = self.partitions.iter().try_for_each(|it| it.fence(PeerId::of(successor)));
+        fenced.map_err(|fault| format!("cannot fence the old cluster: {fault}"))
     }
 
     pub(crate) fn count(&self) -> PartitionCount {

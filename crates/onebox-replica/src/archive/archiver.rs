@@ -67,7 +67,10 @@ impl ArchiveConfig {
     }
 
     /// Returns the fence in the archive. A damaged object still fences, for the unknown site 0.
-    pub(crate) fn read_fence(&self) -> Result<Option<Fence>, Fault> {
+    ///
+    /// # Errors
+    /// Returns the store's fault.
+    pub fn read_fence(&self) -> Result<Option<Fence>, Fault> {
         let site = match objects::read::<u64>(&*self.store, &self.descriptor.fence_name()) {
             Err(fault) if fault.kind == FaultKind::Corruption => Some(0),
             read => read?,
@@ -132,6 +135,10 @@ impl Archiver {
     /// Returns the fence that a promotion has left in the archive.
     pub(crate) fn requested_fence(&self) -> Option<Fence> {
         self.fence
+    }
+
+    pub(crate) fn request_fence(&mut self, fence: Fence) {
+        self.fence = Some(fence);
     }
 
     /// Returns the archive if it has entries, and the state may not name it.
@@ -232,7 +239,7 @@ impl Archiver {
         }
         self.status = ArchiveStatus { end: worker.end, checkpoint, failures };
         self.is_uploading_samples = !worker.batch.samples.is_empty();
-        self.fence = worker.fence;
+        self.fence = self.fence.or(worker.fence);
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;
         match result {

@@ -16,7 +16,6 @@ use onebox_store::log::{
 };
 use onebox_store::state::{CHECKPOINT_FILE, ScrubProgress, SnapshotSource, StatePosition, View};
 use onebox_store::{Disk, LogIndex};
-use prost::Message;
 
 use super::archived_state::{ArchivedState, Moment, Progress, RebuildOptions};
 use super::follower;
@@ -24,7 +23,7 @@ use super::restore::ENTRY_OVERHEAD_BYTES;
 use super::staging::Staging;
 use super::survivor::Survivor;
 use crate::archive::upload::other_log;
-use crate::archive::{Archive, ArchiveConfig, objects};
+use crate::archive::{Archive, ArchiveConfig};
 use crate::capabilities::growth::Growth;
 use crate::capabilities::timelines;
 use crate::health::disk_space::DiskSpace;
@@ -388,10 +387,7 @@ impl Follower {
 
     /// Creates the object that makes the primary's leader log a fence. The first object stays.
     pub(super) fn fence_archive(&self) -> Result<(), Fault> {
-        // A folder that is not mounted would accept the object.
-        open_archive(&self.config)?;
-        let site = self.site().0.encode_to_vec();
-        objects::create(&*self.config.store, &self.config.descriptor.fence_name(), &site).map(drop)
+        open_archive(&self.config)?.fence(self.site())
     }
 }
 

@@ -1,8 +1,13 @@
 //! Decides whether a replica is fit to serve clients.
 
+use onebox_service::Fault;
+use onebox_store::LogIndex;
+
 use super::{Replica, Role, Status};
-use crate::PeerId;
 use crate::capabilities::timelines;
+use crate::consensus::membership_after;
+use crate::log::entry::KIND_DATA;
+use crate::{Membership, PeerId};
 
 /// Entries that a follower may lack and still be ready.
 const LAG_ENTRIES_MAX: u64 = 1_000;
@@ -62,6 +67,34 @@ impl Replica {
             Some(_) if self.is_behind(status) => Readiness::Behind,
             Some(leader) => Readiness::Following(leader),
         }
+    }
+
+    /// Returns true if a committed entry proves that the disk is an old copy: the replica lacks the
+    /// entry, although it is the only voter at the end of its log. Call it before the first turn.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn is_old_copy(&mut self, committed: LogIndex) -> Result<bool, Fault> {
+        let (Status { applied, last, .. }, own) = (self.status(), self.id());
+        let is_alone = |members: &Membership| members.voters == [own.0] && !members.is_joint();
+        let mut members = self.membership().clone();
+        if committed <= last || !is_alone(&members) {
+            return Ok(false);
+        }
+        let (mut log, mut next) = (self.entries(), applied.next());
+        // A replica that has lost its checkpoint, and some older entries, fetches a snapshot.
+        if next < log.first() {
+            return Ok(false);
+        }
+        while next <= last && is_alone(&members) {
+            for entry in log.read(next, last.next(), self.limits.entry_bytes_max as u64)? {
+                next = entry.index.next();
+                if entry.kind != KIND_DATA && is_alone(&members) {
+                    members = membership_after(&members, &entry.data).unwrap_or_default();
+                }
+            }
+        }
+        Ok(is_alone(&members))
     }
 
     fn is_behind(&self, status: &Status) -> bool {

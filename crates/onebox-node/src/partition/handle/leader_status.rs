@@ -30,9 +30,19 @@ pub(super) struct RemoteStatus {
     term: u64,
     /// Only a data node has it.
     pub(super) overview: Overview,
-    api_keys_version: u64,
+    pub(super) api_keys_version: u64,
+    /// The version that a peer had at the start of this node.
+    pub(super) api_keys_version_min: u64,
     pub(super) api_keys: Arc<[ApiKey]>,
     pub(super) ended_timelines: EndedTimelines,
+}
+
+impl RemoteStatus {
+    pub(super) fn update_api_keys(&mut self, version: u64, keys: Vec<ApiKey>) {
+        if version > self.api_keys_version {
+            (self.api_keys_version, self.api_keys) = (version, keys.into());
+        }
+    }
 }
 
 impl PartitionHandle {
@@ -73,10 +83,7 @@ impl PartitionHandle {
         self.set_log_time_estimate(Time(status.log_time), self.uptime());
         self.set_remote_nodes(leader);
         let mut remote = lock(&self.remote);
-        if status.api_keys_version > remote.api_keys_version {
-            remote.api_keys_version = status.api_keys_version;
-            remote.api_keys = status.api_keys.into();
-        }
+        remote.update_api_keys(status.api_keys_version, status.api_keys);
         let ended = |(id, last)| EndedTimeline { id: TimelineId(id), last: LogIndex(last) };
         remote.ended_timelines = status.ended_timelines.into_iter().map(ended).collect();
         let previous_term = std::mem::replace(&mut remote.term, status.term);
@@ -100,12 +107,20 @@ impl PartitionHandle {
         let open_partitions = self.growth.borrow().open;
         let request =
             LeaderStatusRequest { api_keys_version, destroyed_keys_hash, open_partitions };
+        let mut status = self.request_leader_status(node, request).await?;
+        self.learn_growth(status.growth.take().unwrap_or_default());
+        Ok(status)
+    }
+
+    pub(super) async fn request_leader_status(
+        &self,
+        node: u64,
+        request: LeaderStatusRequest,
+    ) -> Result<LeaderStatus, Option<u64>> {
         match timeout(STATUS_TIMEOUT, self.request(node, RequestBody::LeaderStatus(request))).await
         {
             Ok(Reply::Done { response, .. }) => {
-                let mut status = LeaderStatus::decode(&response[..]).map_err(|_| None)?;
-                self.learn_growth(status.growth.take().unwrap_or_default());
-                Ok(status)
+                LeaderStatus::decode(&response[..]).map_err(|_| None)
             }
             Ok(Reply::NotLeader(leader)) => Err(leader),
             Ok(_) | Err(_) => Err(None),

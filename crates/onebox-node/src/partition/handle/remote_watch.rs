@@ -77,7 +77,7 @@ impl PartitionHandle {
         }
     }
 
-    fn is_ready_voter(&self) -> bool {
+    pub(super) fn is_ready_voter(&self) -> bool {
         let is_voter = lock(&self.status).as_ref().is_some_and(|it| {
             it.members.voters.contains(&self.local_node)
                 && (it.replica.is_leader || it.replica.has_active_leader)

@@ -1,11 +1,9 @@
 //! The status and the health of the partition, and the nodes to which requests go.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onebox_gateway::Health;
-use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_replica::{EndedTimelines, Membership, PeerId};
 use onebox_store::LogIndex;
 
@@ -95,16 +93,6 @@ impl PartitionHandle {
     /// Returns how often this node has seen another leader than before.
     pub(crate) fn leader_changes(&self) -> u64 {
         self.leader_changes.load(Ordering::Relaxed)
-    }
-
-    /// Returns the API keys as of the last tick.
-    pub(crate) fn api_keys(&self) -> Arc<[ApiKey]> {
-        let status = lock(&self.status);
-        let remote = || Arc::clone(&lock(&self.remote).api_keys);
-        status
-            .as_ref()
-            .filter(|_| !self.is_remote())
-            .map_or_else(remote, |status| Arc::clone(&status.api_keys))
     }
 
     /// Returns the timelines that the current one continues.

@@ -30,6 +30,8 @@ pub struct RestoreOptions {
     pub events_only: bool,
     /// Begins no timeline. Only [`read_offline`](crate::read_offline) may use the directory.
     pub is_for_reading: bool,
+    /// Ends the writes of the original cluster.
+    pub fences: bool,
     /// Decides whether the partitions end at a consistent cut.
     pub inconsistency: Inconsistency,
 }
@@ -106,6 +108,9 @@ pub fn restore(
     }
     for (new, restored) in directories.iter().zip(services) {
         report += &new.reconcile(restored.service)?;
+        if options.fences {
+            restored.from.fence(new.log_options().node)?;
+        }
     }
     directories.into_iter().try_for_each(NewData::finish)?;
     Ok((positions, report))

@@ -190,7 +190,8 @@ impl RecoveryPlan {
     }
 
     /// Creates the data directory of the new cluster. `progress` receives the number of copied rows
-    /// and the total of each partition. The data of the survivors stays as it is.
+    /// and the total of each partition. The data of the survivors stays as it is. Returns
+    /// whether the old cluster is fenced, in words.
     ///
     /// # Errors
     /// The directory is not empty or cannot be written, or the data of a survivor is corrupt.
@@ -200,7 +201,7 @@ impl RecoveryPlan {
         settings: &Settings,
         data: &Path,
         progress: &mut dyn FnMut(u64, u64),
-    ) -> Result<(), String> {
+    ) -> Result<String, String> {
         let RecoveryPlan { reason, stopped, survivors, cut, running, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
         let count = PartitionCount { homes: stopped[0].homes, all: partitions.len() as u32 };
@@ -240,7 +241,17 @@ impl RecoveryPlan {
                 }
             }
         }
-        new.finish()
+        let successor = new.log_options().node;
+        new.finish()?;
+        let fenced = match &settings.archive[..] {
+            "" => Err("the command has no archive".to_owned()),
+            url => ClusterArchive::open(service.schema(), url, Some(ended))
+                .and_then(|it| it.fence(successor)),
+        };
+        Ok(match fenced {
+            Ok(()) => "The archive has a fence for the old cluster.\n".to_owned(),
+            Err(error) => format!("The old cluster is NOT fenced: {error}\n"),
+        })
     }
 }
 

@@ -72,6 +72,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             target,
             events_only: false,
             is_for_reading: true,
+            fences: false,
             inconsistency: Inconsistency::Reduced,
         };
         let from = arguments.source.open(context, target.timeline())?;

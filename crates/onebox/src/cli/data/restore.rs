@@ -31,6 +31,9 @@ pub(crate) struct Args {
     /// the recorded ones
     #[arg(long)]
     events_only: bool,
+    /// Leaves a fence in the archive, which ends the writes of the original cluster for good
+    #[arg(long)]
+    fence: bool,
     #[command(flatten)]
     consistency: Consistency,
     /// The data directory of the new node; it must be empty or missing
@@ -88,7 +91,16 @@ pub(crate) fn archive_options(arguments: &Args) -> Result<(&PathBuf, RestoreOpti
     let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
     let target = arguments.until.unwrap_or(Target::End);
     let (events_only, inconsistency) = (arguments.events_only, arguments.consistency.choice());
-    Ok((data, RestoreOptions { target, events_only, is_for_reading: false, inconsistency }))
+    Ok((
+        data,
+        RestoreOptions {
+            target,
+            events_only,
+            is_for_reading: false,
+            fences: arguments.fence,
+            inconsistency,
+        },
+    ))
 }
 
 pub(crate) fn describe_archive(url: &str) -> String {
@@ -109,6 +121,9 @@ pub(crate) fn restore_files(
         return Err(format!(
             "--until, --timeline and --events-only need the URL of an archive, not {from}"
         ));
+    }
+    if arguments.fence {
+        return Err(format!("--fence needs the URL of an archive, not {from}"));
     }
     let (data, mut bar) = (arguments.data.as_ref(), ProgressBar::begin());
     let run = if data.is_some() { backup::restore } else { backup::verify };

@@ -61,14 +61,17 @@ pub(super) fn run(
              the writes of that site. Continue only if that site is permanently stopped.\n",
         );
     }
+    if !settings.archive.is_empty() {
+        print("A fence in the archive will end the writes of the old cluster for good.\n");
+    }
     if !arguments.yes && !is_confirmed("recover", "create the new cluster")? {
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
     }
-    plan.run(service, settings, to, &mut |_, _| {})?;
+    let fence = plan.run(service, settings, to, &mut |_, _| {})?;
     let (name, to) = (command_name(service.as_ref()), to.display());
     print(&format!(
-        "recovered {to}\nStart the new node with --data {to}, then the others with an empty --data \
+        "recovered {to}\n{fence}Start the new node with --data {to}, then the others with an empty --data \
          and its address in --peers. Never start the old data directories again.\nOutgoing work is \
          paused until: {name} resume --at {to}\n"
     ));

@@ -1,0 +1,123 @@
+//! Collects what the peers and the archive know about a data directory, before its node leads.
+//!
+//! Invariant: a source that does not respond only delays the start. A proof that the directory is
+//! obsolete is stored, because its source may be down at the next start.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use onebox_gateway::erased;
+use onebox_replica::archive::Descriptor;
+use onebox_replica::capabilities::timelines::Fence;
+use onebox_replica::succession::{self, Testimony};
+use onebox_replica::{Replica, TimelineId};
+use onebox_store::NodeId;
+use onebox_store::objects::ObjectStore;
+
+use crate::access::client_ids::timeline_of;
+use crate::archive_store;
+use crate::directory::identity::{is_initialized, write_durably};
+use crate::exit::StartError;
+use crate::peers::PeerRegistry;
+use crate::peers::survey::{SURVEY_TIME_MAX, Survey};
+use crate::peers::tls::Security;
+use crate::settings::Settings;
+use crate::startup::cluster;
+
+/// The file with the reason why the directory must not serve.
+const OBSOLETE: &str = "obsolete";
+
+#[derive(Default)]
+pub(crate) struct Evidence {
+    timeline: u32,
+    peers: Vec<Testimony>,
+    /// The fence of the first partition, which precedes those of the others.
+    fence: Option<Fence>,
+}
+
+impl Evidence {
+    /// Call it before the node listens, so that nodes that start together do not wait for each other.
+    pub(super) async fn collect(
+        settings: &Settings,
+        service: &str,
+        node: NodeId,
+        store: Option<&Arc<dyn ObjectStore>>,
+    ) -> Result<Evidence, String> {
+        let data = &settings.data;
+        if let Ok(reason) = std::fs::read(data.join(OBSOLETE)) {
+            return Err(advice(data, String::from_utf8_lossy(&reason).trim()));
+        }
+        if !is_initialized(data)? {
+            return Ok(Evidence::default());
+        }
+        let timeline = timeline_of(cluster::read(data)?.map_or(node, |it| it.creator));
+        let (peers, fence) =
+            tokio::join!(ask_peers(settings, service), read_fence(settings, timeline, store));
+        let evidence = Evidence { timeline: timeline.0, peers: peers?, fence };
+        if succession::replaced(&evidence.peers).contains(&timeline.0) {
+            return Err(retire(
+                data,
+                "the cluster of a peer has replaced the cluster of this node",
+            ));
+        }
+        Ok(evidence)
+    }
+
+    /// Checks and fences a replica before its first turn. `data` is the directory of the node.
+    pub(super) fn apply(
+        &self,
+        data: &Path,
+        partition: u32,
+        replica: &mut Replica,
+    ) -> Result<(), StartError> {
+        let committed = succession::committed(&self.peers, self.timeline, partition);
+        if replica.is_old_copy(committed)? {
+            let reason = format!(
+                "it is an old copy: its node would lead alone, and lacks entry {committed}"
+            );
+            return Err(retire(data, &reason).into());
+        }
+        self.fence.into_iter().for_each(|fence| replica.request_fence(fence));
+        Ok(())
+    }
+
+    /// Returns the newest version of the API keys that a node of the same cluster has.
+    pub(super) fn api_keys_version(&self) -> u64 {
+        let own = self.peers.iter().filter(|it| it.timeline == self.timeline);
+        own.map(|it| it.api_keys_version).max().unwrap_or(0)
+    }
+}
+
+async fn ask_peers(settings: &Settings, service: &str) -> Result<Vec<Testimony>, String> {
+    if settings.peer_listen_address()?.is_none() {
+        return Ok(Vec::new());
+    }
+    let stored = PeerRegistry::stored_addresses(&settings.data);
+    let addresses = settings.peers().map(str::to_owned).chain(stored).collect();
+    Ok(Survey::of(&Security::read(&settings.peer_tls)?, service, addresses).await.testimonies)
+}
+
+async fn read_fence(
+    settings: &Settings,
+    timeline: TimelineId,
+    store: Option<&Arc<dyn ObjectStore>>,
+) -> Option<Fence> {
+    let archive = archive_store::config(settings, store?, Descriptor::new("", timeline, 0, 1));
+    let read = erased::spawn_blocking(move || archive.read_fence().ok().flatten());
+    tokio::time::timeout(SURVEY_TIME_MAX, read).await.ok()?.ok()?
+}
+
+fn retire(data: &Path, reason: &str) -> String {
+    if let Err(error) = write_durably(data, OBSOLETE, &format!("{reason}\n")) {
+        tracing::warn!(%error, "cannot mark the data directory as obsolete");
+    }
+    advice(data, reason)
+}
+
+fn advice(data: &Path, reason: &str) -> String {
+    format!(
+        "the data directory {} is obsolete, because {reason}; start the node with an empty --data \
+         (see docs/operate/recovery.md#when-old-machines-return)",
+        data.display()
+    )
+}
