@@ -7,6 +7,7 @@
 
 mod added;
 mod copy_throttle;
+mod detour;
 pub(crate) mod forwarded_requests;
 mod leader_balance;
 pub(crate) mod leader_commands;

@@ -9,8 +9,7 @@ use onebox_service::{Refusal, TenantId};
 use crate::partition::handle::PartitionHandle;
 use crate::partition::residences;
 use crate::partitions::redirects::{self, is_unknown_tenant};
-use crate::partitions::{Partitions, move_commands};
-use crate::peers::placement_wire::HolderRead;
+use crate::partitions::{Partitions, detour, move_commands};
 
 /// The time for which the local replicas may disagree about the partition of a tenant.
 const FIND_TIME_MAX: Duration = Duration::from_secs(5);
@@ -21,12 +20,7 @@ pub(crate) async fn find_tenant(
     tenant: &str,
 ) -> Result<(Arc<PartitionHandle>, TenantId), Refusal> {
     let find = |handle: Arc<PartitionHandle>, _| async move {
-        let id = match handle.is_remote() {
-            true => {
-                handle.read_on_holder(HolderRead::Tenant(tenant.to_owned())).await.map(TenantId)
-            }
-            false => handle.events.tenant(tenant).await,
-        };
+        let id = detour::id_in(&handle, tenant).await;
         if is_unknown_tenant(&id) && handle.partition != partitions.home_of(tenant).partition {
             // The local replica may not have applied the tenant's arrival.
             move_commands::command(partitions, Step::Status, tenant, 0).await?;

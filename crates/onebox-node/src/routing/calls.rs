@@ -42,9 +42,17 @@ pub(super) fn send_to_tenant(partitions: &Arc<Partitions>, mut call: Call) -> Pe
     let has_position = named.is_some();
     handle = named.cloned().unwrap_or(handle);
     let (mut redirects, partitions) = (Redirects::within(call.deadline), Arc::clone(partitions));
-    let mut pending = send(&handle, call.clone());
+    let is_direct = has_position || !partitions.needs_detour(&call.tenant, &handle);
+    let mut first = is_direct.then(|| send(&handle, call.clone()));
     Box::pin(async move {
         loop {
+            let pending = match first.take() {
+                Some(first) => first,
+                None => {
+                    handle = partitions.detour(&call.tenant, handle).await;
+                    send(&handle, Call { deadline: redirects.time_left(), ..call.clone() })
+                }
+            };
             let mut answer = pending.await;
             let home = partitions.home_of(&call.tenant);
             let is_missing = is_read
@@ -67,7 +75,6 @@ pub(super) fn send_to_tenant(partitions: &Arc<Partitions>, mut call: Call) -> Pe
                 return answer;
             }
             redirects.wait().await;
-            pending = send(&handle, Call { deadline: redirects.time_left(), ..call.clone() });
         }
     })
 }
