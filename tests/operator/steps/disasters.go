@@ -92,7 +92,7 @@ func restoreArchive(w *world) {
 	w.strike()
 	heir := w.newMachine(cluster.Node)
 	result := w.must("restore", "--from", w.Desk.Archive(), "--timeline", w.Timeline,
-		"--data", heir.Data())
+		"--data", heir.Data(), "--fence")
 	w.load.AcceptLoss(model.NamedLoss(result.Text, time.Now()))
 	w.succeed(heir)
 }

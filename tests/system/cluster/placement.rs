@@ -277,3 +277,25 @@ fn rolling_restarts_turn_the_placement_on_and_off() {
     await_two_voters(&cluster);
     cluster.nodes.values().for_each(|node| check_events(&mut node.connect(), 2));
 }
+
+#[test]
+fn a_tenant_is_served_while_a_partition_that_it_has_left_is_down() {
+    let _turn = turn();
+    let mut cluster = Placed::new("placed-detour", &[("ONEBOX_REPLICAS", "1")]);
+    ["b", "c"].into_iter().for_each(|name| cluster.start(name));
+    cluster.await_loads(&[1, 1, 1]);
+    let [home, former, current] = ["a", "b", "c"].map(|name| cluster.stored(name)[0]);
+    let mut connection = cluster.nodes["a"].connect();
+    let is_at_home =
+        |name: &String| onebox_client::home_partition(name, PARTITIONS as u32) == home as u32;
+    let name = (0..100).map(|it| format!("t{it}")).find(is_at_home).unwrap();
+    connection
+        .succeed(&Request::post("/onebox/v1/tenants", &json!({"name": name, "partition": former})));
+    cluster.run(&format!("tenant move {name} --to-partition {current}"));
+    cluster.nodes.remove("b").unwrap().kill();
+    let read =
+        Request::get("/v1/products").with("Onebox-Tenant", &name).with("Onebox-Timeout", "2s");
+    await_condition("the tenant is served", || {
+        cluster.nodes["c"].connect().request(&read).status == 200
+    });
+}
