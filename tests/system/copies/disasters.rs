@@ -165,7 +165,7 @@ fn a_removed_node_refuses_the_keys_that_are_revoked_later() {
 #[test]
 fn a_node_begins_no_second_archive_until_an_operator_does() {
     let (_turn, (machines, a)) = (turn(), Machines::found("disaster-mount"));
-    a.await_line("archived a checkpoint");
+    a.await_line("the archive has a checkpoint");
     assert_eq!(add(&a, "second"), 200);
     a.stop();
     machines.shell("mv archive away; mkdir archive");

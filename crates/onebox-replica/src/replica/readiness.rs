@@ -78,7 +78,8 @@ impl Replica {
         let (Status { applied, last, .. }, own) = (self.status(), self.id());
         let is_alone = |members: &Membership| members.voters == [own.0] && !members.is_joint();
         let mut members = self.membership().clone();
-        if committed <= last || !is_alone(&members) {
+        // A replica that is placed here again passes through the members of its past.
+        if committed <= last || last < self.floor || !is_alone(&members) {
             return Ok(false);
         }
         let (mut log, mut next) = (self.entries(), applied.next());

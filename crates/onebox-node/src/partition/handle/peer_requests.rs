@@ -74,7 +74,7 @@ impl PartitionHandle {
                 self.respond(ReplyTo::Peer(responder), done, LogIndex(0));
             }
             Some(RequestBody::ApiKeys(())) => {
-                let keys = self.api_keys().to_vec();
+                let keys = self.newest_api_keys().1.to_vec();
                 responder.respond(PeerResponse {
                     number: responder.number,
                     at: self.published().0,
