@@ -173,6 +173,14 @@ impl Archive {
             .map(drop)
     }
 
+    /// Returns true if the timeline has such an object.
+    ///
+    /// # Errors
+    /// Returns the store's fault.
+    pub fn is_fenced(&self) -> Result<bool, Fault> {
+        Ok(self.store.get(&self.descriptor.fence_name())?.is_some())
+    }
+
     /// Returns the description of the timeline.
     pub fn descriptor(&self) -> &Descriptor {
         &self.descriptor

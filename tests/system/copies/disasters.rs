@@ -99,6 +99,12 @@ fn a_recovery_keeps_the_archived_writes_and_the_lost_nodes_do_not_return() {
 
     let new = machines.start("--data new");
     assert!(get(&new, "/v1/products").contains("late-product"));
+    machines.check_obsolete(&beside("a", &new), "is a test");
+    assert!(!fs::exists(machines.0.path("a/obsolete")).unwrap());
+    machines.run_at(&new, "resume");
+    await_condition("the pause ends", || {
+        !get(&new, "/onebox/v1/admin/cluster").contains("are paused")
+    });
     machines.check_obsolete(&beside("a", &new), "has replaced");
     new.kill();
     machines.check_obsolete("--data a", "has replaced");
@@ -207,12 +213,22 @@ fn a_forced_promotion_undoes_a_move_to_a_partition_that_the_site_lacks() {
     await_condition("the site has the move", || {
         site.connect().request(&read()).to_string().contains("after-the-move")
     });
+    machines.run_at(&a, "backup --to @archive");
     drop([a, site]);
     let report = machines.0.run("plain", "promote --data site --allow-data-loss").unwrap();
     assert!(report.contains("are given up"), "{report}");
     machines
         .0
         .serve("plain", "--data site")
+        .connect()
+        .succeed(&read().with("Onebox-Tenant", "acme"));
+
+    machines.shell("rm -r archive/timelines/*-1 archive/*/1");
+    let report = machines.0.run("plain", "restore --from @archive --data new").unwrap();
+    assert!(report.contains("are given up"), "{report}");
+    machines
+        .0
+        .serve("plain", "--data new")
         .connect()
         .succeed(&read().with("Onebox-Tenant", "acme"));
 }

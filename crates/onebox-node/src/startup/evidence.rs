@@ -27,6 +27,10 @@ use crate::startup::cluster;
 /// The file with the reason why the directory must not serve.
 const OBSOLETE: &str = "obsolete";
 
+/// A successor that is paused may be a test, so it proves nothing for later starts.
+const PAUSED_SUCCESSOR: &str = "a peer runs a restored or recovered copy of this cluster; if that \
+    copy is a test, stop it; if it has replaced this cluster, start this node with an empty --data";
+
 #[derive(Default)]
 pub(crate) struct Evidence {
     timeline: u32,
@@ -55,6 +59,10 @@ impl Evidence {
             tokio::join!(ask_peers(settings, service), read_fence(settings, timeline, store));
         let evidence = Evidence { timeline: timeline.0, peers: peers?, fence };
         if succession::replaced(&evidence.peers).contains(&timeline.0) {
+            let mut successors = evidence.peers.iter().filter(|it| it.ended.contains(&timeline.0));
+            if successors.all(|it| it.is_paused) {
+                return Err(PAUSED_SUCCESSOR.to_owned());
+            }
             return Err(retire(
                 data,
                 "the cluster of a peer has replaced the cluster of this node",
@@ -89,7 +97,7 @@ impl Evidence {
 }
 
 async fn ask_peers(settings: &Settings, service: &str) -> Result<Vec<Testimony>, String> {
-    if settings.peer_listen_address()?.is_none() {
+    if settings.peer_listen.is_empty() {
         return Ok(Vec::new());
     }
     let stored = PeerRegistry::stored_addresses(&settings.data);

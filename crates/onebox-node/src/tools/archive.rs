@@ -113,7 +113,7 @@ impl ClusterArchive {
     /// Ends the writes of the cluster as soon as its leaders read the archive.
     pub(crate) fn fence(&self, successor: NodeId) -> Result<(), String> {
         let fenced = self.partitions.iter().try_for_each(|it| it.fence(PeerId::of(successor)));
-        fenced.map_err(|fault| format!("cannot fence the old cluster: {fault}"))
+        fenced.map_err(|fault| format!("the store has refused the fence: {fault}"))
     }
 
     pub(crate) fn count(&self) -> PartitionCount {

@@ -110,6 +110,10 @@ impl CutPlan {
         ConsistentCut { ends, misfits: Vec::new() }.to_string()
     }
 
+    pub(crate) fn has_misfits(&self, ties: &[Ties]) -> bool {
+        !consistent_cut::misfits(&self.clusters, ties).is_empty()
+    }
+
     /// Checks the rows of the new partitions. Returns the report with their misfits.
     ///
     /// # Errors

@@ -313,10 +313,15 @@ impl Follower {
         }
     }
 
-    /// Reads all rows and all entries back from the disk.
-    pub(super) fn verify(&mut self) -> Result<(), Fault> {
+    /// Reads all rows back from the disk.
+    pub(super) fn verify_rows(&self) -> Result<(), Fault> {
         let mut rows = self.state.executor.state().scrub_job();
         while let ScrubProgress::Ongoing { .. } = rows.step(usize::MAX)? {}
+        Ok(())
+    }
+
+    /// Reads all entries back from the disk.
+    pub(super) fn verify_entries(&mut self) -> Result<(), Fault> {
         let reader = &mut self.log.reader;
         reader.scrub().finish(&*self.disk)?;
         let (mut next, end) = (reader.first(), reader.last().next());

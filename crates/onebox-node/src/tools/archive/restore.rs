@@ -50,6 +50,18 @@ pub fn restore(
     options: RestoreOptions,
     progress: &mut dyn FnMut(usize, u32, Progress),
 ) -> Result<(Vec<StatePosition>, String), String> {
+    let has_several = services.iter().map(|it| it.from.partitions.len()).sum::<usize>() > 1;
+    restore_with(services, options, has_several, progress)
+}
+
+/// A single partition needs a cut only if a tenant has moved to one that has uploaded nothing.
+fn restore_with(
+    services: &[ArchiveRestore<'_>],
+    options: RestoreOptions,
+    needs_cut: bool,
+    progress: &mut dyn FnMut(usize, u32, Progress),
+) -> Result<(Vec<StatePosition>, String), String> {
+    let may_cut = options.inconsistency != Inconsistency::Allowed;
     let (mut directories, mut partitions) = (Vec::new(), Vec::new());
     for (number, RestoredService { service, settings, from, data }) in services.iter().enumerate() {
         let moments = moments(from, options.target)?;
@@ -61,7 +73,7 @@ pub fn restore(
         services[number].from.partitions[partition as usize].clone()
     };
     let mut copies = Vec::new();
-    if options.inconsistency != Inconsistency::Allowed && partitions.len() > 1 {
+    if may_cut && needs_cut {
         for &(number, partition, until) in &partitions {
             let keys = directories[number].disk(partition)?.keys();
             let copy =
@@ -83,6 +95,11 @@ pub fn restore(
     }
     if states.iter().all(|state| state.position().time == Time(0)) {
         return Err("the archive has no write up to this moment; choose a later one".to_owned());
+    }
+    if may_cut && !needs_cut && plan.has_misfits(&ties) {
+        directories.iter().try_for_each(NewData::forbid_resuming)?;
+        drop((states, directories));
+        return restore_with(services, options, true, progress);
     }
     let mut report = plan.check(&ties)?;
     directories.iter().try_for_each(NewData::forbid_resuming)?;
@@ -108,11 +125,15 @@ pub fn restore(
     }
     for (new, restored) in directories.iter().zip(services) {
         report += &new.reconcile(restored.service)?;
-        if options.fences {
-            restored.from.fence(new.log_options().node)?;
-        }
     }
+    let successors = Vec::from_iter(directories.iter().map(|it| it.log_options().node));
     directories.into_iter().try_for_each(NewData::finish)?;
+    for (restored, successor) in services.iter().zip(successors).filter(|_| options.fences) {
+        restored
+            .from
+            .fence(successor)
+            .map_err(|error| format!("the restore is complete, but {error}"))?;
+    }
     Ok((positions, report))
 }
 

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_replica::archive::Archive;
 use onebox_replica::capabilities::placement::vacancy;
 use onebox_replica::capabilities::timelines::{self, ResetTime};
 use onebox_replica::copies::restore::RestoredPartition;
@@ -59,6 +60,8 @@ pub struct RecoveryPlan {
     /// The most complete replica of each partition.
     survivors: Vec<Survivor>,
     cut: CutPlan,
+    /// The archive of each partition, and its end when the plan was made.
+    archives: Vec<(Archive, LogIndex)>,
     /// The addresses of the running survivors, and their statuses when the plan was made.
     running: Vec<(Address, Vec<ClusterStatus>)>,
     /// The partitions, in order.
@@ -162,15 +165,12 @@ impl RecoveryPlan {
             selected.filter_map(|(number, it)| stopped[it.from].partitions[number].take()),
         );
         // A majority has all acknowledged writes, and needs no further source.
+        let mut archives = Vec::new();
         if reason == RecoveryReason::MajorityLost && !settings.archive.is_empty() {
             let (url, timeline) = (&settings.archive, Some(timeline_of(stopped[0].cluster)));
             let archive = ClusterArchive::open(service.schema(), url, timeline);
-            archive.and_then(|it| add_archive(it, &mut survivors, &mut partitions)).map_err(|error| {
-                format!(
-                    "cannot use the archive {url}, which may have writes that the survivors lack: \
-                     {error}\nTo accept their loss, add --without-archive"
-                )
- })?;
+            let added = archive.and_then(|it| add_archive(it, &mut survivors, &mut partitions));
+            archives = added.map_err(|error| unread_archive(url, &error))?;
         }
         let clusters = vec![cluster_of(&**service, PartitionCount { homes, all: all as u32 })];
         let cut = CutPlan::find(clusters, inconsistency, &mut survivors, &mut |_, _, _| {})?;
@@ -180,7 +180,7 @@ impl RecoveryPlan {
                 (plan.committed, plan.complete_until) = (plan.committed.min(last), earliest);
             }
         }
-        Ok(RecoveryPlan { reason, stopped, survivors, cut, running, partitions })
+        Ok(RecoveryPlan { reason, stopped, survivors, cut, archives, running, partitions })
     }
 
     /// Describes the writes that the survivors have, and that the recovery gives up because their
@@ -202,7 +202,7 @@ impl RecoveryPlan {
         data: &Path,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<String, String> {
-        let RecoveryPlan { reason, stopped, survivors, cut, running, partitions } = self;
+        let RecoveryPlan { reason, stopped, survivors, cut, archives, running, partitions } = self;
         let ended = timeline_of(stopped[0].cluster);
         let count = PartitionCount { homes: stopped[0].homes, all: partitions.len() as u32 };
         let new = NewData::create(service.schema(), data, settings, count)?;
@@ -241,6 +241,7 @@ impl RecoveryPlan {
                 }
             }
         }
+        require_no_upload(archives)?;
         let successor = new.log_options().node;
         new.finish()?;
         let fenced = match &settings.archive[..] {
@@ -255,16 +256,39 @@ impl RecoveryPlan {
     }
 }
 
-/// Gives the survivors the older states and the later entries of their archive.
+fn unread_archive(url: &str, error: &str) -> String {
+    format!(
+        "cannot use the archive {url}, which may have writes that the survivors lack: {error}\nTo \
+         accept their loss, add --without-archive"
+    )
+}
+
+/// Fails if an archive has grown since the plan, because its cluster is only unreachable.
+fn require_no_upload(archives: Vec<(Archive, LogIndex)>) -> Result<(), String> {
+    for (mut archive, last) in archives {
+        if archive.end().map_err(|it| it.to_string())?.index > last {
+            return Err(
+                "the archive still grows, so the old cluster runs; stop it first".to_owned()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Gives the survivors the older states and the later entries of their archive. Returns its ends.
 fn add_archive(
     archive: ClusterArchive,
     survivors: &mut [Survivor],
     plans: &mut [PartitionPlan],
-) -> Result<(), String> {
+) -> Result<Vec<(Archive, LogIndex)>, String> {
     if archive.partitions.len() > survivors.len() {
         return Err("it has an added partition that no survivor has; use `restore`".to_owned());
     }
-    for ((archive, survivor), plan) in archive.partitions.into_iter().zip(survivors).zip(plans) {
+    let mut ends = Vec::new();
+    for ((mut archive, survivor), plan) in archive.partitions.into_iter().zip(survivors).zip(plans)
+    {
+        ends.push((archive.clone(), archive.end().map_err(|it| it.to_string())?.index));
+        plan.is_fenced |= archive.is_fenced().map_err(|it| it.to_string())?;
         survivor.use_archive(archive.clone()).map_err(|it| it.to_string())?;
         if let Some(end) = survivor.use_later_entries(archive).map_err(|it| it.to_string())? {
             (plan.last, plan.committed, plan.complete_until) =
@@ -272,7 +296,7 @@ fn add_archive(
             plan.ends_in_archive = true;
         }
     }
-    Ok(())
+    Ok(ends)
 }
 
 impl StoppedNode {

@@ -44,7 +44,7 @@ pub fn take_over(
     primary: &mut dyn Primary,
     loss: DataLoss,
 ) -> Result<Takeover, Fault> {
-    followers.iter_mut().try_for_each(Follower::verify).map_err(|mut fault| {
+    followers.iter_mut().try_for_each(|it| verify(it, loss)).map_err(|mut fault| {
         fault.detail += "; let a site with an empty --data follow, and promote that one";
         fault
     })?;
@@ -86,6 +86,15 @@ pub fn take_over(
         }
     }
     Ok(takeover)
+}
+
+/// Damaged old events prevent only a promotion whose primary can still go on.
+fn verify(follower: &mut Follower, loss: DataLoss) -> Result<(), Fault> {
+    follower.verify_rows()?;
+    if loss == DataLoss::Refused && follower.fenced_by()?.is_none() {
+        follower.verify_entries()?;
+    }
+    Ok(())
 }
 
 /// Fences one partition and fetches its entries. Describes the condition of the primary.

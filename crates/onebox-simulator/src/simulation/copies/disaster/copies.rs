@@ -82,12 +82,13 @@ impl Simulation {
             return Ok(None);
         };
         let archived = &self.partitions[partition].archived;
-        if let Some(archive) = self.archive.as_ref().filter(|_| archived.exists()) {
+        let is_joining =
+            self.partitions[partition].checker.is_before_timeline(survivor.log_end().index);
+        if let Some(archive) = self.archive.as_ref().filter(|_| archived.exists() && !is_joining) {
             survivor.use_archive(open(archive, partition)?)?;
             survivor.use_later_entries(open(archive, partition)?)?;
         }
-        let is_joining =
-            self.partitions[partition].checker.is_before_timeline(survivor.log_end().index);
+
         Ok((survivor.first_entry() <= archived.last().next() && !is_joining).then_some(survivor))
     }
 

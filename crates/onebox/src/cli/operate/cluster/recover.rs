@@ -57,8 +57,9 @@ pub(super) fn run(
     });
     if plan.partitions.iter().any(|partition| partition.is_fenced) {
         print(
-            "WARNING: a second site has fenced this cluster. The new cluster has no fence, and lacks \
-             the writes of that site. Continue only if that site is permanently stopped.\n",
+            "WARNING: a second site or a recovery has fenced this cluster. The new cluster has no \
+             fence, and lacks the writes of that successor. Continue only if that successor is \
+             permanently stopped.\n",
         );
     }
     if !settings.archive.is_empty() {
