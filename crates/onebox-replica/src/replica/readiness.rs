@@ -75,14 +75,15 @@ impl Replica {
     /// # Errors
     /// The log cannot be read.
     pub fn is_old_copy(&mut self, committed: LogIndex) -> Result<bool, Fault> {
-        let (Status { applied, last, .. }, own) = (self.status(), self.id());
+        let (mut log, own) = (self.entries(), self.id());
+        let (mut next, last) = (self.status().applied.next(), log.last());
         let is_alone = |members: &Membership| members.voters == [own.0] && !members.is_joint();
         let mut members = self.membership().clone();
         // A replica that is placed here again passes through the members of its past.
         if committed <= last || last < self.floor || !is_alone(&members) {
             return Ok(false);
         }
-        let (mut log, mut next) = (self.entries(), applied.next());
+
         // A replica that has lost its checkpoint, and some older entries, fetches a snapshot.
         if next < log.first() {
             return Ok(false);
