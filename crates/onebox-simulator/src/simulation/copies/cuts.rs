@@ -10,6 +10,8 @@ use std::ops::ControlFlow;
 use onebox_replica::capabilities::moves::{MoveCommand, Phase};
 use onebox_replica::copies::Progress;
 use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
+use onebox_replica::encryption::decrypt_entry;
+use onebox_replica::entry::{Entry, RecordKind};
 use onebox_service::delivery::Inbox;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::Outbox;
@@ -173,12 +175,21 @@ impl Simulation {
         for (at, end) in cut.ends.iter().enumerate().filter(|(_, end)| end.given_up.is_some()) {
             let kept =
                 std::mem::replace(&mut ties[at], recorded[&(at, end.last.next())].ties.clone());
-            if misfits(&ties).is_empty() {
+            if misfits(&ties).is_empty() && !self.has_several_move_steps(at, end.last.next()) {
                 return Err((IS_LATEST, format!("partition {at} could continue: {cut:?}")));
             }
             ties[at] = kept;
         }
         Ok(())
+    }
+
+    /// The steps of moves share a row, so the state after such an entry can hide a missing cause.
+    fn has_several_move_steps(&self, partition: usize, index: LogIndex) -> bool {
+        let checker = &self.partitions[partition].checker;
+        let data = decrypt_entry(&checker.keys, &checker.log[index.0 as usize - 1].0.data)
+            .expect(READABLE);
+        let entry = Entry::decode(&data).expect(READABLE);
+        entry.records().flatten().filter(|it| it.kind == RecordKind::MoveTenant).count() > 1
     }
 
     fn record(&self, states: BTreeSet<(usize, LogIndex)>) -> States {
