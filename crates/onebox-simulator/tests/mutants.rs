@@ -320,12 +320,12 @@ fn the_simulation_of_migrations_finds_its_mutants() {
     // Each search begins at the seed that it has last printed. An outdated one only costs time.
     for (name, kind, first) in [
         ("conversion overwrites newer rows", Kind::Conversion, 1),
-        ("changes after the conversion are not restored", Kind::Conversion, 1),
-        ("migration finished too early", Kind::Conversion, 297),
+        ("changes after the conversion are not restored", Kind::Conversion, 3),
+        ("migration finished too early", Kind::Conversion, 377),
         ("rebuild writes serving tables", Kind::Rebuild, 1),
         ("old tables miss events", Kind::Rebuild, 8),
-        ("earlier events applied twice", Kind::Rebuild, 1),
-        ("switched tenant moved", Kind::Conversion, 3),
+        ("earlier events applied twice", Kind::Rebuild, 3),
+        ("switched tenant moved", Kind::Conversion, 4),
     ] {
         let run = |seed| {
             let (faults, micros) = (vec![Fault::Transfer], 12_000_000);
