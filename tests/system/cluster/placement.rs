@@ -286,12 +286,15 @@ fn a_tenant_is_served_while_a_partition_that_it_has_left_is_down() {
     cluster.await_loads(&[1, 1, 1]);
     let [home, former, current] = ["a", "b", "c"].map(|name| cluster.stored(name)[0]);
     let mut connection = cluster.nodes["a"].connect();
-    let is_at_home =
-        |name: &String| onebox_client::home_partition(name, PARTITIONS as u32) == home as u32;
+    let is_at_home = |name: &String| {
+        connection.succeed(&Request::post("/onebox/v1/tenants", &json!({"name": name})));
+        let read = connection.request(&Request::get("/v1/products").with("Onebox-Tenant", name));
+        read.header("onebox-position").unwrap().split('-').nth(1) == Some(&home.to_string())
+    };
     let name = (0..100).map(|it| format!("t{it}")).find(is_at_home).unwrap();
-    connection
-        .succeed(&Request::post("/onebox/v1/tenants", &json!({"name": name, "partition": former})));
-    cluster.run(&format!("tenant move {name} --to-partition {current}"));
+    for partition in [former, current] {
+        cluster.run(&format!("tenant move {name} --to-partition {partition}"));
+    }
     cluster.nodes.remove("b").unwrap().kill();
     let read =
         Request::get("/v1/products").with("Onebox-Tenant", &name).with("Onebox-Timeout", "2s");
