@@ -12,12 +12,14 @@ use std::time::{Duration, Instant};
 
 use self::build::Build;
 use self::service::{Running, Start};
+use self::stop::Stop;
 use crate::{schema, server};
 
 mod build;
 mod files;
 mod push;
 mod service;
+mod stop;
 
 /// The time without a further change after which a build begins. Editors write several files.
 const QUIET: Duration = Duration::from_millis(30);
@@ -34,6 +36,8 @@ enum Event {
     Line(String),
     /// The log of a service has ended.
     ServiceEnded,
+    /// The command has received SIGTERM or Ctrl-C.
+    Signal,
 }
 
 /// What the user can decide after a failure.
@@ -47,6 +51,22 @@ enum Question {
 
 /// Runs until the process is interrupted. Sends the requests of `preset` to a service without data.
 pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, String> {
+    let (sender, events) = mpsc::channel();
+    let stop = Stop::catch_signals(sender.clone())
+        .map_err(|error| format!("cannot handle signals: {error}"))?;
+    let result = develop(folder, preset, sender, events, &stop);
+    stop.deliver();
+    result
+}
+
+/// Returns after an error or a signal, once all child processes have ended.
+fn develop(
+    folder: &Path,
+    preset: Option<&PathBuf>,
+    sender: Sender<Event>,
+    events: Receiver<Event>,
+    stop: &Stop,
+) -> Result<String, String> {
     let is_pushed = server::is_typescript(folder);
     if !is_pushed && !folder.join("Cargo.toml").exists() {
         return Err(format!(
@@ -55,23 +75,24 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
             folder.display()
         ));
     }
-    let (sender, events) = mpsc::channel();
     let mut watcher = files::Watcher::start(folder, sender.clone())?;
     read_lines(sender.clone());
     let data = folder.join(DATA);
     let mut running: Option<Running> = None;
     let mut is_first = true;
     loop {
+        stop.check()?;
         let started = Instant::now();
         watcher.add_new_folders();
         let build = match (is_pushed, &running) {
-            (false, _) => build::build(folder, is_first)?,
+            (false, _) => build::build(folder, is_first, stop)?,
             (true, Some(_)) => Build::Done { binary: server::path(), is_unchanged: true },
             (true, None) => match push::run(&["build"])? {
                 Ok(_) => Build::Done { binary: server::path(), is_unchanged: false },
                 Err(question) => Build::Failed { is_draft_change: question.is_some() },
             },
         };
+        stop.check()?;
         let mut question = match build {
             Build::Failed { is_draft_change } => is_draft_change.then_some(Question::AcceptSchema),
             Build::Done { is_unchanged: true, .. } if running.is_some() => None,
@@ -90,6 +111,7 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
                             service.send_requests(preset)?;
                         }
                         running = Some(service);
+                        stop.check()?;
                         if !is_pushed {
                             service::run_specs(&binary)?;
                         }
@@ -101,7 +123,7 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
             }
         };
         if let Some(service) = running.as_mut().filter(|_| is_pushed) {
-            question = push_and_check(service, started)?;
+            question = push_and_check(service, started, stop)?;
         }
         is_first = false;
         if let Some(question) = question {
@@ -114,7 +136,7 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
                 }
             });
         }
-        if wait(&events, question.is_some(), &mut running) {
+        if wait(&events, question.is_some(), &mut running, stop) {
             drop(running.take());
             if matches!(question, Some(Question::AcceptSchema)) {
                 schema::accept(folder)?;
@@ -128,23 +150,36 @@ pub(crate) fn run(folder: &Path, preset: Option<&PathBuf>) -> Result<String, Str
 }
 
 /// The new code serves before its types and specs are checked.
-fn push_and_check(service: &mut Running, started: Instant) -> Result<Option<Question>, String> {
+fn push_and_check(
+    service: &mut Running,
+    started: Instant,
+    stop: &Stop,
+) -> Result<Option<Question>, String> {
     match push::run(&["push", "--unchecked", "--accept-loss", "--at", &service.url()])? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
         Err(question) => return Ok(question),
     }
+    stop.check()?;
     service.follow_schema()?;
     push::run(&["check"])?.iter().for_each(|summary| print(summary));
     Ok(None)
 }
 
-/// Waits for a change of the files, for the end of the service, or for the answer `y` to a
-/// question. Returns true for the answer.
-fn wait(events: &Receiver<Event>, is_asked: bool, running: &mut Option<Running>) -> bool {
+/// Waits for a change of the files, for the end of the service, for a signal, or for the answer `y`
+/// to a question. Returns true for the answer.
+fn wait(
+    events: &Receiver<Event>,
+    is_asked: bool,
+    running: &mut Option<Running>,
+    stop: &Stop,
+) -> bool {
     loop {
         match events.recv().expect("the watcher holds a sender") {
             Event::Line(line) if is_asked && line.trim().eq_ignore_ascii_case("y") => return true,
             Event::Line(_) => {}
+            Event::Signal => return false,
+            // Ctrl-C ends the service, too.
+            Event::ServiceEnded if stop.check().is_err() => return false,
             Event::ServiceEnded => {
                 // A service that this command has stopped is not running any more.
                 if let Some(status) = running.as_mut().and_then(Running::ended) {

@@ -7,6 +7,8 @@ use std::thread;
 
 use serde_json::Value;
 
+use super::stop::Stop;
+
 /// The result of a build.
 pub(super) enum Build {
     Done {
@@ -23,7 +25,7 @@ pub(super) enum Build {
 
 /// Builds the binary of the package in a folder. Shows the progress if `with_progress` is set, and
 /// otherwise only warnings and errors.
-pub(super) fn build(folder: &Path, with_progress: bool) -> Result<Build, String> {
+pub(super) fn build(folder: &Path, with_progress: bool, stop: &Stop) -> Result<Build, String> {
     let is_terminal = std::io::stderr().is_terminal();
     let mut command = Command::new("cargo");
     command.args(["build", "--message-format", "json-render-diagnostics"]).current_dir(folder);
@@ -46,6 +48,10 @@ pub(super) fn build(folder: &Path, with_progress: bool) -> Result<Build, String>
     let printed = thread::spawn(move || print_and_keep(errors));
     let mut built = None;
     for line in BufReader::new(messages).lines().map_while(Result::ok) {
+        if stop.check().is_err() {
+            // Without a reader of its output, cargo finishes the running jobs and exits.
+            break;
+        }
         let message: Value = serde_json::from_str(&line).unwrap_or_default();
         let is_binary = message["target"]["kind"][0] == "bin";
         if let Some(path) = message["executable"].as_str().filter(|_| is_binary) {
