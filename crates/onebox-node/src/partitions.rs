@@ -7,7 +7,7 @@
 
 mod added;
 mod copy_throttle;
-mod detour;
+pub(crate) mod detour;
 pub(crate) mod forwarded_requests;
 mod leader_balance;
 pub(crate) mod leader_commands;
@@ -34,7 +34,7 @@ use crate::access::client_ids::partition_of_request_id;
 use crate::machine::mutex::lock;
 use crate::partition::event_feed::stopping;
 use crate::partition::handle::PartitionHandle;
-use crate::partitions::forwarded_requests::ForwardedRequests;
+use crate::partitions::forwarded_requests::{ForwardedRequests, NOT_READY};
 use crate::partitions::node_report::Report;
 use crate::partitions::placement::NodePlacement;
 use crate::peers::gateway_wire::EventRequest;
@@ -45,6 +45,8 @@ use crate::telemetry::traces::Tracer;
 
 /// The number of placements of tenants that a node caches.
 const CACHED_PLACEMENTS_MAX: usize = 100_000;
+/// Microseconds for which a starting gateway node needs the leaders of all partitions to be ready.
+const GATEWAY_START_TIME: u64 = 3_000_000;
 
 /// The handles of all partitions, in order.
 pub(crate) struct Partitions {
@@ -53,6 +55,7 @@ pub(crate) struct Partitions {
     tenant_counts: tokio::sync::Mutex<added::TenantCounts>,
     /// The cached placements of tenants outside their home partition.
     placements: Mutex<HashMap<String, u32>>,
+    searches: Arc<Mutex<detour::Searches>>,
     peers: OnceLock<Arc<Peers>>,
     /// Set on a node with the setting `replicas`.
     pub(crate) placement: OnceLock<Arc<NodePlacement>>,
@@ -69,6 +72,7 @@ impl Partitions {
             handles: std::array::from_fn(|_| handles.next().unwrap_or_default()),
             tenant_counts: Default::default(),
             placements: Mutex::default(),
+            searches: Arc::default(),
             peers: OnceLock::new(),
             placement: OnceLock::new(),
             forwarded_requests: ForwardedRequests::new(),
@@ -157,13 +161,19 @@ impl Partitions {
 
     /// Returns "ready" if all partitions are ready, and otherwise the reason of the first partition
     /// that is not. A partition on other nodes does not count, or its failure would take all nodes
-    /// out of a load balancer. The first one counts until the node has its API keys.
+    /// out of a load balancer. The first one counts until the node has its API keys and routes.
     pub(crate) fn health(&self) -> Health {
-        let own =
-            self.all().find(|it| !it.is_remote() && !it.is_starting()).unwrap_or(self.first());
+        let first = self.first();
+        let has_routes = self.service().pushed().is_none() || !lock(&self.module_states).is_empty();
+        let can_route = first.has_facts() && has_routes;
+        let any_ready = || self.all().find(|it| can_route && it.health().ready);
+        let own = self.all().find(|it| !it.is_remote() && !it.is_starting());
+        let own = own.or_else(any_ready).unwrap_or(first);
         let not_ready = self
             .all()
-            .filter(|it| !it.is_remote() || (it.partition == 0 && it.overview().term == 0))
+            .filter(|it| {
+                !it.is_remote() || (it.partition == 0 && !can_route && it.overview().term == 0)
+            })
             .filter(|handle| !handle.is_starting())
             .map(|handle| (handle.partition, handle.health()))
             .find(|(_, health)| !health.ready);
@@ -173,10 +183,27 @@ impl Partitions {
             }
             None => own.health(),
             Some((_, health)) if self.count() == 1 => health,
+            Some((partition, _))
+                if first.is_on_gateway_node()
+                    && first.uptime() > GATEWAY_START_TIME
+                    && any_ready().is_some() =>
+            {
+                Health { ready: true, reason: format!("ready, but partition {partition} is down") }
+            }
             Some((partition, Health { reason, ready })) => {
                 Health { ready, reason: format!("partition {partition}: {reason}") }
             }
         }
+    }
+
+    /// Returns true if the node executes forwarded requests for a partition, or for any one.
+    fn serves_peers(&self, wanted: Option<&PartitionHandle>) -> bool {
+        let is_ready = |handle: &PartitionHandle| handle.health().ready;
+        // A replica of a partition that is down must not stop the other partitions of its node.
+        self.health().ready
+            || (self.all().any(|it| it.is_down())
+                && self.all().all(|it| it.is_down() || it.is_starting() || is_ready(it))
+                && wanted.map_or_else(|| self.all().any(|it| is_ready(it)), is_ready))
     }
 
     /// Fails if a tenant is erased. An erasure blocks the name in all partitions that exist at its
@@ -256,6 +283,15 @@ impl PeerHandler for Partitions {
                 ),
                 ..,
             ) if handle.is_remote() => responder.reply(Reply::NotLeader(handle.overview().leader)),
+            // A node that is not ready may lack tenants and recent events.
+            (Some(RequestBody::Holder(_) | RequestBody::Events(_)), ..)
+                if !self.serves_peers(Some(handle.as_ref())) =>
+            {
+                responder.reply(Reply::Retry(NOT_READY))
+            }
+            (Some(RequestBody::AdminOperation(_)), ..) if !self.serves_peers(None) => {
+                responder.reply(Reply::Retry(NOT_READY))
+            }
             (Some(RequestBody::Holder(it)), ..) => {
                 forwarded.read_for_peer(responder, Arc::clone(handle), it)
             }
@@ -288,7 +324,12 @@ impl PeerHandler for Partitions {
     }
 
     fn handle_disconnect(&self, node: u64) {
-        self.all().for_each(|handle| handle.handle_disconnect(node));
+        for handle in self.all() {
+            if handle.reachable_leader() == Some(node) {
+                handle.set_reachable_leader(None);
+            }
+            handle.handle_disconnect(node);
+        }
     }
 
     fn testimony(&self) -> Testimony {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::api::call_streams::Stream;
 use crate::capabilities::erasure::Site;
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::SetOnDrop;
@@ -99,6 +100,18 @@ impl Placed {
                     && self.nodes.values().all(Server::is_ready)
             },
         );
+    }
+
+    /// Creates tenants until one has this home partition, and returns its name.
+    fn create_tenant_at_home(&self, home: usize) -> String {
+        let mut connection = self.nodes["a"].connect();
+        let is_at_home = |name: &String| {
+            connection.succeed(&Request::post("/onebox/v1/tenants", &json!({"name": name})));
+            let read =
+                connection.request(&Request::get("/v1/products").with("Onebox-Tenant", name));
+            read.header("onebox-position").unwrap().split('-').nth(1) == Some(&home.to_string())
+        };
+        (0..100).map(|it| format!("t{it}")).find(is_at_home).unwrap()
     }
 
     /// Creates the tenant `tN` in each partition N.
@@ -285,13 +298,7 @@ fn a_tenant_is_served_while_a_partition_that_it_has_left_is_down() {
     ["b", "c"].into_iter().for_each(|name| cluster.start(name));
     cluster.await_loads(&[1, 1, 1]);
     let [home, former, current] = ["a", "b", "c"].map(|name| cluster.stored(name)[0]);
-    let mut connection = cluster.nodes["a"].connect();
-    let is_at_home = |name: &String| {
-        connection.succeed(&Request::post("/onebox/v1/tenants", &json!({"name": name})));
-        let read = connection.request(&Request::get("/v1/products").with("Onebox-Tenant", name));
-        read.header("onebox-position").unwrap().split('-').nth(1) == Some(&home.to_string())
-    };
-    let name = (0..100).map(|it| format!("t{it}")).find(is_at_home).unwrap();
+    let name = cluster.create_tenant_at_home(home);
     for partition in [former, current] {
         cluster.run(&format!("tenant move {name} --to-partition {partition}"));
     }
@@ -301,4 +308,45 @@ fn a_tenant_is_served_while_a_partition_that_it_has_left_is_down() {
     await_condition("the tenant is served", || {
         cluster.nodes["c"].connect().request(&read).status == 200
     });
+}
+
+#[test]
+fn nodes_start_and_serve_a_tenant_while_its_home_partition_0_is_down() {
+    let _turn = turn();
+    let mut cluster = Placed::new("placed-first-down", &[("ONEBOX_REPLICAS", "1")]);
+    ["b", "c"].into_iter().for_each(|name| cluster.start(name));
+    cluster.await_loads(&[1, 1, 1]);
+    let mut names = ["a", "b", "c"];
+    names.sort_by_key(|name| cluster.stored(name));
+    let [lost, holder, restarted] = names;
+    let tenant = cluster.create_tenant_at_home(0);
+    let products = Request::get("/v1/products");
+    let at_home =
+        cluster.nodes["a"].connect().request(&products.clone().with("Onebox-Tenant", &tenant));
+    cluster.run(&format!("tenant move {tenant} --to-partition 1"));
+    let token = format!("Bearer {}", cluster.run("keys create shop --role admin").trim());
+    let of_tenant =
+        |request: Request| request.with("Onebox-Tenant", &tenant).with("Authorization", &token);
+    let read = of_tenant(products);
+    await_condition("the key arrives", || {
+        cluster.nodes[holder].connect().request(&read).status == 200
+    });
+
+    cluster.nodes.remove(lost).unwrap().kill();
+    cluster.nodes.remove(restarted).unwrap().stop();
+    cluster.start(restarted);
+    let gateway = start_gateway(&cluster.nodes[holder], &[]);
+    let read = read.with("Onebox-At-Least", at_home.header("onebox-position").unwrap());
+    for (count, node) in [(1, &cluster.nodes[restarted]), (2, &gateway)] {
+        await_condition("the node is ready", || node.is_ready());
+        let mut stream = Stream::open(node, &format!("Onebox-Tenant: {tenant}\r\n"));
+        let add = json!({"method": "AddProducts", "request": {"skus": [format!("sku-{count}")]}});
+        stream.send(&format!("{add}\n"));
+        let line = stream.next().unwrap();
+        assert!(line["response"].is_object(), "{line}");
+        assert_eq!(items(&node.connect().succeed(&read)["products"]).len(), count);
+        node.connect().succeed(&of_tenant(Request::get("/onebox/v1/events?after=now")));
+    }
+    let at = cluster.nodes[restarted].address();
+    cluster.site.run("a", &format!("timers --tenant {tenant} --at http://{at}")).unwrap();
 }

@@ -2,6 +2,7 @@
 
 use onebox_client::home_partition;
 use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::timers::{TimerAction, TimerCommand};
 use onebox_service::{Schema, WRONG_PARTITION};
 
 use crate::admin::Address;
@@ -26,8 +27,16 @@ pub fn command_tenant(
     let body = RequestBody::from(command);
     block_on(async {
         let client = AdminClient { settings, schema, partition: 0 };
-        let mut partition = home_partition(tenant, client.status(address).await?.homes);
+        let status = client.status(address).await?;
+        let mut partition = home_partition(tenant, status.homes);
+        // Every partition would accept the default tenant, which never leaves its home.
+        let may_detour = status.is_placed && tenant != "default";
         for _ in 0..CHANGE_QUERIES_MAX {
+            let expected = AdminClient { partition, ..client };
+            if may_detour && expected.leader(address).await?.is_none() {
+                partition =
+                    search(client, address, tenant, status.partitions).await.unwrap_or(partition);
+            }
             let client = AdminClient { partition, ..client };
             match client.ask_leader(address, &body).await? {
                 ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
@@ -45,4 +54,29 @@ pub fn command_tenant(
         }
         Err("the tenant is moving to another partition; retry".to_owned())
     })
+}
+
+/// Returns the partition of a tenant, among the first `count`, if that partition has a leader.
+async fn search(
+    client: AdminClient<'_>,
+    address: &Address,
+    tenant: &str,
+    count: u32,
+) -> Option<u32> {
+    // This read succeeds only in the partition of the tenant, and every release has it.
+    let probe = RequestBody::from(PartitionCommand::Timers(TimerCommand {
+        tenant: tenant.to_owned(),
+        action: TimerAction::List as i32,
+        ..TimerCommand::default()
+    }));
+    for partition in 0..count {
+        let client = AdminClient { partition, ..client };
+        if let Ok(Some(leader)) = client.leader(address).await
+            && let Ok(found) = client.request(&leader.address, probe.clone()).await
+            && matches!(found.response.reply, Some(ReplyMessage::Done(_)))
+        {
+            return Some(partition);
+        }
+    }
+    None
 }

@@ -18,6 +18,7 @@ mod calls;
 mod client_effects;
 mod commands;
 mod leader_status;
+mod outage;
 mod peer_requests;
 pub(crate) mod published;
 pub(crate) mod remote;
@@ -142,6 +143,9 @@ pub(crate) struct PartitionHandle {
     stop_requests: tokio::sync::Notify,
     status: Mutex<Option<PartitionStatus>>,
     remote: Mutex<leader_status::RemoteStatus>,
+    /// 0 for none. See [`outage`] for this field and the next one.
+    reachable_leader: AtomicU64,
+    has_facts: AtomicBool,
     /// Set on a node with the setting `replicas`. See [`remote`] for this field and the next three.
     placed_keyring: OnceLock<Keyring>,
     is_remote: AtomicBool,
@@ -232,6 +236,8 @@ impl PartitionHandle {
             stop_requests: tokio::sync::Notify::new(),
             status: Mutex::new(None),
             remote: Mutex::default(),
+            reachable_leader: AtomicU64::new(0),
+            has_facts: AtomicBool::new(false),
             placed_keyring: OnceLock::new(),
             is_remote: AtomicBool::new(false),
             is_vacant: AtomicBool::new(false),

@@ -21,6 +21,7 @@ use crate::peers::wire::unsupported;
 
 /// Requests in progress, of all nodes. Most of them wait for an event.
 const REQUESTS_MAX: usize = 262_144;
+pub(super) const NOT_READY: &str = "this node is not ready";
 
 pub(crate) struct ForwardedRequests {
     /// Weak, because the backend owns the partitions, which own this value.
@@ -85,10 +86,8 @@ impl ForwardedRequests {
         let Ok(permit) = Arc::clone(&self.requests).try_acquire_owned() else {
             return respond(Reply::Overloaded);
         };
-        // A node that is not ready may lack tenants and recent events.
-        let backend = self.backend.get().and_then(Weak::upgrade);
-        let Some(backend) = backend.filter(|backend| backend.health().ready) else {
-            return respond(Reply::Retry("this node is not ready"));
+        let Some(backend) = self.backend.get().and_then(Weak::upgrade) else {
+            return respond(Reply::Retry(NOT_READY));
         };
         let reply = execute(backend);
         self.runtime.get().expect("the runtime is set before the backend").spawn(async move {

@@ -66,11 +66,12 @@ pub(crate) async fn follow<T, F: Future<Output = Outcome<T>>>(
     send: impl Fn(Arc<PartitionHandle>, Duration) -> F,
 ) -> Outcome<T> {
     let mut redirects = Redirects::within(timeout);
-    let first = partitions.detour(tenant, partitions.of_tenant(tenant)).await;
-    let mut outcome = send(first, timeout).await;
+    let first = partitions.detour(tenant, partitions.of_tenant(tenant), timeout).await;
+    let mut outcome = send(first, redirects.time_left()).await;
     while let Some(handle) = redirects.next(partitions, tenant, &mut outcome) {
         redirects.wait().await;
-        outcome = send(partitions.detour(tenant, handle).await, redirects.time_left()).await;
+        let handle = partitions.detour(tenant, handle, redirects.time_left()).await;
+        outcome = send(handle, redirects.time_left()).await;
     }
     outcome
 }

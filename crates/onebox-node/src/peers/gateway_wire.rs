@@ -11,7 +11,7 @@ use prost::Message;
 
 use crate::peers::wire::NodeAddress;
 
-/// The response is a [`LeaderStatus`]. Only a leader that is ready accepts this request.
+/// The response is a [`LeaderStatus`]. By default, only a leader that is ready accepts it.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct LeaderStatusRequest {
     /// The version of the sender's API keys.
@@ -23,6 +23,9 @@ pub(crate) struct LeaderStatusRequest {
     /// The number of added partitions that the sender knows to be open, plus the homes; 0 for none.
     #[prost(uint32, tag = "3")]
     pub(crate) open_partitions: u32,
+    /// Requests the API keys, added partitions and ended timelines that the receiver has last seen.
+    #[prost(bool, tag = "4")]
+    pub(crate) accepts_any_node: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

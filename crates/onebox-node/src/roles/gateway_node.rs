@@ -168,6 +168,7 @@ impl ClusterSearch<'_> {
             erased::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&watched)));
         };
         partitions.all().for_each(&start);
+        erased::spawn(Arc::clone(partitions.first()).fetch_facts_while_down(Arc::clone(&peers)));
         erased::spawn(async move {
             let mut growth = all.first().growth.subscribe();
             while growth.wait_for(|it| it.partitions() > all.count()).await.is_ok() {
@@ -185,7 +186,7 @@ impl ClusterSearch<'_> {
     async fn follow_cluster(&self, partitions: &Partitions, peers: &Arc<Peers>) {
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
-            if partitions.health().ready {
+            if partitions.all().all(|it| it.is_starting() || it.health().ready) {
                 continue;
             }
             let known = peers.known().into_iter().map(|peer| peer.address).collect();

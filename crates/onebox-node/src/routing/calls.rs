@@ -16,8 +16,8 @@ use tokio::sync::oneshot;
 use crate::access::client_ids::ClientIds;
 use crate::machine::clocks::micros;
 use crate::partition::handle::{Completed, PartitionHandle, ReadRequest};
-use crate::partitions::Partitions;
 use crate::partitions::redirects::{self, Redirects, is_unknown_tenant};
+use crate::partitions::{Partitions, detour};
 use crate::routing::running_calls::RunningCalls;
 
 /// Sends a call to the partition of its tenant, and follows redirects.
@@ -42,14 +42,19 @@ pub(super) fn send_to_tenant(partitions: &Arc<Partitions>, mut call: Call) -> Pe
     let has_position = named.is_some();
     handle = named.cloned().unwrap_or(handle);
     let (mut redirects, partitions) = (Redirects::within(call.deadline), Arc::clone(partitions));
-    let is_direct = has_position || !partitions.needs_detour(&call.tenant, &handle);
+    let is_direct =
+        !detour::is_needed(&call.tenant, &handle) || (is_read && stays(&handle, &call.consistency));
     let mut first = is_direct.then(|| send(&handle, call.clone()));
     Box::pin(async move {
         loop {
             let pending = match first.take() {
                 Some(first) => first,
                 None => {
-                    handle = partitions.detour(&call.tenant, handle).await;
+                    let before = handle.partition;
+                    handle = partitions.detour(&call.tenant, handle, redirects.time_left()).await;
+                    if has_position && handle.partition != before {
+                        call.consistency = Consistency::Linearizable;
+                    }
                     send(&handle, Call { deadline: redirects.time_left(), ..call.clone() })
                 }
             };
@@ -77,6 +82,19 @@ pub(super) fn send_to_tenant(partitions: &Arc<Partitions>, mut call: Call) -> Pe
             redirects.wait().await;
         }
     })
+}
+
+/// Returns true if a read takes no detour around a partition that is down.
+fn stays(handle: &PartitionHandle, consistency: &Consistency) -> bool {
+    match consistency {
+        Consistency::Linearizable | Consistency::Rerun => false,
+        Consistency::Stale => handle.has_view(),
+        // Only its own partition can check a position from before a restore.
+        Consistency::AtLeast(token) => ClientIds::read(token).is_none_or(|position| {
+            position.timeline != handle.client_ids.timeline
+                || (handle.has_view() && position.index <= handle.published())
+        }),
+    }
 }
 
 /// Sends a call to a partition.

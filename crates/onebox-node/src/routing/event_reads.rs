@@ -95,6 +95,7 @@ impl EventReads {
 
     async fn try_nodes(&self, request: &EventRequest, wait_until: Instant) -> Outcome<Vec<u8>> {
         let handle = self.partitions.of_tenant(&request.tenant);
+        let handle = self.partitions.detour(&request.tenant, handle, RETRY_TIME_MAX).await;
         let mut node = if request.query.is_empty() { handle.target() } else { handle.nearest() };
         loop {
             let mut request = request.clone();

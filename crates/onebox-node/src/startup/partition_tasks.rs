@@ -55,6 +55,10 @@ impl PartitionTasks {
         if handle.partition == 0 && self.joining.is_some() {
             runtime.spawn(erased::task(Arc::clone(handle).watch_api_keys(Arc::clone(peers))));
         }
+        if handle.partition == 0 && handle.is_placed() {
+            let fetch = Arc::clone(handle).fetch_facts_while_down(Arc::clone(peers));
+            runtime.spawn(erased::task(fetch));
+        }
         if handle.is_placed() {
             runtime.spawn(erased::task(Arc::clone(handle).watch_remote(Arc::clone(peers))));
         } else if let Some(Joining { vote, replaces }) = self.joining {

@@ -2,6 +2,7 @@
 //! the module with which the node has started, if the cluster has none.
 //!
 //! Invariant: a push reaches partition 0 last, so every partition can execute a published route.
+//! Only a node that starts while partition 0 is down takes its routes from another partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use onebox_service::{Code, Fault, Outcome, Refusal, Time};
 
 use crate::machine::beat;
 use crate::machine::mutex::lock;
+use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
 use crate::partitions::pushes::{self, Activation, with_loader};
 
@@ -37,7 +39,10 @@ pub(crate) async fn run(partitions: Arc<Partitions>) {
 }
 
 async fn follow(partitions: &Arc<Partitions>, revision: &mut u64) -> Outcome<()> {
-    let registry = current_registry(partitions, *revision).await?;
+    let registry = match current_registry(partitions, *revision).await {
+        Ok(registry) => registry,
+        Err(refusal) => return start_without_first(partitions).await.and(Err(refusal)),
+    };
     *revision = registry.revision;
     let Some(serving) = registry.serving_module() else { return push_first(partitions).await };
     let known = lock(&partitions.module_states).clone();
@@ -49,7 +54,7 @@ async fn follow(partitions: &Arc<Partitions>, revision: &mut u64) -> Outcome<()>
         let name = module.id().to_string();
         let state = match (known.get(&name).map(String::as_str), module == serving) {
             (None | Some(LOADED), true) | (None, false) => {
-                load(partitions, module, module == serving).await?
+                load(partitions, partitions.first(), module, module == serving).await?
             }
             (Some(PUBLISHED), false) => LOADED.to_owned(),
             (Some(state), _) => state.to_owned(),
@@ -57,6 +62,19 @@ async fn follow(partitions: &Arc<Partitions>, revision: &mut u64) -> Outcome<()>
         states.insert(name, state);
     }
     *lock(&partitions.module_states) = states;
+    Ok(())
+}
+
+/// Publishes the module that serves in another partition, unless the node has published one.
+async fn start_without_first(partitions: &Arc<Partitions>) -> Outcome<()> {
+    let is_needed = partitions.first().is_down() && lock(&partitions.module_states).is_empty();
+    let source = partitions.all().find(|it| is_needed && !it.is_down());
+    let Some(source) = source else { return Ok(()) };
+    let registry = pushes::command(source, FunctionCommand::default()).await?;
+    if let Some(serving) = registry.serving_module() {
+        let state = load(partitions, source, serving, true).await?;
+        lock(&partitions.module_states).insert(serving.id().to_string(), state);
+    }
     Ok(())
 }
 
@@ -73,12 +91,17 @@ async fn current_registry(partitions: &Arc<Partitions>, revision: u64) -> Outcom
 }
 
 /// Returns the state of the module.
-async fn load(partitions: &Arc<Partitions>, module: &Module, publishes: bool) -> Outcome<String> {
-    let (first, id) = (partitions.first(), module.id());
-    let local = first.published_view().map(|view| registry::code(&view, id)).transpose();
+async fn load(
+    partitions: &Arc<Partitions>,
+    source: &PartitionHandle,
+    module: &Module,
+    publishes: bool,
+) -> Outcome<String> {
+    let id = module.id();
+    let local = source.published_view().map(|view| registry::code(&view, id)).transpose();
     let code = match local.map_err(unreadable)?.filter(|code| !code.is_empty()) {
         Some(code) => code.to_vec(),
-        None => pushes::fetch(first, id).await?,
+        None => pushes::fetch(source, id).await?,
     };
     let at = Time(module.activated_at.unwrap_or_default());
     let loaded = with_loader(partitions, move |loader| match publishes {

@@ -49,6 +49,7 @@ impl PartitionHandle {
                 api_keys_version,
                 destroyed_keys_hash: None,
                 open_partitions: u32::MAX,
+                accepts_any_node: false,
             };
             match self.request_leader_status(node, request).await {
                 Ok(status) if status.api_keys_version > api_keys_version => {

@@ -48,6 +48,9 @@ impl RemoteStatus {
 impl PartitionHandle {
     /// Returns the reply of a data node.
     pub(super) fn leader_status(&self, request: LeaderStatusRequest) -> Reply {
+        if request.accepts_any_node {
+            return self.last_known_facts(request);
+        }
         let (Some(status), Some(peers)) = (self.status(), self.peers.get()) else {
             return Reply::NotLeader(self.overview().leader);
         };
@@ -88,6 +91,8 @@ impl PartitionHandle {
         remote.ended_timelines = status.ended_timelines.into_iter().map(ended).collect();
         let previous_term = std::mem::replace(&mut remote.term, status.term);
         drop(remote);
+        self.has_facts.store(true, Ordering::Release);
+        self.set_reachable_leader(Some(leader));
         if previous_term != status.term {
             self.retry_at_leader(leader);
         }
@@ -105,8 +110,12 @@ impl PartitionHandle {
         let api_keys_version = lock(&self.remote).api_keys_version;
         let destroyed_keys_hash = self.is_placed().then(|| hash_of(&self.destroyed_keys().1));
         let open_partitions = self.growth.borrow().open;
-        let request =
-            LeaderStatusRequest { api_keys_version, destroyed_keys_hash, open_partitions };
+        let request = LeaderStatusRequest {
+            api_keys_version,
+            destroyed_keys_hash,
+            open_partitions,
+            accepts_any_node: false,
+        };
         let mut status = self.request_leader_status(node, request).await?;
         self.learn_growth(status.growth.take().unwrap_or_default());
         Ok(status)
@@ -149,6 +158,7 @@ impl PartitionHandle {
         let mut current = lock(&self.health);
         if !self.is_stopping() {
             self.is_starting.fetch_and(!health.ready, Ordering::AcqRel);
+            self.has_facts.fetch_or(health.ready, Ordering::AcqRel);
             *current = health;
         }
     }

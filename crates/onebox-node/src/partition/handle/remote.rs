@@ -140,7 +140,7 @@ impl PartitionHandle {
         let body = RequestBody::Holder(HolderRequest { read: Some(read) });
         let attempts = async {
             loop {
-                if let Some(leader) = self.overview().leader {
+                if let Some(leader) = self.overview().leader.or(self.reachable_leader()) {
                     match self.request(leader, body.clone()).await {
                         Reply::Done { response, .. } => return Ok(response),
                         Reply::Refused(it) if it.code != Code::Unavailable => return Err(it),

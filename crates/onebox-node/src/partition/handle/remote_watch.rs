@@ -66,6 +66,9 @@ impl PartitionHandle {
             }
             if heard_at.elapsed() > LEADERLESS_TIME_MAX {
                 lock(&self.remote).overview.leader = None;
+                if self.is_remote() {
+                    self.set_reachable_leader(None);
+                }
             }
         }
     }

@@ -52,6 +52,10 @@ impl PartitionHandle {
         {
             self.retry_at_leader(leader);
         }
+        if !self.is_remote() {
+            let is_active = status.replica.is_leader || status.replica.has_active_leader;
+            self.set_reachable_leader(status.replica.leader.filter(|_| is_active).map(|it| it.0));
+        }
         self.set_health(health);
     }
 

@@ -42,6 +42,7 @@ pub(super) async fn run(handle: Arc<PartitionHandle>, peers: Arc<Peers>) {
         let reason = if ready {
             "ready: this is a gateway node".to_owned()
         } else {
+            handle.set_reachable_leader(None);
             let nodes: Vec<u64> = peers.known().iter().map(|peer| peer.node).collect();
             format!("no leader{}", handle.unreachable_voters(&nodes))
         };
