@@ -47,7 +47,8 @@ impl Command for ApiKey {
     fn policy(&self) -> Policy {
         Policy {
             runs_on: RunsOn::Writer,
-            is_refused_if_fenced: true,
+            // A fenced cluster still serves stale reads and events, so it accepts a revocation.
+            is_refused_if_fenced: !self.hash.is_empty(),
             needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
@@ -110,4 +111,30 @@ pub fn read(space: &dyn Keyspace) -> Result<Vec<ApiKey>, Fault> {
         let detail = "the row of an API key is invalid";
         Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
     })
+}
+
+/// Returns lines for the operator of a restore that list the valid API keys. The restore has undone
+/// all later revocations. The text is empty if there are no keys.
+///
+/// # Errors
+/// The fault of reading the rows.
+pub fn describe_valid(space: &dyn Keyspace) -> Result<String, Fault> {
+    let list = |names: &[String], empty: &str| match names {
+        [] => empty.to_owned(),
+        names => names.join(","),
+    };
+    let mut text = String::new();
+    for ApiKey { id, name, tenants, roles, expires_at, .. } in read(space)? {
+        let tenants = list(&tenants, "all");
+        let roles = list(&roles, "none");
+        let expiry = if expires_at > 0 { ", unless it has expired" } else { "" };
+        text += &format!("  {id} {name:?} (tenants: {tenants}; roles: {roles}){expiry}\n");
+    }
+    if text.is_empty() {
+        return Ok(text);
+    }
+    Ok(format!(
+        "These API keys are valid:\n{text}If you have revoked one of them since the last restored \
+         write, run `keys revoke ID` again.\n"
+    ))
 }

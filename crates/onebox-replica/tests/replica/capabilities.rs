@@ -1,5 +1,6 @@
 //! Tests of single capabilities.
 
+mod api_keys;
 mod calls;
 mod consumers;
 pub(crate) mod deliveries;
