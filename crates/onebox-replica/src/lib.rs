@@ -66,7 +66,7 @@ pub use replica::job::{Job, JobDone};
 pub use replica::{Bootstrap, Origin, Readiness, Replica, ReplicaConfig, Status};
 pub use replica::{effect, input, reader_queue, turn};
 pub use requests::request_ids;
-pub use tenants::directory::{absent_tenant, erased_refusal, tenant};
+pub use tenants::directory::{absent_tenant, erased_refusal, tenant, tenant_ids};
 pub use tenants::tenant_removal::is_removed;
 pub use tenants::{fair_queue, quotas};
 pub use writer::outcome::ExecutionOutcome;

@@ -265,3 +265,36 @@ fn no_route_serves_an_erased_tenant() {
         assert!(!is_of_tenant || reply.contains("was erased"), "{path}: {reply}");
     }
 }
+
+#[test]
+fn an_erasure_after_a_restore_spares_the_tenants_of_other_timelines() {
+    let (_turn, site) = (turn(), Site::new("lost-ids"));
+    let add_tenant = |server: Server, name: &str| {
+        assert!(create(&server, name).status < 300);
+        server.connect().succeed(&add(name, "GPU"));
+        server.stop();
+    };
+    let original = site.serve("a", "--data original");
+    original.connect().succeed(&add("default", "GPU"));
+    site.run("a", "backup --at original --to early.backup").unwrap();
+    add_tenant(original, "original");
+    for name in ["sibling", "acme"] {
+        site.run("a", &format!("restore --data {name} --from early.backup")).unwrap();
+        add_tenant(site.serve("a", &format!("--data {name}")), name);
+    }
+    let server = site.serve("a", "--data acme");
+    site.copy_keyring("a", "stale");
+    let receipt = site.run("a", "tenant erase acme --at acme --yes").unwrap();
+    assert!(receipt.contains("not covered"), "{receipt}");
+    server.stop();
+
+    for name in ["original", "sibling"] {
+        let server = site.serve("stale", &format!("--data {name}"));
+        site.run("stale", &format!("backup --at {name} --to {name}.backup")).unwrap();
+        server.stop();
+        site.run("a", &format!("restore --data new-{name} --from {name}.backup")).unwrap();
+        let restored = site.serve("a", &format!("--data new-{name}"));
+        assert_eq!(restored.connect().request(&add(name, "GPU")).code(), "ALREADY_EXISTS");
+        restored.stop();
+    }
+}

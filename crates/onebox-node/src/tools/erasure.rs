@@ -165,8 +165,13 @@ impl Erasure<'_> {
             return Err(format!("the members are changing, or {} is not a member", self.at));
         }
         let (partition, began) = (client.partition, Timestamp::from(Time(status.began_at)));
+        let uncovered = match status.is_restored {
+            true => "  not covered: a creation or arrival of the tenant that a restore discarded\n",
+            false => "",
+        };
+        lines += uncovered;
         Ok(match &status.ids[..] {
-            [] => format!("partition {partition}: never had the tenant\n"),
+            [] => format!("partition {partition}: never had the tenant\n{uncovered}"),
             ids => format!(
                 "partition {partition}: blocked at {began}, rows deleted, keys {ids:?} destroyed\n{lines}"
             ),

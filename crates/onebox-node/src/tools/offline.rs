@@ -85,7 +85,7 @@ pub fn read_all_offline(
         let opened = open(partition)?;
         let view = opened.replica.view();
         departures.extend(switched(view)?.map(|(name, id)| (partition, name, id)));
-        for id in (TenantId::DEFAULT.0..).map(TenantId) {
+        for id in onebox_replica::tenant_ids(view)? {
             let Some((name, _)) = Residence::find(view, id)? else { break };
             let is_served = onebox_replica::tenant(view, &name)? == Some(id)
                 && (id != TenantId::DEFAULT || partition == home_partition(&name, homes));

@@ -9,6 +9,7 @@
 //! original state. The states are equal again at the end of the removal. A partial state is never
 //! sent to a peer or an archive.
 
+pub(crate) mod lost_ids;
 pub mod peers;
 pub(crate) mod removal;
 
@@ -24,7 +25,9 @@ use super::moves::MoveCommand;
 use super::seam::{
     AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
 };
+use super::timelines::EndedTimelines;
 use crate::log::rows;
+use crate::tenants::ids::SkippedIds;
 use crate::tenants::tenant_removal::{self, Reason};
 
 const PLATFORM: TenantId = TenantId::PLATFORM;
@@ -61,6 +64,9 @@ pub struct ErasureStatus {
     /// The number of partitions that have all erased the name, once this one has [logged](peers) it.
     #[prost(uint32, tag = "6")]
     pub partitions: u32,
+    /// A restore or a promotion may have discarded entries with other ids of the tenant.
+    #[prost(bool, tag = "7")]
+    pub is_restored: bool,
 }
 
 impl Command for ErasureCommand {
@@ -92,7 +98,10 @@ impl Command for ErasureCommand {
                 && !leader.entry().memory.erasures.obsolete.contains(&tenant);
         }
         let keyring = leader.entry().writer.state.keys().id();
-        let response = ErasureStatus { is_complete, keyring, ..status }.encode_to_vec();
+        let is_restored = EndedTimelines::read(leader.published())? != EndedTimelines::default()
+            || SkippedIds::read(leader.published())?.count() > 0;
+        let response =
+            ErasureStatus { is_complete, keyring, is_restored, ..status }.encode_to_vec();
         Ok(Response::Immediate(Reply::Done { response, repeated: false }))
     }
 }

@@ -411,7 +411,7 @@ impl Checkpoint {
     /// are not erased, and cannot be checked because their keys are destroyed.
     fn check_tenants(&self, stream: &CompactedStream) -> Result<Vec<TenantId>, Fault> {
         let (space, mut unreadable) = (self.rows(), Vec::new());
-        for id in (TenantId::DEFAULT.0..=directory::last_tenant(space)?.0).map(TenantId) {
+        for id in directory::tenant_ids(space)? {
             if stream.tenants().contains_key(&id) || self.is_erased(id)? {
                 continue;
             }

@@ -8,6 +8,7 @@ use onebox_service::{
 };
 use prost::Message;
 
+use super::ids::{SkippedIds, TenantIds};
 use super::tenant_removal::is_removed;
 use crate::log::counters::{Counter, read_counter, write_counter};
 use crate::log::rows::{all, key, put, read_number, unpack};
@@ -28,26 +29,46 @@ pub(crate) fn last_tenant(space: &dyn Keyspace) -> Result<TenantId, Fault> {
     Ok(TenantId(read_counter(space, Counter::LastTenant)?).max(TenantId::DEFAULT))
 }
 
+/// Reads the ids that the partition has given to tenants.
+pub(crate) fn ids(space: &dyn Keyspace) -> Result<TenantIds, Fault> {
+    Ok(TenantIds { last: last_tenant(space)?, skipped: SkippedIds::read(space)? })
+}
+
+/// Returns the ids of all tenants, including those that were erased or have moved away.
+///
+/// # Errors
+/// The fault of reading a row.
+pub fn tenant_ids(space: &dyn Keyspace) -> Result<Vec<TenantId>, Fault> {
+    Ok(ids(space)?.after(TenantId::PLATFORM).collect())
+}
+
 /// Returns the id for a new tenant. A restore may have erased ids after the last one.
 pub(crate) fn next_tenant_id(space: &dyn Keyspace) -> Result<TenantId, Fault> {
-    let mut id = last_tenant(space)?.0 + 1;
-    while is_removed(space, TenantId(id))? {
-        id += 1;
+    let TenantIds { last, skipped } = ids(space)?;
+    let mut id = skipped.next(last);
+    while is_removed(space, id)? {
+        id = skipped.next(id);
     }
-    Ok(TenantId(id))
+    Ok(id)
 }
 
 /// Returns true if the partition has at most `max` tenants with this new id. The ids of tenants
 /// that were erased or have moved away do not count.
 pub(crate) fn has_room_for(space: &dyn Keyspace, new: TenantId, max: u64) -> Result<bool, Fault> {
-    if new.0 - retired_ids(space)? <= max {
+    // Encrypted data stores ids in 32 bits.
+    if u32::try_from(new.0).is_err() {
+        return Ok(false);
+    }
+    let skipped = SkippedIds::read(space)?;
+    let mut tenants = new.0 - skipped.count();
+    if tenants - retired_ids(space)? <= max {
         return Ok(true);
     }
     // No counter has the erased ids, and an id can be both retired and erased.
     let [from, to] = [0, new.0].map(|id| key(TenantId::PLATFORM, row_numbers::REMOVED, &id));
-    let mut tenants = new.0;
-    space.scan(&from, &to, &mut |_, _| {
-        tenants -= 1;
+    let head = key(TenantId::PLATFORM, row_numbers::REMOVED, &());
+    space.scan(&from, &to, &mut |key, _| {
+        tenants -= u64::from(!skipped.contains(TenantId(unpack(&key[head.len()..]))));
         if tenants > max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     Ok(tenants <= max)
@@ -154,10 +175,8 @@ pub fn absent_tenant(space: &dyn Keyspace, name: &str) -> Result<Refusal, Fault>
 /// # Errors
 /// The fault of reading a row.
 pub fn erased_refusal(space: &dyn Keyspace, name: &str) -> Result<Option<Refusal>, Fault> {
-    Ok(space.get(&key(TenantId::PLATFORM, row_numbers::ERASED_NAME, &name))?.map(|_| {
-        let message = format!("tenant {name:?} was erased, and its name cannot be used again");
-        Refusal::platform(Code::NotFound, message)
-    }))
+    let row = space.get(&key(TenantId::PLATFORM, row_numbers::ERASED_NAME, &name))?;
+    Ok(row.map(|_| Refusal::erased_tenant(name)))
 }
 
 /// Returns the number of ids that moves have left behind. They do not count as tenants.

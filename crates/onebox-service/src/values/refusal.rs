@@ -91,13 +91,16 @@ pub struct Refusal {
     pub kind: &'static str,
     /// The human-readable error text, with the values of fields inserted.
     pub message: String,
-    /// The encoded refusal message. For a refusal by the platform: empty, or the partition number
-    /// in [`Refusal::wrong_partition`].
+    /// The encoded refusal message. For a refusal by the platform: empty, the partition number
+    /// in [`Refusal::wrong_partition`], or the marker of [`Refusal::erased_tenant`].
     pub detail: Vec<u8>,
 }
 
 /// The `kind` of the refusal that [`Refusal::wrong_partition`] creates.
 pub const WRONG_PARTITION: &str = "onebox.WrongPartition";
+
+/// The `detail` of the refusal that [`Refusal::erased_tenant`] creates.
+const ERASED_TENANT: &[u8] = b"erased";
 
 impl Refusal {
     /// Creates the refusal for a request to a partition that does not own the tenant. `detail`
@@ -116,6 +119,20 @@ impl Refusal {
     pub fn tenant_partition(&self) -> Option<u32> {
         let detail = (self.kind == WRONG_PARTITION).then_some(&self.detail[..])?;
         detail.try_into().ok().map(u32::from_be_bytes)
+    }
+
+    /// Creates the refusal for a request that names an erased tenant.
+    pub fn erased_tenant(tenant: &str) -> Refusal {
+        let message = format!(
+            "tenant {tenant:?} was erased, and its name cannot be used again; the outcomes of its \
+             earlier requests are no longer stored"
+        );
+        Refusal { code: Code::NotFound, kind: "", message, detail: ERASED_TENANT.to_vec() }
+    }
+
+    /// Returns true if [`Refusal::erased_tenant`] has created this refusal.
+    pub fn is_tenant_erased(&self) -> bool {
+        self.kind.is_empty() && self.detail == ERASED_TENANT
     }
 
     /// Creates a refusal by the platform, which is onebox itself. The schema does not declare such

@@ -115,19 +115,23 @@ impl Census {
     /// The fault of reading a row.
     pub fn step(&mut self, space: &dyn Keyspace) -> Result<Option<Stuck>, Fault> {
         let mut left = CENSUS_ROWS_PER_STEP_MAX;
-        while self.last_tenant < directory::last_tenant(space)?.0 {
-            if left == 0 || !self.count_tenant(space, &mut left)? {
+        for tenant in directory::ids(space)?.after(TenantId(self.last_tenant)) {
+            if left == 0 || !self.count_tenant(space, tenant, &mut left)? {
                 return Ok(None);
             }
-            (self.last_tenant, self.from) = (self.last_tenant + 1, Vec::new());
+            (self.last_tenant, self.from) = (tenant.0, Vec::new());
         }
         self.last_tenant = 0;
         Ok(Some(std::mem::take(&mut self.found)))
     }
 
     /// Counts rows of the next tenant, while `left` allows it. Returns true after its last row.
-    fn count_tenant(&mut self, space: &dyn Keyspace, left: &mut usize) -> Result<bool, Fault> {
-        let tenant = TenantId(self.last_tenant + 1);
+    fn count_tenant(
+        &mut self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        left: &mut usize,
+    ) -> Result<bool, Fault> {
         *left = left.saturating_sub(SCAN_COST * INDEXES.len());
         if is_removed(space, tenant)? || Residence::of(space, tenant)?.is_suspended {
             return Ok(true);

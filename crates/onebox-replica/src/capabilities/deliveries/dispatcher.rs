@@ -438,9 +438,11 @@ impl Dispatcher {
 
     /// Lets each new tenant follow the other services.
     fn find_tenants(&mut self, now: u64, state: &dyn Keyspace) -> Result<(), Fault> {
-        let last = directory::last_tenant(state)?;
-        let known = std::mem::replace(&mut self.last_tenant, last);
-        for tenant in (known.0 + 1..=last.0).map(TenantId) {
+        if directory::last_tenant(state)? == self.last_tenant {
+            return Ok(());
+        }
+        for tenant in directory::ids(state)?.after(self.last_tenant) {
+            self.last_tenant = tenant;
             for (source, _) in self.followed {
                 let name = (*source).to_owned();
                 self.add_task(now, TaskId { kind: TaskKind::Follow, tenant, name });

@@ -27,7 +27,7 @@ use crate::log::rows;
 use crate::tenants::directory;
 
 /// The tenants that one command visits.
-const VISITED_MAX: u64 = 64;
+const VISITED_MAX: usize = 64;
 
 /// Removes the rows in some tenants. The response is the next `first` as a `u64`, or 0 at the end.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -84,10 +84,9 @@ impl Command for ForgetErased {
         if row.partitions == 0 {
             entry.log(PLATFORM, &self)?;
         }
-        let (first, last) =
-            (self.first.max(TenantId::DEFAULT.0), directory::last_tenant(&entry.writer.state)?.0);
-        let end = first.saturating_add(VISITED_MAX).min(last + 1);
-        for tenant in (first..end).map(TenantId) {
+        let visited = TenantId(self.first.saturating_sub(1));
+        let mut ids = directory::ids(&entry.writer.state)?.after(visited);
+        for tenant in ids.by_ref().take(VISITED_MAX) {
             if !is_removed(&entry.writer.state, tenant)?
                 && !Residence::of(&entry.writer.state, tenant)?.is_suspended
                 && self.find(entry, tenant)? != (None, Vec::new())
@@ -95,7 +94,7 @@ impl Command for ForgetErased {
                 entry.log(tenant, &self)?;
             }
         }
-        Ok(Response::done(&if end > last { 0 } else { end }))
+        Ok(Response::done(&ids.next().map_or(0, |next| next.0)))
     }
 }
 

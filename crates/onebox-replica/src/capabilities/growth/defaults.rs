@@ -9,10 +9,11 @@ use onebox_service::usage::Quota;
 use onebox_service::{Code, Fault, Format, Keyspace, TenantId, format, version};
 use prost::Message;
 
-use crate::capabilities::erasure::removal;
+use crate::capabilities::erasure::{lost_ids, removal};
 use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refuse};
 use crate::capabilities::timelines::{self, PauseOutgoing, ResumeOutgoing};
 use crate::capabilities::versions::{self, ActivateFormat, Version};
+use crate::tenants::ids::SkippedIds;
 use crate::tenants::{directory, quotas};
 
 const PLATFORM: TenantId = TenantId::PLATFORM;
@@ -30,6 +31,9 @@ pub(super) struct Defaults {
     is_paused: bool,
     #[prost(message, repeated, tag = "5")]
     pub(super) modules: Vec<Module>,
+    /// Lost entries may have added a partition with the same number, and used its ids.
+    #[prost(bool, tag = "6")]
+    has_skipped_ids: bool,
 }
 
 /// One part of a copy.
@@ -53,6 +57,7 @@ impl Defaults {
             quota: quotas::own(space, PLATFORM)?,
             is_paused: timelines::is_paused(space)?,
             modules: Registry::read(space)?.modules,
+            has_skipped_ids: SkippedIds::read(space)?.count() > 0,
         })
     }
 
@@ -77,6 +82,9 @@ impl Defaults {
 
     fn write(&self, entry: &mut EntryContext<'_>) -> Result<(), Fault> {
         let own = Defaults::read(&entry.writer.state)?;
+        if self.has_skipped_ids && !own.has_skipped_ids {
+            lost_ids::skip_lost_ids(entry)?;
+        }
         if own.quota != self.quota {
             entry.log(PLATFORM, &self.quota)?;
         }

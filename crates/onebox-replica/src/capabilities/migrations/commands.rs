@@ -70,11 +70,10 @@ fn check_support(leader: &mut impl LeaderContext, version: u32) -> Result<(), St
 
 /// Returns one page of the progress.
 fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
-    let (state, first) = (&entry.writer.state, first.max(TenantId::DEFAULT.0));
-    let last = directory::last_tenant(state)?.0;
-    let end = first.saturating_add(MIGRATION_LISTED_MAX).min(last + 1);
+    let state = &entry.writer.state;
+    let mut ids = directory::ids(state)?.after(TenantId(first.saturating_sub(1)));
     let mut tenants = Vec::new();
-    for tenant in (first..end).map(TenantId) {
+    for tenant in ids.by_ref().take(MIGRATION_LISTED_MAX as usize) {
         let progress = TenantProgress::read(state, tenant)?.unwrap_or_default();
         // The command waits for a tenant in transit, but must not send its events.
         let takes_events = is_present(state, tenant)?;
@@ -96,7 +95,7 @@ fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
         partition: PartitionProgress::read(state)?,
         compared: entry.memory.migrations.comparison.result().clone(),
         tenants,
-        next: if end > last { 0 } else { end },
+        next: ids.next().map_or(0, |next| next.0),
         is_disk_low: false,
     })
 }
@@ -106,7 +105,7 @@ pub(super) fn find_tenant(
     space: &dyn Keyspace,
     is_match: impl Fn(Option<TenantProgress>) -> bool,
 ) -> Result<Option<TenantId>, Fault> {
-    for tenant in (TenantId::DEFAULT.0..=directory::last_tenant(space)?.0).map(TenantId) {
+    for tenant in directory::ids(space)?.after(TenantId::PLATFORM) {
         if is_match(TenantProgress::read(space, tenant)?) && !is_removed(space, tenant)? {
             return Ok(Some(tenant));
         }
@@ -209,8 +208,8 @@ fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), Com
 }
 
 fn existing(entry: &EntryContext<'_>, id: u64) -> Result<Option<TenantId>, Fault> {
-    let ids = TenantId::DEFAULT.0..=directory::last_tenant(&entry.writer.state)?.0;
-    Ok((ids.contains(&id) && is_present(&entry.writer.state, TenantId(id))?)
+    let ids = directory::ids(&entry.writer.state)?;
+    Ok((ids.contains(TenantId(id)) && is_present(&entry.writer.state, TenantId(id))?)
         .then_some(TenantId(id)))
 }
 

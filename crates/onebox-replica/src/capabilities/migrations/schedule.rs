@@ -18,7 +18,7 @@ use crate::tenants::directory;
 use crate::writer::turn_time;
 
 /// The tenants that a pass visits in one tick.
-const VISITS_PER_TICK: u64 = 256;
+const VISITS_PER_TICK: usize = 256;
 /// Ticks between two passes: half a second by default.
 const PASS_PAUSE_TICKS: u64 = 10;
 /// The steps of one turn do the work of this many microseconds at the chosen rate.
@@ -157,16 +157,16 @@ impl Schedule {
         current: &Current,
         ticks: u64,
     ) -> Result<bool, Fault> {
-        let last = directory::last_tenant(&entry.writer.state)?.0;
-        let (first, end) = (self.visited + 1, last.min(self.visited + VISITS_PER_TICK));
-        for tenant in (first..=end).map(TenantId) {
+        let mut ids = directory::ids(&entry.writer.state)?.after(TenantId(self.visited));
+        for tenant in ids.by_ref().take(VISITS_PER_TICK) {
             let smallest = Quantum { rows_max: 1, bytes_max: 1 };
             if next_action(entry, current, tenant, smallest)?.is_some() {
                 self.busy.insert(tenant);
             }
         }
-        let is_complete = end == last;
-        self.visited = if is_complete { 0 } else { end };
+        let next = ids.next();
+        let is_complete = next.is_none();
+        self.visited = next.map_or(0, |next| next.0 - 1);
         self.visit_at = ticks + if is_complete { PASS_PAUSE_TICKS } else { 1 };
         Ok(is_complete && self.busy.is_empty())
     }

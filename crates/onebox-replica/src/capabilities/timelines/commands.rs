@@ -8,7 +8,7 @@ use onebox_service::{Fault, Keyspace, TenantId};
 use onebox_store::LogIndex;
 
 use super::{EndedTimeline, Fence};
-use crate::capabilities::erasure::removal;
+use crate::capabilities::erasure::{lost_ids, removal};
 use crate::capabilities::growth;
 use crate::capabilities::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
@@ -55,6 +55,7 @@ impl Command for EndedTimeline {
         entry.log(TenantId::PLATFORM, &self)?;
         entry.memory.timelines.is_fenced(&entry.writer.state)?;
         removal::erase_unreadable_tenants(&mut entry)?;
+        lost_ids::skip_lost_ids(&mut entry)?;
         Ok(Response::done(&()))
     }
 }

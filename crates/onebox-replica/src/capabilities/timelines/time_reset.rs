@@ -64,9 +64,11 @@ impl Command for ResetTime {
             leader.reset_log_time();
         }
         let mut entry = leader.begin_entry()?;
-        let next = tenant.0 + u64::from(entry.log(tenant, &ResetStep)?);
-        let has_next = next <= directory::last_tenant(&entry.writer.state)?.0;
-        Ok(Response::bytes(if has_next { next.to_be_bytes().to_vec() } else { Vec::new() }))
+        let next = match entry.log(tenant, &ResetStep)? {
+            true => directory::ids(&entry.writer.state)?.next(tenant),
+            false => Some(tenant),
+        };
+        Ok(Response::bytes(next.map_or_else(Vec::new, |next| next.0.to_be_bytes().to_vec())))
     }
 }
 

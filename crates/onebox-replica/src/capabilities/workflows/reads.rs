@@ -204,8 +204,7 @@ impl JournalCursor {
     ) -> Result<JournalPage, CommandError> {
         let (mut page, mut bytes) = (JournalPage { next: self, ..JournalPage::default() }, 0);
         let mut examined = 0;
-        for last in (self.last_tenant..directory::last_tenant(space)?.0).take(EXAMINED_MAX) {
-            let tenant = TenantId(last + 1);
+        for tenant in directory::ids(space)?.after(TenantId(self.last_tenant)).take(EXAMINED_MAX) {
             if !is_resident(space, tenant)? {
                 page.next = self.after(tenant);
                 continue;
