@@ -320,6 +320,14 @@ impl Client {
             }
             // This attempt had no effect, but an earlier one may have.
             Reply::Overloaded if self.is_ambiguous(id) => self.retry_later(now, id, true),
+            // An erasure deletes the stored responses, so a withdrawal proves nothing. It can still
+            // return a response that is not deleted yet.
+            Reply::Refused(refusal) if refusal.is_tenant_erased() && self.is_ambiguous(id) => {
+                let message =
+                    format!("the request may or may not have taken effect: {}", refusal.message);
+                let outcome = Outcome::Refused(Refusal::platform(Code::Unknown, message));
+                self.finish_without_effect(now, id, outcome)
+            }
             // The request is in the log with an unconfirmed result, so a withdrawal is impossible.
             Reply::Refused(refusal)
                 if refusal.code == Code::DataLoss && refusal.kind.is_empty() =>

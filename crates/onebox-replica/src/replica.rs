@@ -242,7 +242,9 @@ impl Replica {
         match input {
             Input::Attempt(token, attempt) => self.admit(token, attempt),
             Input::Read(read) => self.admit_read(read),
-            Input::RequestStatus(token, id) => self.query_request_status(clock, token, id),
+            Input::RequestStatus(token, id, tenant) => {
+                self.query_request_status(clock, token, id, &tenant)
+            }
             Input::Persisted { number, appended, needs_preallocation } => {
                 self.persisted(number, appended, needs_preallocation)
             }
@@ -345,7 +347,7 @@ impl Replica {
         match input {
             Input::Attempt(token, _)
             | Input::Read(crate::Read { token, .. })
-            | Input::RequestStatus(token, _)
+            | Input::RequestStatus(token, ..)
             | Input::ChangeMembership(token, _)
             | Input::TransferLeadership(token, _)
             | Input::Command(token, _) => self.reply(token, Reply::Retry(STOPPED)),

@@ -2,8 +2,8 @@
 //! allows them.
 
 use onebox_client::{Outcome, RETRY_FIRST_MICROS, RETRY_MAX_MICROS};
-use onebox_service::Code;
 use onebox_service::attempt::{Attempt, Command, Reply};
+use onebox_service::{Code, Refusal};
 
 use crate::harness::{Harness, LONG, SECOND, done, done_outcome};
 
@@ -163,4 +163,23 @@ fn requests_do_not_wait_for_each_other() {
         harness.reply(attempt, done());
     }
     assert!(calls.iter().all(|call| *harness.outcome(*call) == done_outcome()));
+}
+
+#[test]
+fn a_retry_after_the_erasure_of_its_tenant_has_an_unknown_outcome() {
+    let erased = Refusal::erased_tenant("acme");
+    let mut harness = Harness::with_session(1);
+    let call = harness.call(LONG);
+    let first = harness.sent_one();
+    harness.reply(&first, Reply::Unknown("leadership was lost".to_owned()));
+    let (_, second) = wait_for_attempt(&mut harness);
+    harness.reply(&second, Reply::Refused(erased.clone()));
+    let withdrawal = harness.sent_one();
+    harness.reply(&withdrawal, Reply::Withdrawn);
+    assert!(matches!(harness.outcome(call), Outcome::Refused(it) if it.code == Code::Unknown));
+
+    let call = harness.call(LONG);
+    let only = harness.sent_one();
+    harness.reply(&only, Reply::Refused(erased.clone()));
+    assert_eq!(*harness.outcome(call), Outcome::Refused(erased));
 }

@@ -14,10 +14,12 @@ use crate::partitions::leader_commands::STATUS_RETRY_INTERVAL;
 pub(super) async fn request_outcome(
     handle: Arc<PartitionHandle>,
     id: RequestId,
+    tenant: String,
     until: Instant,
 ) -> Result<RequestOutcome, Refusal> {
     loop {
-        let reply = match tokio::time::timeout_at(until, handle.query_request_status(id)).await {
+        let query = handle.query_request_status(id, &tenant);
+        let reply = match tokio::time::timeout_at(until, query).await {
             Ok(Ok(Ok(status))) => return Ok(outcome_of(&handle, status)),
             Ok(Ok(Err(reply))) => reply,
             Ok(Err(_)) => Reply::Retry("this node has stopped"),

@@ -47,7 +47,10 @@ impl RefusalMessage {
             Some(known) => {
                 Refusal { code, kind: known.name, message: self.message, detail: self.detail }
             }
-            // A refusal of the platform, or of a newer build.
+            None if self.kind.is_empty() => {
+                Refusal { code, kind: "", message: self.message, detail: self.detail }
+            }
+            // A refusal of a newer build.
             None => Refusal::platform(code, self.message),
         }
     }

@@ -18,8 +18,8 @@ pub enum Input {
     Attempt(Token, Attempt),
     /// A read-only request.
     Read(Read),
-    /// A query for the status of a request.
-    RequestStatus(Token, RequestId),
+    /// A query for the status of a request, with the name of its tenant. Older nodes send no name.
+    RequestStatus(Token, RequestId, String),
     /// A log frame is on disk.
     Persisted {
         /// The number of the batch.

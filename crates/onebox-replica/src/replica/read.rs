@@ -14,6 +14,7 @@ use crate::capabilities::quotas;
 use crate::capabilities::timelines::FENCED;
 use crate::protocol::caller::{Consistency, Read, Token};
 use crate::protocol::clock::Clock;
+use crate::tenants::directory::erased_refusal;
 use crate::writer::outcome::ExecutionOutcome;
 use crate::writer::samples::Sampler;
 
@@ -117,12 +118,18 @@ impl Replica {
         }
     }
 
-    pub(super) fn query_request_status(&mut self, clock: Clock, token: Token, id: RequestId) {
+    pub(super) fn query_request_status(
+        &mut self,
+        clock: Clock,
+        token: Token,
+        id: RequestId,
+        tenant: &str,
+    ) {
         let Some(leader) = self.leader() else { return self.reply(token, self.redirect()) };
         if leader.reads.held() >= self.limits.held_replies_max {
             return self.reply(token, Reply::Overloaded);
         }
-        match self.request_status(clock, id) {
+        match self.request_status(clock, id, tenant) {
             Ok(status) => self.hold(HeldResponse::RequestStatus(token, status)),
             Err(fault) => self.stop_at_request(token, fault),
         }
@@ -134,7 +141,16 @@ impl Replica {
     /// stay true under the next leader, whose clock may be behind. It stays true if the log has an
     /// entry that is later than the deadline. If there is none, this function withdraws the
     /// request, which adds such an entry.
-    fn request_status(&mut self, clock: Clock, id: RequestId) -> Result<RequestStatus, Fault> {
+    fn request_status(
+        &mut self,
+        clock: Clock,
+        id: RequestId,
+        tenant: &str,
+    ) -> Result<RequestStatus, Fault> {
+        // An erasure deletes the responses, so a missing response proves nothing.
+        if erased_refusal(&self.executor.writer.state, tenant)?.is_some() {
+            return Ok(RequestStatus::Forgotten);
+        }
         let time = self.last_entry_time();
         let status =
             self.executor.writer.requests.request_status(&self.executor.writer.state, id, time)?;

@@ -429,7 +429,7 @@ impl Harness {
 
     pub(crate) fn request_status(&mut self, id: RequestId) -> RequestStatus {
         let token = self.token();
-        self.inputs.push(Input::RequestStatus(token, id));
+        self.inputs.push(Input::RequestStatus(token, id, "default".to_owned()));
         self.run_until_idle();
         self.host.request_statuses.get(&token).expect("every status query gets a response").clone()
     }

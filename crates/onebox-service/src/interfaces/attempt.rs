@@ -159,8 +159,8 @@ pub enum RequestStatus {
     NoEffect,
     /// The request can still take effect.
     Pending,
-    /// The status is no longer stored: the client has acknowledged the response, or the session has
-    /// expired.
+    /// The status is no longer stored: the client has acknowledged the response, the session has
+    /// expired, or the tenant was erased.
     Forgotten,
 }
 

@@ -297,13 +297,10 @@ impl Checker {
         id: RequestId,
         status: &RequestStatus,
     ) -> Result<(), Violation> {
-        let tenant = self.committed.erasable.get(&(id.session.0, id.sequence.0));
         match status {
             RequestStatus::TookEffect { response, .. } => {
                 acknowledged_writes_survive::check(id, self.committed.find(id), response, true)
             }
-            // An erasure deletes the response. A node admits no query of an erased tenant.
-            RequestStatus::NoEffect if tenant.is_some_and(|it| self.erased.contains(*it)) => Ok(()),
             RequestStatus::NoEffect => self.refused.add(id, &self.committed),
             RequestStatus::Pending | RequestStatus::Forgotten => Ok(()),
         }

@@ -40,7 +40,8 @@ pub(crate) enum Event {
     GiveUp(usize),
     /// The client of this operation sends it again, although it has a result.
     Repeat(usize),
-    QueryRequestStatus(usize, RequestId),
+    /// The partition, the request, and the number of its tenant.
+    QueryRequestStatus(usize, RequestId, usize),
     GatewayTick(usize),
     Operator,
     /// A command of the operator reaches a replica.

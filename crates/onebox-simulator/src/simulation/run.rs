@@ -234,7 +234,9 @@ impl Simulation {
             Event::Search(search) => self.continue_search(search),
             Event::Opening => self.continue_opening(),
             Event::Backup => self.continue_backup(),
-            Event::QueryRequestStatus(partition, id) => self.query_request_status(partition, id),
+            Event::QueryRequestStatus(partition, id, tenant) => {
+                self.query_request_status(partition, id, tenant)
+            }
             Event::GatewayTick(gateway) => self.gateway_tick(gateway),
             Event::Action(action) => self.perform_action(action.0, action.1),
             Event::ActionCompleted(done) => self.complete_action(done.0, done.1),

@@ -203,7 +203,9 @@ impl Encoder<'_> {
                 self.next.repeated = repeated;
                 self.next.code = refusal.code as i32;
                 self.next.message.push_str(&refusal.message);
-                self.next.refusal.extend_from_slice(&refusal.detail);
+                if !refusal.kind.is_empty() {
+                    self.next.refusal.extend_from_slice(&refusal.detail);
+                }
                 self.next.refusal_type.push_str(refusal.kind);
                 self.next.request_id.push_str(id);
                 self.add_message(position);

@@ -15,12 +15,16 @@ impl PartitionHandle {
     pub(crate) fn query_request_status(
         &self,
         id: RequestId,
+        tenant: &str,
     ) -> oneshot::Receiver<Result<RequestStatus, Reply>> {
         let (sender, receiver) = oneshot::channel();
         self.send_to_leader(
             ReplyTo::RequestStatus(sender),
-            |token| Ok(Input::RequestStatus(token, id)),
-            RequestBody::RequestStatus(RequestIdMessage::of(id)),
+            |token| Ok(Input::RequestStatus(token, id, tenant.to_owned())),
+            RequestBody::RequestStatus(RequestIdMessage {
+                tenant: tenant.to_owned(),
+                ..RequestIdMessage::of(id)
+            }),
         );
         receiver
     }

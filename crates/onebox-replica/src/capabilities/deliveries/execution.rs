@@ -50,7 +50,8 @@ pub(super) struct Incoming<'i> {
     pub(super) has_reply: bool,
     /// A refusal would lose the result of a message or a call.
     pub(super) origin: Origin,
-    pub(super) is_skipped: bool,
+    /// The result of a message that an operator has skipped.
+    pub(super) skip: Option<Refusal>,
 }
 
 impl Incoming<'_> {
@@ -222,7 +223,7 @@ fn receive(
             body: &message.request.value,
             has_reply: message.has_reply,
             origin: row.origin(),
-            is_skipped: number <= batch.outbox.skipped,
+            skip: (number <= batch.outbox.skipped).then(|| skipped(&batch.outbox, message.sent_at)),
         };
         let earlier = inbox.earlier_receipt(&entry.writer.state, number, request_hash).transpose();
         let receipt = match earlier
@@ -250,6 +251,17 @@ fn receive(
     Ok(DeliveryResponse { receipts, ..DeliveryResponse::default() })
 }
 
+/// Returns the result of a skipped message that has no receipt. An epoch is the log time of its
+/// start. An older message has waited during a reset or a return, and the inbox cannot show whether
+/// the previous epoch has executed it.
+fn skipped(outbox: &Outbox, sent_at: u64) -> Refusal {
+    let reason = "an operator has skipped the message";
+    match sent_at < outbox.epoch {
+        true => Refusal::platform(Code::Unknown, format!("{reason}, which may have taken effect")),
+        false => Refusal::platform(Code::Aborted, reason),
+    }
+}
+
 /// `row` is empty unless the tenant has sent the message to itself.
 fn execute_or_park(
     entry: &mut EntryContext<'_>,
@@ -257,7 +269,7 @@ fn execute_or_park(
     row: &MessageSent,
     parking: &mut Parking,
 ) -> Result<Receipt, CommandError> {
-    let result = match parking.precedes(row) && !incoming.is_skipped {
+    let result = match parking.precedes(row) && incoming.skip.is_none() {
         true => refuse(Code::FailedPrecondition, "an earlier step of the run is parked"),
         false => execute_incoming(entry, incoming),
     };
@@ -296,7 +308,7 @@ fn follow(
             body: &event.data,
             has_reply: false,
             origin: Origin::Sent,
-            is_skipped: false,
+            skip: None,
         };
         match execute_incoming(entry, &incoming) {
             Err(CommandError::Refused(_)) if executed > 0 => break,
@@ -335,8 +347,7 @@ pub(super) fn execute_incoming(
     let Incoming { tenant, from, number, name, .. } = *incoming;
     let (caller, savepoint) = (from.caller(), entry.writer.state.savepoint());
     let mut recorded = RecordedEvents::default();
-    let (method, result) = if incoming.is_skipped {
-        let refusal = Refusal::platform(Code::Aborted, "an operator has skipped the message");
+    let (method, result) = if let Some(refusal) = incoming.skip.clone() {
         (None, Err(Failure::Refused(refusal)))
     } else {
         let method = method_of(entry, incoming, &caller)?;
@@ -516,8 +527,9 @@ fn skip_messages(command: &[u8], erased: &Refusal) -> Option<DeliveryResponse> {
     let Operation::Receive(batch) = DeliveryCommand::decode(command).ok()?.operation? else {
         return None;
     };
+    let unknown = Refusal::platform(Code::Unknown, erased.message.clone());
     let numbers = batch.outbox.delivered.saturating_add(1)..=batch.outbox.skipped;
     let receipts: Vec<_> =
-        numbers.take(BATCH_MAX).map(|number| Receipt::of(number, Err(erased.clone()))).collect();
+        numbers.take(BATCH_MAX).map(|number| Receipt::of(number, Err(unknown.clone()))).collect();
     (!receipts.is_empty()).then(|| DeliveryResponse { receipts, ..DeliveryResponse::default() })
 }

@@ -120,6 +120,21 @@ fn after_a_restore_messages_wait_for_a_new_epoch() {
     assert_eq!(events(harness), 3);
 }
 
+#[test]
+fn a_skipped_message_from_before_a_reset_has_an_unknown_outcome() {
+    let harness = &mut Harness::new(Limits::default());
+    assert_eq!(deliver(harness, after(0), &["a"]), Ok(vec![true]));
+    let messages = [0, 6].map(|sent_at| BatchedMessage { sent_at, ..BatchedMessage::default() });
+    let batch = MessageBatch {
+        from: Address::new("orders", "default"),
+        outbox: Outbox { epoch: 5, skipped: 2, ..after(0) },
+        messages: messages.into(),
+    };
+    let response = execute(harness, &DeliveryCommand::new("", Operation::Receive(batch))).unwrap();
+    let refusals = Vec::from_iter(response.receipts.into_iter().map(|receipt| receipt.refusal));
+    assert_eq!(refusals, ["UNKNOWN", "ABORTED"]);
+}
+
 /// Stores the error of a delivery in an outbox, and resets the outbox.
 fn reset_after(error: &str) -> Result<(), Code> {
     let harness = &mut Harness::new(Limits::default());

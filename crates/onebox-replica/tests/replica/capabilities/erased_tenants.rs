@@ -3,6 +3,7 @@
 use onebox_replica::capabilities::erasure::ErasureCommand;
 use onebox_replica::capabilities::erasure::peers::ForgetErased;
 use onebox_replica::{Input, Limits, PartitionCommand};
+use onebox_service::attempt::{Reply, RequestStatus};
 use onebox_service::delivery::{
     BatchedMessage, Delivered, DeliveryCommand, Inbox, MessageBatch, Operation, ProgressAction,
 };
@@ -12,8 +13,8 @@ use onebox_service::timer::AnyRequest;
 use onebox_service::{Address, Code, TenantId};
 use prost::Message;
 
-use crate::capabilities::deliveries::{execute, send};
-use crate::harness::{Harness, create_tenant, place_tenant, was_repeated};
+use crate::capabilities::deliveries::{execute, execute_for, send};
+use crate::harness::{Harness, create_tenant, id, of_tenant, place_tenant, set, was_repeated};
 use crate::service::Request;
 
 fn erase(harness: &mut Harness, name: &str) {
@@ -87,4 +88,24 @@ fn the_rows_for_an_erased_tenant_go_and_its_late_messages_do_not_execute_again()
     assert_eq!(receive(&mut harness, "cells/gone", u64::MAX), Err(Code::FailedPrecondition));
     assert_eq!(receive(&mut harness, "orders/gone", u64::MAX), Ok(()));
     harness.restarted(Limits::default());
+}
+
+#[test]
+fn requests_and_messages_to_an_erased_tenant_are_not_reported_as_without_effect() {
+    let mut harness = Harness::new(Limits::default());
+    let session = harness.session();
+    let write = |sequence| of_tenant("gone", set(session, sequence, "cell", b"1"));
+    harness.execute(create_tenant(session, 1, "gone"));
+    assert_eq!(was_repeated(&harness.execute(write(2))), Ok(false));
+    erase(&mut harness, "gone");
+    let token = harness.token();
+    harness.inputs.push(Input::RequestStatus(token, id(session, 2), "gone".to_owned()));
+    harness.run_until_idle();
+    assert_eq!(harness.host.request_statuses[&token], RequestStatus::Forgotten);
+    assert!(matches!(harness.execute(write(3)), Reply::Refused(it) if it.is_tenant_erased()));
+
+    let outbox = Outbox { skipped: 1, ..Outbox::default() };
+    let batch = MessageBatch { outbox, ..MessageBatch::default() };
+    let skip = DeliveryCommand::new("", Operation::Receive(batch));
+    assert_eq!(execute_for(&mut harness, "gone", &skip).unwrap().receipts[0].refusal, "UNKNOWN");
 }

@@ -146,7 +146,7 @@ fn held_replies_max() {
     harness.turn();
     assert_eq!(harness.replica.status().queued, 6, "execution pauses at three held replies");
     let request_status = harness.token();
-    harness.inputs.push(Input::RequestStatus(request_status, id(session, 1)));
+    harness.inputs.push(Input::RequestStatus(request_status, id(session, 1), "default".to_owned()));
     harness.turn();
     assert_eq!(
         harness.reply(request_status),

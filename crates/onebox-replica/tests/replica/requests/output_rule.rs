@@ -73,7 +73,7 @@ fn replies_that_depend_on_an_unsynced_entry_wait_for_its_commit() {
     let same_key = harness.send(with_key("key", set(session, 3, "cell", b"1")));
     let other_request = harness.send(with_key("key", set(session, 4, "cell", b"2")));
     let request_status = harness.token();
-    harness.inputs.push(Input::RequestStatus(request_status, id(session, 1)));
+    harness.inputs.push(Input::RequestStatus(request_status, id(session, 1), "default".to_owned()));
     for _ in 0..3 {
         harness.turn();
         harness.tick();
@@ -143,7 +143,7 @@ fn effects_of_a_turn_have_a_fixed_order() {
     let (second, read) = (harness.send(set(session, 2, "cell", b"2")), harness.read("cell"));
     let ahead = harness.read_at_least("cell", LogIndex(99));
     let request_status = harness.token();
-    harness.inputs.push(Input::RequestStatus(request_status, id(session, 1)));
+    harness.inputs.push(Input::RequestStatus(request_status, id(session, 1), "default".to_owned()));
     harness.host.effects.clear();
     harness.turn();
     let position = harness.replica.view().position().index;

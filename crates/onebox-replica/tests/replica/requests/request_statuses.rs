@@ -94,9 +94,11 @@ fn requests_are_not_withdrawn_if_the_open_entry_is_full() {
     harness.advance_clock(SECOND);
     for sequence in 3..100 {
         let token = harness.token();
-        harness
-            .inputs
-            .push(Input::RequestStatus(token, RequestId { sequence: Sequence(sequence), ..late }));
+        harness.inputs.push(Input::RequestStatus(
+            token,
+            RequestId { sequence: Sequence(sequence), ..late },
+            "default".to_owned(),
+        ));
     }
     harness.run_until_idle();
     let count = |status: RequestStatus| {
@@ -139,9 +141,11 @@ fn a_queued_request_is_pending() {
     harness.turn();
     // The first request is in the open entry, the second one is queued.
     let token = harness.token();
-    harness
-        .inputs
-        .push(Input::RequestStatus(token, RequestId { not_after: deadline, ..id(session, 2) }));
+    harness.inputs.push(Input::RequestStatus(
+        token,
+        RequestId { not_after: deadline, ..id(session, 2) },
+        "default".to_owned(),
+    ));
     harness.run_until_idle();
     assert_eq!(harness.host.request_statuses[&token], RequestStatus::Pending);
     assert!(

@@ -54,10 +54,6 @@ impl ErasedIds {
         ids.for_each(|id| _ = self.ids.entry(id).or_default());
     }
 
-    pub(crate) fn contains(&self, id: TenantId) -> bool {
-        self.ids.contains_key(&id)
-    }
-
     /// A new timeline erases the ids without a key again.
     pub(crate) fn begin_timeline(&mut self, index: LogIndex) {
         let destroyed = self.restores.range(..index).flat_map(|(_, ids)| ids);

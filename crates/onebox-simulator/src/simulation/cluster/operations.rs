@@ -182,7 +182,8 @@ impl Simulation {
         let Completion { id, result, finished, .. } = completion;
         if let Some(id) = id.filter(|_| result == CallResult::Unknown) {
             let delay = self.random.below(STATUS_QUERY_DELAY_MAX);
-            self.at(self.now + delay, Event::QueryRequestStatus(partition, id));
+            let tenant = self.tenants.operations[sent.number].tenant;
+            self.at(self.now + delay, Event::QueryRequestStatus(partition, id, tenant));
         }
         let Tenants { all, operations, given_up, .. } = &mut self.tenants;
         let Operation { call, key, tenant, invoked, result: earlier, .. } =
@@ -299,6 +300,9 @@ impl Simulation {
                 } else {
                     requests_take_effect_once::check_refusal(refusal)?;
                 }
+                state.checker.refused.add(id, &state.checker.committed)
+            }
+            CallResult::Refused(refusal) if refusal.is_tenant_erased() => {
                 state.checker.refused.add(id, &state.checker.committed)
             }
             CallResult::Refused(_) | CallResult::Unknown => Ok(()),

@@ -271,11 +271,12 @@ impl Simulation {
 
     /// Queries the status of a request from all replicas, including those that incorrectly consider
     /// themselves the leader.
-    pub(crate) fn query_request_status(&mut self, partition: usize, id: RequestId) {
+    pub(crate) fn query_request_status(&mut self, partition: usize, id: RequestId, tenant: usize) {
         for machine in 0..self.machines.len() {
             let replica = ReplicaId { machine, partition };
             if let Some(token) = self.register(replica, PendingCaller::RequestStatus(id)) {
-                self.give(replica, Input::RequestStatus(token, id));
+                let name = self.tenants.all[tenant].name.clone();
+                self.give(replica, Input::RequestStatus(token, id, name));
             }
         }
     }

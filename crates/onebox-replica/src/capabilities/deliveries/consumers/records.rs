@@ -165,7 +165,7 @@ impl Progress<'_> {
             body: &request.value,
             has_reply: false,
             origin: Origin::Sent,
-            is_skipped: false,
+            skip: None,
         };
         execute_incoming(entry, &incoming)?;
         self.row.executed += 1;
