@@ -404,5 +404,8 @@ fn a_mirror_does_not_return_to_the_timeline_before_a_restore() {
     new.kill();
     let _old = start("old");
     mirror.await_line("belongs to a timeline that has ended");
+    mirror.kill();
+    let mirror = Server::launch(command("mirror --to bi.sqlite --at old,new"));
+    mirror.await_line("belongs to a timeline that has ended");
     assert!(!has_rows());
 }

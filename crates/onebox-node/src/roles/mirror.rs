@@ -3,8 +3,9 @@
 //!
 //! The caller provides the database. The process may end at any moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -12,7 +13,7 @@ use std::{fs, thread};
 use onebox_client::home_partition;
 use onebox_replica::Bootstrap;
 pub use onebox_replica::TimelineId;
-use onebox_replica::capabilities::timelines::{EndedTimelines, FENCED_PREFIX};
+use onebox_replica::capabilities::timelines::FENCED_PREFIX;
 use onebox_replica::copies::mirror::{Cluster, Mirror, Progress, Source, Stop};
 pub use onebox_replica::copies::mirror::{
     Commit, Database, Header, Owner, Position, Row, Target, Tenants,
@@ -43,6 +44,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval between two log lines with the lag.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// The name of the file that records an ended timeline, without the id of the timeline.
+const ENDED_PREFIX: &str = "ended-";
 
 /// Mirrors the cluster that has a node at one of the addresses. The local replicas are in the
 /// directory of the setting `data`.
@@ -62,6 +65,7 @@ pub fn run(
     let (clocks, mut log) = (Clocks::start(), Log::new());
     let mut mirror = Mirror::new(Arc::clone(service));
     let mut followed: Option<(TimelineId, Leaders)> = None;
+    let mut ended = read_ended(&settings.data)?;
     loop {
         // A restored cluster may have taken the place of the followed one.
         let is_lost = mirror.lags().all(|lag| lag.error.is_some());
@@ -71,7 +75,8 @@ pub fn run(
             let asked = leader.iter().map(|(address, _)| address).chain(addresses);
             let statuses = asked.map(|it| (it, admin::status(service.schema(), settings, it, 0)));
             let known = followed.as_ref().map(|(timeline, _)| *timeline);
-            let found = choose_timeline(statuses, known, &mirror.ended_timelines()?);
+            record_ended(&settings.data, &mirror, &mut ended)?;
+            let found = choose_timeline(statuses, known, &ended);
             log.failure("the cluster".to_owned(), found.as_ref().err().map(String::as_str));
             if let Ok((timeline, partitions)) = found
                 && (known != Some(timeline) || partitions.all as usize > mirror.lags().count())
@@ -94,6 +99,7 @@ pub fn run(
             thread::sleep(RETRY_INTERVAL);
             continue;
         };
+        let is_before_first_commit = mirror.lags().any(|lag| lag.written.is_none());
         let stepped = mirror.step(clocks.read().wall, (leaders, database), &mut |progress| {
             log.progress(progress);
         });
@@ -103,6 +109,9 @@ pub fn run(
                 "another mirror has taken over the database; run one mirror for each".to_owned(),
             ),
         })?;
+        if is_before_first_commit {
+            record_ended(&settings.data, &mirror, &mut ended)?;
+        }
         if mirror.lags().any(|lag| lag.error.is_none()) && !mirror.lacks_partitions()? {
             log.failures.remove("the cluster");
         }
@@ -115,12 +124,41 @@ pub fn run(
     }
 }
 
+/// Returns the ended timelines that earlier processes have recorded.
+fn read_ended(data: &Path) -> Result<BTreeSet<TimelineId>, String> {
+    let unreadable = |error: std::io::Error| format!("cannot read {}: {error}", data.display());
+    let mut ended = BTreeSet::new();
+    for file in fs::read_dir(data).map_err(unreadable)? {
+        let name = file.map_err(unreadable)?.file_name();
+        let id = name.to_str().and_then(|name| name.strip_prefix(ENDED_PREFIX));
+        ended.extend(id.and_then(|id| u32::from_str_radix(id, 16).ok()).map(TimelineId));
+    }
+    Ok(ended)
+}
+
+/// Records the timelines that the followed one has ended. The local replicas have them too, but a
+/// process opens its replicas only after it has chosen a timeline.
+fn record_ended(
+    data: &Path,
+    mirror: &Mirror,
+    ended: &mut BTreeSet<TimelineId>,
+) -> Result<(), StartError> {
+    for timeline in mirror.ended_timelines()?.iter() {
+        if ended.insert(timeline.id) {
+            let name = format!("{ENDED_PREFIX}{}", timeline.id);
+            identity::write_durably(data, &name, "")
+                .map_err(|error| format!("cannot write {name} to {}: {error}", data.display()))?;
+        }
+    }
+    Ok(())
+}
+
 /// Returns the timeline to follow and its number of partitions. `statuses` has the response from
 /// each address. The followed timeline stays while it has a leader without a fence.
 fn choose_timeline<'a>(
     statuses: impl Iterator<Item = (&'a Address, Result<ClusterStatus, String>)>,
     followed: Option<TimelineId>,
-    ended: &EndedTimelines,
+    ended: &BTreeSet<TimelineId>,
 ) -> Result<(TimelineId, PartitionCount), String> {
     let (mut usable, mut errors) = (BTreeMap::new(), Vec::new());
     for (address, status) in statuses {
@@ -141,15 +179,15 @@ fn choose_timeline<'a>(
 
 fn usable_timeline(
     status: &ClusterStatus,
-    ended: &EndedTimelines,
+    ended: &BTreeSet<TimelineId>,
 ) -> Result<(TimelineId, PartitionCount), &'static str> {
     let name = identity::parse_cluster_name(&status.cluster);
     let name = name.filter(|_| (1..=PARTITIONS_MAX).contains(&status.partitions));
     let timeline = timeline_of(name.ok_or("belongs to no cluster")?);
     // A learner starts no election, so it may still report a lost leader.
     let connected = status.known.iter().filter(|it| it.is_connected).map(|it| it.node);
-    if ended.has_timeline(timeline) {
-        Err("belongs to a timeline that has ended; remove it from --at")
+    if ended.contains(&timeline) {
+        Err("belongs to a timeline that has ended; remove it from --at, or use an empty --data")
     } else if status.health.contains(FENCED_PREFIX) {
         Err("is fenced; mirror the promoted site")
     } else if connected.chain([status.node]).all(|node| Some(node) != status.leader) {
@@ -258,8 +296,6 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use onebox_replica::capabilities::timelines::EndedTimeline;
-
     use super::*;
     use crate::admin::KnownNode;
 
@@ -280,8 +316,8 @@ mod tests {
 
     #[track_caller]
     fn check(followed: Option<u32>, statuses: &[&ClusterStatus], expected: Option<u32>) {
-        let (address, id, last) = (Address::peer(""), TimelineId(ENDED), LogIndex(1));
-        let ended = EndedTimelines::from_iter([EndedTimeline { id, last }]);
+        let address = Address::peer("");
+        let ended = BTreeSet::from([TimelineId(ENDED)]);
         let statuses = statuses.iter().map(|it| (&address, Ok((*it).clone())));
         let found = choose_timeline(statuses, followed.map(TimelineId), &ended);
         assert_eq!(found.ok().map(|(timeline, _)| timeline.0), expected);
