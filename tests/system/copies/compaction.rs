@@ -213,6 +213,15 @@ fn a_cluster_works_without_its_original_events() {
     assert_eq!(events_after(&b, old[0]["id"].as_str()), Err("OUT_OF_RANGE".to_owned()));
     let left = events_after(&b, None).unwrap();
     assert!(number(&left[0]["data"]["onHand"]) > 3, "{left:?}");
+    // A subscription that was at the beginning before the deletion has this position.
+    let id: Vec<&str> = text(&old[0]["id"]).split('-').collect();
+    let first = [id[0], id[1], "1", id[3], "0"].join("-");
+    assert_eq!(events_after(&b, Some(&first)), Err("OUT_OF_RANGE".to_owned()));
+    let page = b.connect().succeed(&Request::get("/onebox/v1/events"));
+    assert_eq!(events_after(&b, Some(text(&page["deletedUntil"]))).unwrap(), left);
+    subscription(&b, "create rest --start beginning");
+    let pull = Request::post("/onebox/v1/subscriptions/rest:pull", &json!({ "wait": 30 }));
+    assert_eq!(b.connect().succeed(&pull)["events"][0], left[0]);
     let last = left.last().expect("the last event is not given up");
     subscription(&b, &format!("create late --start {}", text(&last["time"])));
     let pull = Request::post("/onebox/v1/subscriptions/late:pull", &json!({ "wait": 30 }));

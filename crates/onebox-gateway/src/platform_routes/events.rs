@@ -60,7 +60,12 @@ pub(crate) async fn page(
     let page =
         page.map_err(|_| Problem::new(Code::DeadlineExceeded, "no response before the deadline"))??;
     let next = serde_json::Value::from(&page.next[..]);
-    let bytes = page_json(&page, &format!("\"next\":{next},\"isAtEnd\":{}", page.is_at_end));
+    let mut fields = format!("\"next\":{next},\"isAtEnd\":{}", page.is_at_end);
+    if !page.deleted_until.is_empty() {
+        let position = serde_json::Value::from(&page.deleted_until[..]);
+        fields += &format!(",\"deletedUntil\":{position}");
+    }
+    let bytes = page_json(&page, &fields);
     let content = Content { status: StatusCode::OK, bytes };
     let template = request.route.template;
     Ok(gateway.local_reply(template, Ok(content)).with_call_permit(permit, true))

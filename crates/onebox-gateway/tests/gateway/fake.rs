@@ -387,8 +387,13 @@ impl Backend for Node {
         };
         let events: Vec<_> = (from + 1..=5).take(query.limit).map(event).collect();
         let next = from + events.len() as u32;
-        let page =
-            EventsPage { events, next: format!("e{next}"), is_at_end: next == 5, passed: None };
+        let page = EventsPage {
+            events,
+            next: format!("e{next}"),
+            is_at_end: next == 5,
+            passed: None,
+            deleted_until: String::new(),
+        };
         let wait = if from == 5 { query.wait } else { Duration::ZERO };
         Box::pin(async move {
             tokio::time::sleep(wait).await;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use onebox_gateway::erased;
 use onebox_replica::capabilities::events::{
-    EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica,
+    EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica, empty_until,
 };
 use onebox_replica::capabilities::moves::{Location, Residence};
 use onebox_replica::capabilities::timelines;
@@ -248,6 +248,7 @@ impl EventFeed {
             let skipped = erased::spawn_blocking(move || search.skip(&view)).await;
             search = skipped.map_err(|_| stopping())?.map_err(unreadable)?;
         }
+        let mut deleted_until = String::new();
         loop {
             changes.mark_unchanged();
             if handle.is_stopping() {
@@ -262,15 +263,25 @@ impl EventFeed {
                     let _ = tokio::time::timeout_at(until, changes.changed()).await;
                     continue;
                 }
+                SearchStep::Moved(_) if !deleted_until.is_empty() => {
+                    let next = deleted_until.clone();
+                    let page = EventsPage { next, deleted_until, ..EventsPage::default() };
+                    return Ok(Found::Page(page));
+                }
                 SearchStep::Moved(next) => return Ok(Found::Moved(next)),
                 SearchStep::Page(PageEnd { next, is_at_end, passed }) => {
                     let next = handle.client_ids.write_event(handle.partition, tenant, next);
                     let passed = Some(passed);
-                    return Ok(Found::Page(EventsPage { events, next, is_at_end, passed }));
+                    let page = EventsPage { events, next, is_at_end, passed, deleted_until };
+                    return Ok(Found::Page(page));
                 }
             };
             if part.is_given_up {
                 search.add_given_up(part.last)?;
+                if may_have_events(handle, tenant, part.last).await? {
+                    let oldest = EventPosition::after(part.last);
+                    deleted_until = handle.client_ids.write_event(handle.partition, tenant, oldest);
+                }
                 continue;
             }
             search.add(part.last, &part.events, FeedEvent::place, |event| {
@@ -309,6 +320,18 @@ impl EventFeed {
             }
         }
         Ok(low)
+    }
+
+    /// Returns the last entry that is given up. `None` if this node has the first entry, or cannot
+    /// read its archive.
+    pub(crate) async fn given_up(&self, handle: &PartitionHandle) -> Option<LogIndex> {
+        let first = LogIndex(1);
+        if handle.status().is_some_and(|status| status.replica.local_from <= first) {
+            return None;
+        }
+        let missing =
+            self.chunk(handle, first, handle.published().max(first)).await.ok()?.missing?;
+        missing.is_given_up.then_some(LogIndex(missing.last))
     }
 
     /// Returns a part that contains the entry, from memory or from the log.
@@ -407,6 +430,17 @@ impl EventFeed {
         let message = format!("this node cannot read log entry {entry}; use another node");
         Err(Refusal::platform(Code::Unavailable, message))
     }
+}
+
+/// Returns false if a tenant has no events in the entries up to `last`.
+async fn may_have_events(
+    handle: &PartitionHandle,
+    tenant: TenantId,
+    last: LogIndex,
+) -> Result<bool, Refusal> {
+    let Some(view) = handle.published_view() else { return Ok(true) };
+    let empty = erased::spawn_blocking(move || empty_until(&view, tenant, 0)).await;
+    Ok(empty.map_err(|_| stopping())?.map_err(unreadable)? < last)
 }
 
 impl SearchedReplica for PartitionHandle {

@@ -35,6 +35,7 @@ pub(super) async fn read_events(
     query: EventsQuery,
 ) -> Result<EventsPage, Refusal> {
     let EventsQuery { after, types, limit, bytes, wait } = query;
+    let has_position = after.is_some();
     let (handle, id) = find_tenant(partitions, tenant).await?;
     let (mut handle, mut id, mut after) = match after.as_deref() {
         None => first_position(partitions, tenant, &handle, id).await?,
@@ -59,6 +60,14 @@ pub(super) async fn read_events(
         };
         match found {
             Found::Moved(next) => (handle, id, after) = start_of(partitions, tenant, next).await?,
+            Found::Page(page) if has_position && !page.deleted_until.is_empty() => {
+                let message = format!(
+                    "`archive drop-originals` has deleted the events after this position; to \
+                     continue without them, seek to {}",
+                    page.deleted_until
+                );
+                return Err(Refusal::platform(Code::OutOfRange, message));
+            }
             Found::Page(page) => return Ok(page),
         }
     }
@@ -145,7 +154,7 @@ pub(super) async fn find_position(
         let exists = of.partition != partition || after.entry <= last.next();
         return if exists { Ok(start) } else { in_future() };
     }
-    let (handle, id, after) = match (&start[..], Timestamp::read(&start)) {
+    let (handle, id, mut after) = match (&start[..], Timestamp::read(&start)) {
         ("beginning", _) => first_position(partitions, tenant, &handle, id).await?,
         ("now", _) => (handle, id, EventPosition { entry: last.next(), number: 0 }),
         (_, Ok(time)) => {
@@ -175,6 +184,11 @@ pub(super) async fn find_position(
             return Err(Refusal::platform(Code::InvalidArgument, message));
         }
     };
+    // The position names the oldest remaining entry, so that only a later deletion is an error.
+    if after.entry == LogIndex(1) {
+        let given_up = tokio::time::timeout(deadline / 2, handle.events.given_up(&handle)).await;
+        after = given_up.ok().flatten().map_or(after, EventPosition::after);
+    }
     Ok(handle.client_ids.write_event(handle.partition, id, after))
 }
 

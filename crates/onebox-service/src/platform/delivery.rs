@@ -173,6 +173,10 @@ pub struct EventsPage {
     /// format 3 do not count them.
     #[prost(uint64, optional, tag = "4")]
     pub passed: Option<u64>,
+    /// The position after the deleted entries, if a read from the beginning has skipped some that
+    /// may have had events of the tenant. Otherwise empty.
+    #[prost(string, tag = "5")]
+    pub deleted_until: String,
 }
 
 impl EventsPage {

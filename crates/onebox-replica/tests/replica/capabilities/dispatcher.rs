@@ -112,7 +112,13 @@ impl Courier {
         let events = (1..).zip(&self.events).skip(after).map(event).collect();
         // As in a real log, each entry moves the position of the end.
         let next = format!("{}@{}", self.events.len(), self.harness.replica.status().last);
-        Ok(EventsPage { events, next, is_at_end: true, passed: Some(self.passed) })
+        Ok(EventsPage {
+            events,
+            next,
+            is_at_end: true,
+            passed: Some(self.passed),
+            deleted_until: String::new(),
+        })
     }
 
     fn send(&mut self, to: &str, key: &str) {

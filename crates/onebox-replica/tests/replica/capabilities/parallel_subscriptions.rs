@@ -48,7 +48,13 @@ fn page(values: &[u64], after: usize, limit: usize) -> EventsPage {
         ..CommittedEvent::default()
     };
     let (events, is_at_end) = ((after..end).map(event).collect(), end == values.len());
-    EventsPage { events, next: end.to_string(), is_at_end, passed: Some(0) }
+    EventsPage {
+        events,
+        next: end.to_string(),
+        is_at_end,
+        passed: Some(0),
+        deleted_until: String::new(),
+    }
 }
 
 /// Runs a new dispatcher for some virtual seconds. A post without a completion hangs.

@@ -147,7 +147,13 @@ impl Simulation {
             CommittedEvent { id, sequence, name, data: event.value.into(), json: "{}".into() }
         });
         let (events, next) = (events.collect(), last.to_string());
-        Completion::Read(EventsPage { events, next, is_at_end: last == count, passed: Some(0) })
+        Completion::Read(EventsPage {
+            events,
+            next,
+            is_at_end: last == count,
+            passed: Some(0),
+            deleted_until: String::new(),
+        })
     }
 
     pub(crate) fn receive_post(&mut self, tenant: usize, sequence: u64) -> Completion {

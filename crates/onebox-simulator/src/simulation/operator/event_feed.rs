@@ -142,7 +142,13 @@ impl Simulation {
                 SearchStep::Page(PageEnd { next, is_at_end, passed }) => {
                     let next = EventCursor { position: next, ..cursor }.to_string();
                     let (events, passed) = (std::mem::take(&mut search.events), Some(passed));
-                    return Ok(Some(EventsPage { events, next, is_at_end, passed }));
+                    return Ok(Some(EventsPage {
+                        events,
+                        next,
+                        is_at_end,
+                        passed,
+                        deleted_until: String::new(),
+                    }));
                 }
             }
         }

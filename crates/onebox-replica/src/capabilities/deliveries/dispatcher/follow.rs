@@ -77,6 +77,14 @@ impl Task for FollowTask {
 
     fn complete(&mut self, now: u64, completion: Completion) {
         match completion {
+            Completion::Read(page) if !page.deleted_until.is_empty() => {
+                let error = format!(
+                    "OUT_OF_RANGE: the service has deleted its oldest events; to continue without \
+                     them, run `messages seek` with the position {}",
+                    page.deleted_until
+                );
+                self.complete(now, Completion::Failed(error));
+            }
             Completion::Read(mut page) => {
                 self.passed += page.passed_or_many();
                 let is_due = page.next != self.row.position
@@ -107,5 +115,24 @@ impl Task for FollowTask {
                 unreachable!("the task of a followed service sends no webhooks")
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_after_deleted_events_is_an_error_and_keeps_the_position() {
+        let mut task = FollowTask::new(0);
+        let page = EventsPage {
+            next: "a-9".to_owned(),
+            deleted_until: "a-7".to_owned(),
+            ..EventsPage::default()
+        };
+        task.complete(1, Completion::Read(page));
+        let command = task.command.expect("the task stores the error");
+        assert_eq!(command.page, EventsPage::default());
+        assert!(command.error.ends_with("a-7"), "{}", command.error);
     }
 }
