@@ -5,6 +5,7 @@ pub(crate) mod clock_skew;
 pub(crate) mod confirmation;
 pub(crate) mod disk_space;
 pub(crate) mod divergence;
+pub(crate) mod flush_gate;
 pub(crate) mod lag;
 pub(crate) mod log_clock;
 pub(crate) mod lost_checkpoint;

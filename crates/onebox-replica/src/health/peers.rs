@@ -11,6 +11,7 @@ use onebox_store::log::WritePosition;
 use super::ack_policy::AppliedIndexes;
 use super::clock_skew::ClockSkew;
 use super::divergence::DivergedPeers;
+use super::flush_gate::FlushGate;
 use super::versions::PeerVersions;
 use crate::protocol::clock::Clock;
 use crate::protocol::membership::{Membership, PeerId};
@@ -26,6 +27,7 @@ pub(crate) struct Peers {
     pub(crate) clocks: ClockSkew,
     pub(crate) applied: AppliedIndexes,
     pub(crate) diverged: DivergedPeers,
+    pub(crate) flush_gate: FlushGate,
     write_positions: BTreeMap<PeerId, Written>,
     /// Peers whose last message declined leadership, see [`PeerMessage::declines_leadership`].
     unfit_to_lead: BTreeSet<PeerId>,
@@ -49,6 +51,7 @@ impl Peers {
             self.clocks.record(message, clock, ticks);
         }
         self.applied.record(from, LogIndex(message.applied_index));
+        self.flush_gate.record_applied(LogIndex(message.applied_index));
         self.record_write_position(
             from,
             (LogIndex(message.floor), WritePosition(message.write_position)),

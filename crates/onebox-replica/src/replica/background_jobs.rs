@@ -68,7 +68,7 @@ pub(crate) struct BackgroundJobs {
 struct Flushes {
     running: bool,
     completed: u64,
-    /// The running flush, while it waits for the sync of this entry.
+    /// The running flush, while it waits for the sync of this entry, or for a peer to apply it.
     held: Option<(LogIndex, Job)>,
     /// The last flush failed because the disk was full. It is repeated at tick `retry_at`.
     postponed: bool,
@@ -144,6 +144,10 @@ impl BackgroundJobs {
 
     pub(crate) fn is_flushing(&self) -> bool {
         self.flush.running
+    }
+
+    pub(crate) fn is_flush_held(&self) -> bool {
+        self.flush.held.is_some()
     }
 
     /// Allots the room for the writes of a tick. The room shrinks while a flush lasts, so that

@@ -28,6 +28,9 @@ impl Replica {
         }
         let (index, digest) = (LogIndex(report.index), report.digest()?);
         let own = self.comparison.receive(from, index, digest, self.ticks);
+        if own.is_some_and(|own| own != digest) {
+            self.peers.flush_gate.record_dispute(index, self.ticks);
+        }
         if let Some(own) = own.filter(|_| !report.is_response) {
             self.send(from, PeerBody::StateReport(StateReport::new(index, own, true)));
         }
@@ -40,6 +43,9 @@ impl Replica {
     /// This leader must reopen its state: a peer disagrees, and too few voters are reachable to
     /// decide. If the memory of this leader failed, it agrees with the peer afterwards.
     pub(super) fn compare_states(&mut self) -> Result<(), StopReason> {
+        if self.peers.flush_gate.tick(self.ticks) {
+            return Err(StopReason::Reopen);
+        }
         if mutant("states not compared") {
             return Ok(());
         }

@@ -462,7 +462,12 @@ impl Replica {
                     added.map_err(|what| StopReason::CannotApply { at: index, what })?;
                 }
                 let time = match &mut self.role {
-                    Role::Leader(leader) => leader.mark_committed(index),
+                    Role::Leader(leader) => {
+                        if self.consensus.has_other_voters() {
+                            self.peers.flush_gate.record_executed(index);
+                        }
+                        leader.mark_committed(index)
+                    }
                     Role::Replaying { .. }
                     | Role::Follower
                     | Role::AwaitingSnapshot(_)

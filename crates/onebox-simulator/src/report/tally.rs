@@ -10,8 +10,6 @@ use crate::plan::capabilities::{Capability, Mix};
 pub(crate) const WRONG_HASHES: &str = "a leader with a memory failure has logged wrong hashes";
 /// The reason to omit the checks that need a cluster which has finished its work.
 pub(crate) const UNFINISHED: &str = "the majority is lost, and no recovery is possible";
-/// The reason to omit those checks if the voters cannot decide which state is correct.
-pub(crate) const TIED: &str = "half of the voters have the wrong state of a leader";
 
 /// How often something happened, by its description.
 pub type Counts = BTreeMap<String, u64>;

@@ -4,16 +4,14 @@
 use onebox_replica::Bootstrap;
 use onebox_replica::capabilities::timelines;
 use onebox_replica::limits::{MEMBERS_MAX, REQUEST_RESTART_AFTER};
-use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
-use onebox_service::{Format, added_index, buggify, version};
+use onebox_service::{Format, added_index, version};
 use onebox_store::LogIndex;
 
 use crate::invariants::partition::Partition;
 use crate::invariants::requests::responses_are_linearizable;
 use crate::invariants::tenants::NewWorkload;
 use crate::plan::faults::Fault;
-use crate::report::tally::TIED;
 use crate::report::verdict::{Verdict, Violation, seconds};
 use crate::simulation::operator::second_service::followed_events;
 use crate::simulation::{Phase, Simulation};
@@ -64,11 +62,9 @@ impl Simulation {
                             self.repair_minority();
                             self.phase = Phase::Recovering { since: self.now };
                         }
-                        Err((invariant, what)) if self.now > since + limit => self
-                            .stuck_unless_tied(
-                                invariant,
-                                format!("{what}: {}", self.describe_state()),
-                            ),
+                        Err((invariant, what)) if self.now > since + limit => {
+                            self.stuck(invariant, format!("{what}: {}", self.describe_state()))
+                        }
                         Err(_) => {}
                     }
                 } else if self.now > since + limit {
@@ -78,7 +74,7 @@ impl Simulation {
                         seconds(limit),
                         self.describe_state()
                     );
-                    self.stuck_unless_tied(SERVES, message);
+                    self.stuck(SERVES, message);
                 }
             }
             Phase::Recovering { since } => {
@@ -104,7 +100,7 @@ impl Simulation {
                         seconds(limit),
                         self.describe_state()
                     );
-                    self.stuck_unless_tied(RECOVERS, message);
+                    self.stuck(RECOVERS, message);
                 }
             }
             Phase::CatchingUp { since } => {
@@ -126,14 +122,14 @@ impl Simulation {
                     if self.has_caught_up()
                         && let Err((invariant, message)) = self.check_background_work()
                     {
-                        return self.stuck_unless_tied(invariant, message);
+                        return self.stuck(invariant, message);
                     }
                     let message = format!(
                         "some replicas have not caught up {} after the last request: {}",
                         seconds(limit),
                         self.describe_state()
                     );
-                    self.stuck_unless_tied(RECOVERS, message);
+                    self.stuck(RECOVERS, message);
                 }
             }
             Phase::Faults | Phase::Done => {}
@@ -266,29 +262,6 @@ impl Simulation {
             machines.join("; "),
             checker.entries.last()
         )
-    }
-
-    fn stuck_unless_tied(&mut self, invariant: &'static str, message: String) {
-        match self.are_states_tied() {
-            true => self.end_unfinished(TIED),
-            false => self.stuck(invariant, message),
-        }
-    }
-
-    /// Returns true if the wrong state of a leader has reached half of the voters through snapshots,
-    /// and the other half has diverged from it. No majority can then decide.
-    fn are_states_tied(&self) -> bool {
-        let is_tied = |(number, partition): (usize, &Partition)| {
-            let voters = &partition.members.1.voters;
-            let machines = self.machines.iter().filter(|it| voters.contains(&it.id().0));
-            let replicas =
-                Vec::from_iter(machines.filter_map(|it| Some(&it.running(number)?.replica)));
-            let Some(entry) = replicas.iter().find_map(|it| it.diverged_at()) else { return false };
-            let diverged = replicas.iter().filter(|it| it.diverged_at() == Some(entry)).count();
-            let passed = replicas.iter().filter(|it| it.status().applied >= entry).count();
-            diverged > 1 && diverged == passed && diverged + passed == voters.len()
-        };
-        buggify::happened(LEADER_MEMORY_FAILS) && self.partitions.iter().enumerate().any(is_tied)
     }
 
     /// Ends a run whose cluster needs an operator, and checks what must hold nevertheless.

@@ -1,8 +1,8 @@
-//! Tests of a partition in which only a diverged replica has the last entries.
+//! Tests of a partition whose replicas compute different rows.
 
 use onebox_replica::{AckPolicy, Input, Limits, Notice};
 
-use super::Cluster;
+use super::{Cluster, limits_of_a_short_log};
 use crate::harness::{set, was_repeated};
 use crate::service::Replay;
 
@@ -67,4 +67,24 @@ fn a_diverged_replica_gives_up_the_leadership_although_no_other_one_wants_it() {
     cluster.restart(0, Replay::OtherValues);
     cluster.harnesses[1].inputs.push(Input::DiskFree { bytes: 0 });
     assert_eq!(await_leader(&mut cluster, [Replay::OtherValues, Replay::Correct]), 1);
+}
+
+#[test]
+fn a_lagging_voter_computes_a_disputed_entry_itself_and_outvotes_the_leader() {
+    let (mut cluster, leader) = Cluster::new(limits_of_a_short_log(), AckPolicy::Committed);
+    cluster.harnesses.swap(0, leader);
+    cluster.ids.swap(0, leader);
+    cluster.restart(1, Replay::OtherValues);
+    cluster.restart(2, Replay::OtherValues);
+    let session = cluster.session(0);
+    // After a flush, the leader would remove most of these entries from its log.
+    for sequence in 1..=60 {
+        cluster.harnesses[0].send(set(session, sequence, &format!("cell {sequence}"), &[7; 4_000]));
+        cluster.tick(&mut |to, _| to != 2);
+    }
+    let disputed = cluster.harnesses[1].replica.diverged_at().expect("its rows differ");
+    let is_flush = |it: &Notice| matches!(it, Notice::Flushed { at, .. } if *at >= disputed);
+    assert!(!cluster.harnesses[0].host.notices.iter().any(is_flush));
+    (0..30).for_each(|_| cluster.tick(&mut |_, _| true));
+    assert_eq!(cluster.harnesses[0].replica.diverged_at(), Some(disputed));
 }
