@@ -498,6 +498,7 @@ impl RequestTable {
             }
             delete(space, TenantId::PLATFORM, row_numbers::SESSION_EXPIRY, &(time.0, session))?;
             delete(space, TenantId::PLATFORM, row_numbers::SESSION, &session)?;
+            delete_unconfirmed(space, session)?;
             let open = read_counter(space, Counter::OpenSessions)?;
             write_counter(space, Counter::OpenSessions, open.saturating_sub(1))?;
             self.sessions.remove(&session);
@@ -542,6 +543,12 @@ pub(crate) fn skip_sessions(space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
     let last = read_counter(space, Counter::LastSession)?;
     let skipped = if mutant("sessions reused after a recovery") { 0 } else { SESSIONS_SKIPPED };
     write_counter(space, Counter::LastSession, last.saturating_add(skipped))
+}
+
+/// Deletes the row only if it exists, because a deletion changes the row hash of the entry.
+fn delete_unconfirmed(space: &mut dyn KeyspaceMut, session: u64) -> Result<(), Fault> {
+    let key = key(TenantId::PLATFORM, row_numbers::UNCONFIRMED, &session);
+    if space.get(&key)?.is_some() { space.delete(&key) } else { Ok(()) }
 }
 
 /// Expired rows of an expiry index, and the expiry time of the first row after them.

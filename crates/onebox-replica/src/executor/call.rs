@@ -20,7 +20,7 @@ use crate::requests::REFUSED;
 use crate::requests::idempotency_keys::KnownKey;
 use crate::requests::import_marks::{KnownRow, Mark};
 use crate::tenants::directory;
-use crate::writer::outcome::{ExecutionOutcome, done, refuse};
+use crate::writer::outcome::{ExecutionOutcome, done, refuse, unconfirmed_reply};
 use crate::writer::records::platform_record;
 use crate::writer::samples::Unlogged;
 use crate::writer::seeds::request_seed;
@@ -239,14 +239,14 @@ impl Executor {
         if let Some(own_key) = mark.response_key() {
             let (state, now) = (&self.writer.state, self.writer.open.time);
             for key in [&own_key[..], mark.row.former_key] {
-                if let KnownKey::Answered(response) = self.writer.requests.known_key(
-                    state,
-                    mark.tenant,
-                    key,
-                    mark.fingerprint,
-                    now,
-                )? {
-                    return Ok(done(response, true));
+                let requests = &mut self.writer.requests;
+                match requests.known_key(state, mark.tenant, key, mark.fingerprint, now)? {
+                    KnownKey::Answered(response) => return Ok(done(response, true)),
+                    KnownKey::Unconfirmed => return Ok(unconfirmed_reply()),
+                    KnownKey::New
+                    | KnownKey::Refused(_)
+                    | KnownKey::DifferentRequest
+                    | KnownKey::TableFull(_) => {}
                 }
             }
         }
@@ -313,6 +313,7 @@ impl Executor {
                 KnownKey::Refused(refusal) => Some(ExecutionOutcome::NoEffect(
                     Reply::RefusedEarlier(self.stored_refusal(&refusal)),
                 )),
+                KnownKey::Unconfirmed => Some(ExecutionOutcome::NoEffect(unconfirmed_reply())),
                 KnownKey::DifferentRequest => Some(refuse(
                     Code::Aborted,
                     "this Idempotency-Key was used for a different request; use a new key for each \

@@ -8,9 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use onebox_service::attempt::{Attempt, Command, Reply};
+use bytes::Bytes;
+use onebox_service::attempt::{Attempt, Command};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace};
+use onebox_service::{Fault, Keyspace};
 use onebox_store::LogIndex;
 
 use crate::limits::{
@@ -24,7 +25,8 @@ use crate::requests::request_hashes::RequestHashes;
 use crate::tenants::directory;
 use crate::writer::reexecution::Unreproduced;
 
-/// The confirmations of one replica, as a follower and as a leader. They are only in memory.
+/// The confirmations of one replica, as a follower and as a leader. They are only in memory, until
+/// a leader [logs](crate::capabilities::unconfirmed) a failure.
 #[derive(Debug, Default)]
 pub(crate) struct Confirmations {
     own: ExecutionReport,
@@ -45,6 +47,8 @@ pub(crate) struct Confirmations {
 struct PendingEntry {
     index: LogIndex,
     requests: Vec<RequestHashes>,
+    /// The entry as the log stores it.
+    stored: Bytes,
     /// The tick from which the leader no longer waits for more than a majority of the reports.
     deadline: u64,
 }
@@ -55,14 +59,6 @@ enum Vote {
     Confirms,
     Disputes,
     Abstains,
-}
-
-/// Returns the error for the callers of an unconfirmed entry.
-pub(crate) fn unconfirmed_reply() -> Reply {
-    let message = "the request is in the log and took effect, but its result may be wrong: no \
-                   majority of the nodes confirmed the result; do not repeat the request; check \
-                   its events (see docs/operate/durability.md#confirm-results)";
-    Reply::refused(Code::DataLoss, message)
 }
 
 impl Confirmations {
@@ -123,11 +119,12 @@ impl Confirmations {
     pub(crate) fn committed(
         &mut self,
         index: LogIndex,
-        data: &[u8],
+        stored: &Bytes,
+        decrypted: &[u8],
         ticks: u64,
     ) -> Result<(), String> {
         let mut requests = Vec::new();
-        for record in Entry::decode(data)?.records() {
+        for record in Entry::decode(decrypted)?.records() {
             let record = record?;
             let private = record.private()?;
             if !private.inputs.is_empty() {
@@ -136,7 +133,12 @@ impl Confirmations {
         }
         if !requests.is_empty() {
             let deadline = ticks + CONFIRMATION_TICKS_MAX;
-            self.pending.push_back(PendingEntry { index, requests, deadline });
+            self.pending.push_back(PendingEntry {
+                index,
+                requests,
+                stored: stored.clone(),
+                deadline,
+            });
         }
         Ok(())
     }
@@ -147,7 +149,7 @@ impl Confirmations {
         leader: PeerId,
         members: &Membership,
         ticks: u64,
-    ) -> Option<LogIndex> {
+    ) -> Option<(LogIndex, Bytes)> {
         loop {
             let PendingEntry { index, deadline, .. } = *self.pending.front()?;
             let vote = |voter: PeerId| match voter == leader {
@@ -163,10 +165,11 @@ impl Confirmations {
             } else if ticks < deadline || !is_majority(members, |voter| vote(voter).is_some()) {
                 return None;
             }
-            for request in self.pending.pop_front()?.requests {
+            let PendingEntry { requests, stored, .. } = self.pending.pop_front()?;
+            for request in requests {
                 self.add_unconfirmed(request);
             }
-            return Some(index);
+            return Some((index, stored));
         }
     }
 

@@ -7,8 +7,8 @@
 
 use std::collections::VecDeque;
 
-use onebox_service::Time;
 use onebox_service::attempt::Reply;
+use onebox_service::{Code, Time};
 use onebox_store::LogIndex;
 
 use super::admission::Queue;
@@ -143,6 +143,14 @@ impl Leader {
         }
     }
 
+    /// Like [`Leader::fail_entry`], but the errors wait for the open entry.
+    pub(crate) fn fail_after_open_entry(&mut self, index: LogIndex, error: &Reply) {
+        if let Some(entry) = self.committed.iter_mut().find(|entry| entry.index == index) {
+            let failed = entry.replies.extract_if(.., |(_, it)| matches!(it, Reply::Done { .. }));
+            self.open_replies.extend(failed.map(|(token, _)| (token, error.clone())));
+        }
+    }
+
     /// Acknowledges the next committed entry, if it is not after `up_to`.
     pub(crate) fn acknowledge(&mut self, up_to: LogIndex) -> Option<SealedEntry> {
         let entry = self.committed.pop_front_if(|entry| entry.index <= up_to)?;
@@ -184,11 +192,11 @@ impl Leader {
             let tokens = entry.replies.into_iter().map(|(token, _)| token);
             replies.extend(tokens.map(|token| (token, Reply::Unknown(unknown.to_owned()))));
         }
-        let open = self.open_replies.into_iter().map(|(token, _)| token);
+        replies.extend(self.open_replies.iter().map(|(token, it)| (*token, after_undo(it, retry))));
         let queued = std::iter::from_fn(|| self.queue.pop()).filter_map(|it| Some(it.attempt()?.0));
         let held = self.reads.take_held().into_iter().map(|held| held.token());
         let reads = self.reads.take_reads().into_iter().map(|read| read.token);
-        let tokens = open.chain(queued).chain(held).chain(reads);
+        let tokens = queued.chain(held).chain(reads);
         replies.extend(tokens.map(|token| (token, Reply::Retry(retry))));
         if let Some((_, token)) = self.membership_change {
             let words = "leadership was lost before the membership change was committed: check \
@@ -197,6 +205,15 @@ impl Leader {
         }
         replies
     }
+}
+
+/// Returns the response that replaces one whose entry was undone.
+pub(crate) fn after_undo(reply: &Reply, reason: &'static str) -> Reply {
+    // The error of an unconfirmed result belongs to a request in an earlier, committed entry.
+    if matches!(reply, Reply::Refused(refusal) if refusal.code == Code::DataLoss) {
+        return Reply::Unknown(reason.to_owned());
+    }
+    Reply::Retry(reason)
 }
 
 #[cfg(test)]
@@ -221,6 +238,19 @@ mod tests {
         };
         assert_eq!(acknowledged(3), [0; 0], "entries of earlier leaders come first");
         assert_eq!(acknowledged(9), [4, 5], "entry 6 is not committed");
+    }
+
+    #[test]
+    fn an_error_that_is_not_logged_leaves_the_outcome_unknown() {
+        let mut leader = Leader::new(LogIndex(4), Time(0));
+        let replies = vec![(Token(1), Reply::Done { response: Vec::new(), repeated: false })];
+        leader.add_sealed(SealedEntry { replies, ..entry(5, 1) });
+        leader.mark_committed(LogIndex(5));
+        leader.fail_after_open_entry(LogIndex(5), &Reply::refused(Code::DataLoss, "unconfirmed"));
+        while let Some(entry) = leader.acknowledge(LogIndex(5)) {
+            assert!(entry.replies.is_empty());
+        }
+        assert_eq!(leader.end("lost", "lost"), [(Token(1), Reply::Unknown("lost".to_owned()))]);
     }
 
     #[test]

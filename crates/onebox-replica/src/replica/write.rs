@@ -21,12 +21,12 @@ use onebox_store::log::Appended;
 use super::admission::Task;
 use super::commands::Turn;
 use super::effect::{AppliedEntry, Effects};
-use super::leader::{Leader, SealedEntry};
+use super::leader::{Leader, SealedEntry, after_undo};
 use super::reads::HeldResponse;
 use super::{Replica, Role, STOPPED};
 use crate::capabilities::timers::firing;
+use crate::capabilities::unconfirmed::{self, Logging, UnconfirmedCalls};
 use crate::consensus::{CommittedEntry, CommittedPayload};
-use crate::health::confirmation::unconfirmed_reply;
 use crate::health::log_clock::{JumpLimits, LogClock};
 use crate::limits::{CLOCK_JUMP_MAX, REQUEST_COST, SHARED_TURN_COST_MAX, TURN_MICROS_MAX};
 use crate::log::encryption::decrypt_entry;
@@ -36,7 +36,7 @@ use crate::protocol::notice::Notice;
 use crate::protocol::slow_requests::SlowRequest;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::fair_queue::{Class, Queued, Size};
-use crate::writer::outcome::ExecutionOutcome;
+use crate::writer::outcome::{ExecutionOutcome, unconfirmed_reply};
 use crate::writer::turn_time::Work;
 
 /// Ticks without a write after which a frame marks the end of the log: one second by default.
@@ -198,9 +198,7 @@ impl Replica {
         let ended = ended.and_then(|outcome| {
             let is_repeated =
                 matches!(outcome, ExecutionOutcome::NoEffect(Reply::Done { repeated: true, .. }));
-            if is_repeated
-                && self.confirmations.is_unconfirmed(attempt, &self.executor.writer.state)?
-            {
+            if is_repeated && self.fail_if_unconfirmed(attempt)? {
                 return Ok(ExecutionOutcome::NoEffect(unconfirmed_reply()));
             }
             Ok(outcome)
@@ -222,6 +220,19 @@ impl Replica {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if an attempt repeats a request whose stored response may be wrong. Logs a
+    /// dispute that is only in the memory of this replica.
+    fn fail_if_unconfirmed(&mut self, attempt: &Attempt) -> Result<bool, Fault> {
+        let state = &self.executor.writer.state;
+        if !self.confirmations.is_unconfirmed(attempt, state)? {
+            return unconfirmed::is_logged(state, attempt.id);
+        }
+        let calls = UnconfirmedCalls::of_attempt(state, attempt)?;
+        // The records fit, because requests are executed only while the open entry has room.
+        calls.log(&mut self.executor.entry())?;
+        Ok(true)
     }
 
     /// Begins an entry, unless the open one has content.
@@ -336,10 +347,13 @@ impl Replica {
         }
         self.executor.undo_sealed_entry();
         // Held responses may depend on the entry.
-        let held = leader.reads.take_held().into_iter().map(|held| held.token());
-        let tokens: Vec<Token> = replies.into_iter().map(|(token, _)| token).chain(held).collect();
-        for token in tokens {
-            self.reply(token, Reply::Retry("the entry was rejected by the consensus"));
+        let held = leader.reads.take_held();
+        let reason = "the entry was rejected by the consensus";
+        for (token, reply) in replies {
+            self.reply(token, after_undo(&reply, reason));
+        }
+        for response in held {
+            self.reply(response.token(), Reply::Retry(reason));
         }
         Ok(false)
     }
@@ -458,7 +472,7 @@ impl Replica {
                 bytes = data.len();
                 if self.is_leader() && self.ack_policy.build().is_some() {
                     let added = decrypt_entry(self.executor.writer.state.keys(), &data)
-                        .and_then(|data| self.confirmations.committed(index, &data, self.ticks));
+                        .and_then(|it| self.confirmations.committed(index, &data, &it, self.ticks));
                     added.map_err(|what| StopReason::CannotApply { at: index, what })?;
                 }
                 let time = match &mut self.role {
@@ -618,7 +632,6 @@ impl Replica {
 
     /// Sends the responses whose entries are acknowledged.
     pub(super) fn respond(&mut self) {
-        self.fail_unconfirmed_entries();
         let has_unacknowledged =
             self.leader().is_some_and(|leader| leader.committed_unacknowledged() > 0);
         let up_to = if has_unacknowledged { self.acknowledgeable() } else { LogIndex(0) };
@@ -645,19 +658,49 @@ impl Replica {
     }
 
     /// Gives an error to the callers of entries that no majority confirms.
-    fn fail_unconfirmed_entries(&mut self) {
+    pub(super) fn fail_unconfirmed_entries(&mut self, clock: Clock) -> Result<(), StopReason> {
         let (own, ticks) = (self.consensus.id(), self.ticks);
-        while let Role::Leader(leader) = &mut self.role
-            && let Some(at) =
+        while self.is_leader()
+            && let Some((at, stored)) =
                 self.confirmations.next_unconfirmed(own, self.consensus.membership(), ticks)
         {
-            leader.fail_entry(at, &unconfirmed_reply());
+            let logging = self.log_unconfirmed(clock, at, &stored);
+            let Role::Leader(leader) = &mut self.role else { break };
+            match logging {
+                Ok(Logging::Complete) if !self.executor.is_empty() => {
+                    leader.fail_after_open_entry(at, &unconfirmed_reply())
+                }
+                Ok(Logging::Complete | Logging::Impossible) => {
+                    leader.fail_entry(at, &unconfirmed_reply())
+                }
+                // The clients repeat their requests, and each repetition logs its own records.
+                Ok(Logging::Incomplete) | Err(_) => {
+                    let reason = "no majority of the nodes confirmed the result";
+                    leader.fail_entry(at, &Reply::Unknown(reason.to_owned()));
+                }
+            }
             // A held response may repeat a response of the entry.
             for held in leader.reads.take_held() {
                 self.reply(held.token(), Reply::Retry("no majority confirmed an earlier entry"));
             }
             self.effects.notices.push(Notice::EntryUnconfirmed { at });
+            self.effects.needs_turn = true;
+            logging?;
         }
+        Ok(())
+    }
+
+    fn log_unconfirmed(
+        &mut self,
+        clock: Clock,
+        at: LogIndex,
+        stored: &[u8],
+    ) -> Result<Logging, StopReason> {
+        let calls = decrypt_entry(self.executor.writer.state.keys(), stored)
+            .and_then(|data| UnconfirmedCalls::of_entry(&data))
+            .map_err(|what| StopReason::CannotApply { at, what })?;
+        self.begin_entry(clock).map_err(StopReason::Fault)?;
+        calls.log(&mut self.executor.entry()).map_err(StopReason::Fault)
     }
 
     /// Returns the last entry whose responses may be sent.

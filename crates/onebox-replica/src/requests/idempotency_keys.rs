@@ -18,6 +18,8 @@ pub(crate) enum KnownKey {
     Answered(Vec<u8>),
     /// The key was used for the same request, which was refused. Contains the encoded refusal.
     Refused(Vec<u8>),
+    /// The key was used for the same request, whose result no majority has confirmed.
+    Unconfirmed,
     /// The key was used for a different request.
     DifferentRequest,
     /// The key is new, but the tenant has this maximum of keys.
@@ -42,6 +44,7 @@ impl RequestTable {
             live(key)?.map_or_else(|| live(&other_spelling(key)), |it| Ok(Some(it)))?
         {
             return Ok(match row.fingerprint == fingerprint {
+                true if row.is_refused && row.response.is_empty() => KnownKey::Unconfirmed,
                 true if row.is_refused => KnownKey::Refused(row.response),
                 true => KnownKey::Answered(row.response),
                 false => KnownKey::DifferentRequest,

@@ -36,3 +36,11 @@ pub(crate) fn deadline_exceeded() -> ExecutionOutcome {
 pub(crate) fn done(response: Vec<u8>, repeated: bool) -> Reply {
     Reply::Done { response, repeated }
 }
+
+/// Returns the error for the callers of an unconfirmed entry.
+pub(crate) fn unconfirmed_reply() -> Reply {
+    let message = "the request is in the log and took effect, but its result may be wrong: no \
+                   majority of the nodes confirmed the result; do not repeat the request; check \
+                   its events (see docs/operate/durability.md#confirm-results)";
+    Reply::refused(Code::DataLoss, message)
+}

@@ -58,6 +58,10 @@ impl Reexecution {
         Reexecution { build, unreproduced: None }
     }
 
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.build.is_some()
+    }
+
     /// Encodes the inputs of a request for its record. Returns no bytes under other ack policies.
     pub(crate) fn inputs(
         &self,

@@ -7,12 +7,14 @@ use onebox_store::keys::Keys;
 
 use crate::invariants::checker::Checker;
 use crate::invariants::log::archive_has_committed_entries::ArchivedEntries;
+use crate::invariants::requests::wrong_results_fail::FailedRequests;
 
 pub(crate) struct Partition {
     /// The latest membership, and the index of its entry.
     pub(crate) members: (LogIndex, Membership),
     pub(crate) checker: Checker,
     pub(crate) archived: ArchivedEntries,
+    pub(crate) failed: FailedRequests,
     /// The entry that the archive, the mirror and the second site must reach after the last fault.
     pub(crate) goal: LogIndex,
     /// True once a write is acknowledged that began after the last fault.
@@ -40,6 +42,7 @@ impl Partition {
             members: (LogIndex(0), members),
             checker,
             archived: ArchivedEntries::default(),
+            failed: FailedRequests::default(),
             goal: LogIndex(0),
             has_recovered: false,
             next_read: LogIndex(1),

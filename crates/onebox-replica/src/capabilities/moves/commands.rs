@@ -8,13 +8,15 @@ use onebox_service::execute::RecordedEvents;
 use onebox_service::function::services::Serving;
 use onebox_service::migration::Migration;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
-use onebox_service::{Fault, Format, Keyspace, Refusal, TenantId, Time, added_index, version};
+use onebox_service::{
+    Fault, Format, Keyspace, Refusal, TenantId, Time, added_index, row_numbers, version,
+};
 use onebox_store::state::State;
 use prost::Message;
 
 use super::export::Export;
 use super::source::Source;
-use super::{Batch, Context, MoveCommand, Residence, Step, destination, import};
+use super::{Batch, Context, MoveCommand, Residence, Step, destination, import, platform_index};
 use crate::capabilities::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
     Policy, Response, Room, RunsOn, decode_message,
@@ -91,7 +93,11 @@ impl Command for MoveCommand {
         let next = execute_move(&mut leader.entry(), self, uptime, is_disk_low)?;
         let reply = Reply::Done { response: next.encode_to_vec(), repeated: false };
         // A batch need not wait for the commit of its rows, because the switch follows them.
-        Ok(if step == Step::Export {
+        // But an idempotency key changes again if its result stays unconfirmed.
+        let is_key = |key: &[u8]| matches!(platform_index(key), Some((row_numbers::KEY, _)));
+        let may_change = leader.entry().writer.reexecution.is_enabled()
+            && next.batch.rows.iter().any(|row| is_key(&row.key));
+        Ok(if step == Step::Export && !may_change {
             Response::Immediate(reply)
         } else {
             Response::AfterCommit(reply)

@@ -135,3 +135,19 @@ fn a_follower_neither_executes_nor_confirms_a_request_that_did_not_end() {
     let reply = execute(&mut cluster, set(session, 2, "cell", b"1"), Some(2));
     assert_eq!((was_repeated(&reply), disputes(&cluster)), (Err(Code::DataLoss), [0; 3]));
 }
+
+#[test]
+fn an_unconfirmed_result_stays_an_error_after_a_restart_of_all_replicas() {
+    let (mut cluster, session) = start(0, [1; 3]);
+    let attempt = |sequence, key| with_key(key, set(session, sequence, FRAGILE, b"1"));
+    assert_refused(&execute(&mut cluster, attempt(1, "key"), None), Code::DataLoss, "in the log");
+    for index in 0..3 {
+        // Under this policy, no replica executes the request again.
+        cluster.harnesses[index].member.ack_policy = AckPolicy::Committed;
+        cluster.restart(index, Replay::Correct);
+    }
+    (0..100).for_each(|_| cluster.tick(&mut |_, _| true));
+    for repetition in [attempt(1, "key"), attempt(2, "key"), attempt(3, "\"key\"")] {
+        assert_refused(&execute(&mut cluster, repetition, None), Code::DataLoss, "in the log");
+    }
+}

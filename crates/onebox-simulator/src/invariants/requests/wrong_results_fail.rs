@@ -3,16 +3,35 @@
 //! The check omits the cases that docs/operate/durability.md#confirm-results excludes from the
 //! guarantee.
 
+use std::collections::BTreeSet;
+
 use onebox_replica::WRONG_RESPONSE_SUFFIX;
-use onebox_service::attempt::Reply;
+use onebox_service::attempt::{Reply, RequestId};
+use onebox_service::{Code, Format};
 
 use crate::plan::Plan;
 use crate::plan::faults::Fault;
 use crate::report::verdict::Violation;
 
-/// Checks a reply of a replica. `may_lack_dispute` is true after a restart of its machine, and
-/// after a move of one of its tenants. `is_growing` is true while a restored cluster has too few
-/// voters.
+/// The requests that have failed with `DATA_LOSS` in a format that logs this error.
+#[derive(Debug, Default)]
+pub(crate) struct FailedRequests(BTreeSet<(u64, u64)>);
+
+impl FailedRequests {
+    /// Records the reply to an attempt. Returns true if its request has failed.
+    pub(crate) fn add(&mut self, id: RequestId, reply: &Reply, format: Format) -> bool {
+        let id = (id.session.0, id.sequence.0);
+        if format >= Format::V5 && matches!(reply, Reply::Refused(it) if it.code == Code::DataLoss)
+        {
+            self.0.insert(id);
+        }
+        self.0.contains(&id)
+    }
+}
+
+/// Checks a reply of a replica. `may_lack_dispute` is true after a restart of its machine or a move
+/// of one of its tenants, unless the request has failed before. `is_growing` is true while a
+/// restored cluster has too few voters.
 pub(crate) fn check(
     plan: &Plan,
     (may_lack_dispute, is_growing): (impl Fn() -> bool, bool),
