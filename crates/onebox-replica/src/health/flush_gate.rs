@@ -1,9 +1,9 @@
 //! Keeps rows that only this replica has computed out of its checkpoint.
 //!
 //! A follower compares its rows with the hashes in the log, but a leader writes those hashes. If a
-//! leader with faulty memory flushed its rows, a lagging voter could receive them in a snapshot, and
-//! would then vote for them. A flush therefore waits until a peer has applied its entries. Until
-//! then, the older checkpoint and the log let every voter compute the state itself.
+//! leader with faulty memory flushed its rows, a lagging voter could receive them in a snapshot,
+//! and would then vote for them. A flush therefore waits until a peer has applied its entries.
+//! Until then, the older checkpoint and the log let every voter compute the state itself.
 //!
 //! The wait is bounded, because the only other running voter may need the flush for its snapshot.
 
