@@ -151,8 +151,8 @@ impl SessionRow {
 pub(crate) struct IdempotencyRow {
     pub(crate) fingerprint: u128,
     pub(crate) expires: Time,
-    /// The request was refused, and `response` contains the refusal. An empty refusal means that the
-    /// request took effect with an unconfirmed result.
+    /// The request was refused, and `response` contains the refusal. An empty refusal means that
+    /// the request took effect with an unconfirmed result.
     pub(crate) is_refused: bool,
     pub(crate) response: Vec<u8>,
 }
