@@ -44,6 +44,9 @@ use crate::log::encryption::decrypt_rows;
 use crate::protocol::peer::SnapshotChunk;
 use crate::{PeerId, TimelineId};
 
+/// The names in the root of a store that [`check_timelines`] examines.
+const ROOT_NAMES_MAX: usize = 256;
+
 /// The archive of one partition on one timeline.
 #[derive(Debug, Clone)]
 pub struct Archive {
@@ -84,6 +87,42 @@ pub fn timelines(store: &dyn ObjectStore, partition: u32) -> Result<Vec<Descript
     names.map(|name| objects::require(store, &format!("{TIMELINES}/{name}"))).collect()
 }
 
+/// Checks that each timeline with entries has the descriptor of its first partition. Otherwise an
+/// older timeline could pass for the only one.
+///
+/// # Errors
+/// Returns the store's fault, or corruption.
+pub fn check_timelines(store: &Arc<dyn ObjectStore>) -> Result<(), Fault> {
+    let mut after = String::new();
+    for _ in 0..ROOT_NAMES_MAX {
+        let name = store.list("", &after, 1)?.pop().unwrap_or_default();
+        let folder = name.split('/').next().unwrap_or_default();
+        // The name of a timeline has hexadecimal digits.
+        if folder.is_empty() || folder >= "g" {
+            break;
+        }
+        if let Ok(timeline) = u32::from_str_radix(folder, 16) {
+            check_descriptor(store, TimelineId(timeline), 0)?;
+        }
+        // The character 0 follows the slash, so the next listing skips the objects of this folder.
+        after = format!("{folder}0");
+    }
+    Ok(())
+}
+
+/// An uploader creates the descriptor before the first chunk, so a chunk proves its loss.
+fn check_descriptor(
+    store: &Arc<dyn ObjectStore>,
+    timeline: TimelineId,
+    partition: u32,
+) -> Result<(), Fault> {
+    let archive = Archive::alone(store, Descriptor::new("", timeline, partition, 1));
+    if archive.newest_chunk(LogIndex(u64::MAX))?.is_some() {
+        objects::require::<Descriptor>(&**store, &Descriptor::name(timeline, partition))?;
+    }
+    Ok(())
+}
+
 impl Archive {
     /// Opens the archives of the partitions that a timeline has added after the descriptor of its
     /// first partition. One that has not uploaded anything is empty, or absent if no later one has.
@@ -98,6 +137,9 @@ impl Archive {
             (TimelineId(first.timeline), store.list(TIMELINES, "", usize::MAX)?);
         let exists = |partition: &u32| names.contains(&format!("{timeline}-{partition}"));
         let last = (0..PARTITIONS_MAX).rfind(exists).unwrap_or(0);
+        for partition in (first.partitions..=last + 1).filter(|partition| !exists(partition)) {
+            check_descriptor(store, timeline, partition)?;
+        }
         let open = |partition| {
             let empty = Descriptor::new(&first.service, timeline, partition, first.partitions);
             Ok(Archive::open(store, timeline, partition)?.unwrap_or(Archive::alone(store, empty)))
@@ -305,7 +347,16 @@ impl Archive {
             );
             return self.fault("read", detail);
         }
-        let what = format!("the chunk with entry {index} is missing");
+        let mut what = format!("the chunk with entry {index} is missing");
+        let has_object = |folder: &str, after: &str| {
+            self.store.list(&self.descriptor.path(folder), after, 1).is_ok_and(|it| !it.is_empty())
+        };
+        if index > self.joined() && has_object("joined", &format!("{:020}", index.0)) {
+            what += &format!(", or the mark {}", self.mark_name(self.mark.number + 1));
+        }
+        if index == self.own_start().0.next() && has_object("streams", "") {
+            what += &format!(", or the newest object below {}", self.descriptor.path("cuts"));
+        }
         let folder = if index <= self.joined() { "joined" } else { "entries" };
         corruption(&self.descriptor.path(folder), &what)
     }

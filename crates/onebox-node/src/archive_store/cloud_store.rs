@@ -126,7 +126,7 @@ impl ObjectStore for CloudStore {
                 false => self.client.list_with_offset(Some(&path), &offset),
             };
             // The name of an object in a subfolder begins with that subfolder.
-            let prefix = format!("{path}/");
+            let prefix = format!("{path}/").trim_start_matches('/').to_owned();
             let names = objects.map_ok(move |object| {
                 let location: &str = object.location.as_ref();
                 location.strip_prefix(&prefix).unwrap_or("").to_owned()

@@ -72,7 +72,7 @@ impl ArchiveConfig {
     /// Returns the store's fault.
     pub fn read_fence(&self) -> Result<Option<Fence>, Fault> {
         let site = match objects::read::<u64>(&*self.store, &self.descriptor.fence_name()) {
-            Err(fault) if fault.kind == FaultKind::Corruption => Some(0),
+            Err(Fault { kind: FaultKind::Corruption | FaultKind::Version, .. }) => Some(0),
             read => read?,
         };
         let timeline = TimelineId(self.descriptor.timeline);

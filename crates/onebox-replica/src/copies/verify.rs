@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use onebox_service::{Fault, Keyspace, Service, Time, usage};
 use onebox_store::keys::owner_of;
+use onebox_store::objects::corruption;
 use onebox_store::state::{StateDigest, StatePosition};
 use onebox_store::{Disk, LogIndex};
 
@@ -53,12 +54,21 @@ pub fn verify(
     let mut state = ArchivedState::open(archive, scratch, service, options, start, progress)?;
     for name in checkpoints.iter().rev() {
         state.advance(Moment::Entry(name.index), progress)?;
+        if state.position().index < name.index {
+            return Err(state.archive.missing_chunk(state.position().index.next()));
+        }
         compare(&state, *name, progress)?;
     }
     state.advance(Moment::Entry(end), progress)?;
     let (last, digest) = (state.position(), state.executor.writer.state.digest());
     if last.index < end {
         return Err(state.archive.missing_chunk(last.index.next()));
+    }
+    if let Some(cut) = &state.archive.cut
+        && state.archive.last_stream_number()? < cut.stream
+    {
+        let what = format!("stream {}, which replaces the originals, is missing", cut.stream);
+        return Err(corruption(&state.archive.descriptor.path("streams"), &what));
     }
     if let Some(mut stream) = CompactedStream::open(&state.archive, &scratch.keys())? {
         while stream.next_batch()?.is_some() {}
