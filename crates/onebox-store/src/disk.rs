@@ -87,6 +87,10 @@ pub trait Disk: Send + Sync + Debug {
         Keys::default()
     }
 
+    /// Receives the path and the size of the newest segment, once that segment is durable. A disk
+    /// can record both, and so detect that another program has deleted or truncated the file.
+    fn record_newest_segment(&self, _path: &str, _bytes: u64) {}
+
     /// Removes the keys of tenants from the keyring, durably.
     ///
     /// # Errors

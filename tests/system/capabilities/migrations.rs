@@ -210,9 +210,16 @@ impl Drill<'_> {
         refuse("was written with an unreleased schema");
         // A restored node lacks this file.
         let (file, aside) = (data.join("unreleased"), data.with_extension("unreleased"));
+        let remove_copies = || {
+            for copy in ["small-files.1", "small-files.2"] {
+                std::fs::remove_file(data.join(copy)).expect("the copy exists");
+            }
+        };
         std::fs::rename(&file, &aside).expect("the file exists");
+        remove_copies();
         refuse("this build replaces table");
         std::fs::rename(&aside, &file).expect("the file can be restored");
+        remove_copies();
         self.cluster.start_node(0);
         self.cluster.await_all_ready();
     }

@@ -12,7 +12,7 @@ use std::{fmt, fs};
 use onebox_replica::request_ids::RequestIds;
 use onebox_service::Signer;
 
-use crate::directory::identity::{entropy, write_secret_durably};
+use crate::directory::identity::{entropy, is_initialized, write_secret_durably};
 
 const FILE: &str = "cluster-key";
 
@@ -34,13 +34,20 @@ impl ClusterKey {
         })
     }
 
-    /// Reads the key of a data directory. Creates it if there is none.
+    /// Reads the key of a data directory. Creates it if the node is new.
     ///
     /// # Errors
     /// The file is unreadable or invalid, or it cannot be written.
     pub(crate) fn read_or_create(data: &Path) -> Result<ClusterKey, String> {
         if let Some(key) = ClusterKey::find(data)? {
             return Ok(key);
+        }
+        if is_initialized(data)? {
+            return Err(format!(
+                "{} is missing; restore the file, or write 32 random bytes to it, which \
+                 invalidates the request ids and tokens that this node has issued",
+                data.join(FILE).display()
+            ));
         }
         let key = ClusterKey(entropy()?);
         key.store(data)?;

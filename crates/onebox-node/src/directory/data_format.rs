@@ -26,7 +26,7 @@ pub(crate) fn check(data: &Path) -> Result<(), String> {
         if folder.join(FORMAT_FILE).exists() {
             let disk = Folder::existing(&folder);
             format_file::check(&disk, Format::NEWEST)
-                .map_err(|fault| format!("{}: {fault}", folder.display()))?;
+                .map_err(|fault| format!("{}: {fault}", folder.join(FORMAT_FILE).display()))?;
         } else if folder.join(FORMAT_1_FILE).exists() {
             return Err(format!(
                 "onebox 0.1.0 (commit 9932910) has written {shown} in format 1; run `serve --data \

@@ -1,16 +1,28 @@
 //! Ensures that only one process uses a data directory, with a lock on the file `lock`.
+//! The holder of the lock repairs the small files before it reads them.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::time::Duration;
 
+use onebox_store::format_file::FORMAT_FILE;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
+use crate::directory::data_format::{self, partition_folders};
 use crate::directory::identity::write_durably;
+use crate::directory::newest_segment;
+use crate::directory::small_files::{self, LastWriter};
 
 const LOCK: &str = "lock";
+/// Ends the line in `lock`. Every release replaces that line before it changes a file, so these
+/// words prove that no older release has used the directory since.
+const KEEPS_COPIES: &str = " with copies of the small files";
+/// The interval between two checks of the small files.
+const SMALL_FILE_SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 /// The file that exists while a restore writes the directory.
 const RESTORING: &str = "restoring";
 /// The file that exists in the directory of a second site until its promotion is complete.
@@ -24,6 +36,9 @@ const LOST_AND_FOUND: &str = "lost+found";
 #[derive(Debug)]
 pub(crate) struct DirectoryLock {
     file: File,
+    last_writer: LastWriter,
+    /// The scrub ends when this sender is dropped.
+    _scrub: Option<mpsc::Sender<()>>,
 }
 
 impl DirectoryLock {
@@ -53,7 +68,7 @@ impl DirectoryLock {
                 data.display()
             ));
         }
-        Ok(lock)
+        lock.with_scrub(data)
     }
 
     /// Locks an empty data directory, or one with an interrupted restore, whose files are removed
@@ -69,6 +84,7 @@ impl DirectoryLock {
             name != LOCK
                 && Path::new(name).file_stem() != Some(RESTORING.as_ref())
                 && name != LOST_AND_FOUND
+                && !small_files::is_copy(name)
         };
         let list = || -> io::Result<Vec<PathBuf>> {
             let entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
@@ -89,6 +105,8 @@ impl DirectoryLock {
             }
             Ok(_) | Err(_) => restoring.set_purpose(None)?,
         }
+        small_files::discard_copies(data)
+            .map_err(|error| format!("cannot write to {shown}: {error}"))?;
         for file in files {
             let removed =
                 if file.is_dir() { fs::remove_dir_all(&file) } else { fs::remove_file(&file) };
@@ -109,7 +127,7 @@ impl DirectoryLock {
                  it was promoted, run `serve` without --follow"
             ));
         }
-        Ok(lock)
+        lock.with_scrub(data)
     }
 
     /// Locks the data directory of a mirror, or an empty one.
@@ -126,12 +144,33 @@ impl DirectoryLock {
         }
         write_durably(data, MIRROR, "A mirror keeps its rows here. Nodes do not start here.\n")
             .map_err(|error| format!("cannot write to {shown}: {error}"))?;
-        Ok(lock)
+        lock.with_scrub(data)
     }
 
     fn lock(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
-        crate::directory::data_format::check(data)?;
-        DirectoryLock::acquire_in_any_format(data, purpose)
+        // A damaged file `format` can look like that of a later release.
+        if !partition_folders(data).any(|folder| small_files::differs(&folder, FORMAT_FILE)) {
+            data_format::check(data)?;
+        }
+        let mut lock = DirectoryLock::acquire_in_any_format(data, purpose)?;
+        small_files::repair(data, lock.last_writer)?;
+        data_format::check(data)?;
+        if lock.last_writer == LastWriter::Unknown {
+            lock.last_writer = LastWriter::KeptCopies;
+            // An older release may have restarted a log.
+            partition_folders(data)
+                .filter(|folder| folder.join("log").is_dir())
+                .try_for_each(|folder| newest_segment::invalidate(&folder))
+                .and_then(|()| lock.set_purpose(purpose))
+                .map_err(|error| format!("cannot write to {}: {error}", data.display()))?;
+        }
+        Ok(lock)
+    }
+
+    fn with_scrub(self, data: &Path) -> Result<DirectoryLock, String> {
+        let scrub = small_files::start_scrub(data.to_owned(), SMALL_FILE_SCRUB_INTERVAL)
+            .map_err(|error| format!("cannot start the scrub of {}: {error}", data.display()))?;
+        Ok(DirectoryLock { _scrub: Some(scrub), ..self })
     }
 
     /// Locks a data directory without any check of its content.
@@ -155,13 +194,22 @@ impl DirectoryLock {
             }
             let mut holder = String::new();
             let is_named = file.read_to_string(&mut holder).is_ok() && !holder.trim().is_empty();
-            let holder = if is_named { holder.trim() } else { "another process" };
+            let holder = if is_named {
+                holder.trim().trim_end_matches(KEEPS_COPIES)
+            } else {
+                "another process"
+            };
             return Err(format!(
                 "the data directory {} is in use by {holder}; stop it, or use another --data",
                 data.display()
             ));
         }
-        let mut lock = DirectoryLock { file };
+        let mut last = String::new();
+        let has_kept_copies = file.read_to_string(&mut last).is_ok()
+            && last.lines().next().is_some_and(|line| line.ends_with(KEEPS_COPIES));
+        let last_writer =
+            if has_kept_copies { LastWriter::KeptCopies } else { LastWriter::Unknown };
+        let mut lock = DirectoryLock { file, last_writer, _scrub: None };
         lock.set_purpose(purpose).map_err(|error| format!("cannot write {shown}: {error}"))?;
         Ok(lock)
     }
@@ -171,7 +219,8 @@ impl DirectoryLock {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn set_purpose(&mut self, purpose: &str) -> std::io::Result<()> {
-        let line = format!("process {} ({purpose})\n", std::process::id());
+        let copies = if self.last_writer == LastWriter::KeptCopies { KEEPS_COPIES } else { "" };
+        let line = format!("process {} ({purpose}){copies}\n", std::process::id());
         // Truncating the file first would free its block. On a full disk, the write might then get
         // no other block.
         self.file.rewind()?;
@@ -184,7 +233,9 @@ impl DirectoryLock {
 fn is_marked_or_empty(data: &Path, marker: &str) -> Result<bool, String> {
     let is_content = |file: fs::DirEntry| {
         let path = file.path();
-        ![LOCK, LOST_AND_FOUND, marker].iter().any(|name| path.file_stem() == Some(name.as_ref()))
+        let has_stem = |name: &str| path.file_stem() == Some(OsStr::new(name));
+        !small_files::is_copy(&file.file_name())
+            && ![LOCK, LOST_AND_FOUND, marker].into_iter().any(has_stem)
     };
     let files =
         fs::read_dir(data).map_err(|error| format!("cannot read {}: {error}", data.display()))?;
@@ -217,8 +268,7 @@ impl Restoring {
     pub(crate) fn finish(self) -> Result<(), String> {
         let synced = File::open(&self.data).and_then(|folder| folder.sync_all());
         synced
-            .and_then(|()| fs::remove_file(self.data.join(RESTORING)))
-            .and_then(|()| File::open(&self.data)?.sync_all())
+            .and_then(|()| small_files::remove(&self.data, RESTORING))
             .map_err(|error| format!("cannot complete {}: {error}", self.data.display()))
     }
 }

@@ -1,7 +1,7 @@
 //! Implements the `Disk` trait with the files of a directory.
 //!
 //! Each fault contains the operation, the file and the error of the operating system. This module
-//! retries nothing.
+//! retries nothing. Changes of small files also update their copies.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -18,6 +18,7 @@ use crate::directory::keyring::Keyring;
 use crate::directory::real_file::RealFile;
 use crate::directory::slices::OpenSegments;
 use crate::directory::usage::Usage;
+use crate::directory::{newest_segment, small_files};
 
 /// The number of parent directories that [`Folder::open`] syncs, because it may have created them.
 const PARENTS_SYNCED_MAX: usize = 4;
@@ -94,6 +95,16 @@ impl Folder {
     fn path(&self, path: &str) -> PathBuf {
         self.root.join(path)
     }
+
+    fn rename_file(&self, from: &str, to: &str) -> io::Result<()> {
+        newest_segment::release(&self.root, from)?;
+        if self.path(to).exists() {
+            newest_segment::release(&self.root, to)?;
+        }
+        let content = small_files::is_covered(to).then(|| fs::read(self.path(from))).transpose()?;
+        let results = [(from, None), (to, content.as_deref())];
+        small_files::change(&self.root, &results, || fs::rename(self.path(from), self.path(to)))
+    }
 }
 
 pub(super) fn fault(operation: &'static str, file: &str, error: &io::Error) -> Fault {
@@ -113,7 +124,13 @@ impl Disk for Folder {
             OpenMode::Create => options.read(true).write(true).create(true).truncate(true),
         };
         let segment_use = is_segment(path).then(|| self.segments.begin_use(path));
-        let file = options.open(self.path(path)).map_err(|error| fault("open", path, &error))?;
+        let open = || options.open(self.path(path));
+        // A small file with content is written under another name, and then renamed.
+        let opened = match mode == OpenMode::Create {
+            true => small_files::change(&self.root, &[(path, Some(&b""[..]))], open),
+            false => open(),
+        };
+        let file = opened.map_err(|error| fault("open", path, &error))?;
         // Without the advice, or if the system ignores it, reads may come from its cache.
         #[cfg(target_os = "linux")]
         if mode == OpenMode::ReadUncached {
@@ -153,13 +170,16 @@ impl Disk for Folder {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
-        fs::rename(self.path(from), self.path(to)).map_err(|error| fault("rename", from, &error))
+        self.rename_file(from, to).map_err(|error| fault("rename", from, &error))
     }
 
     fn remove(&self, path: &str) -> Result<(), Fault> {
         let removed = match is_segment(path) {
-            true => self.segments.remove(path, &self.path(path)),
-            false => fs::remove_file(self.path(path)),
+            true => newest_segment::release(&self.root, path)
+                .and_then(|()| self.segments.remove(path, &self.path(path))),
+            false => small_files::change(&self.root, &[(path, None)], || {
+                fs::remove_file(self.path(path))
+            }),
         };
         removed.map_err(|error| fault("remove", path, &error))
     }
@@ -174,6 +194,10 @@ impl Disk for Folder {
         let stat = rustix::fs::statvfs(&self.root)
             .map_err(|error| fault("statvfs", ".", &error.into()))?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+    }
+
+    fn record_newest_segment(&self, path: &str, bytes: u64) {
+        newest_segment::record(&self.root, path, bytes);
     }
 
     fn keys(&self) -> Keys {

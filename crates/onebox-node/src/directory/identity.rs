@@ -3,13 +3,14 @@
 mod log_search;
 mod unreleased;
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::Path;
 
 use onebox_service::Schema;
 use onebox_store::names::NodeId;
+
+use crate::directory::small_files::{self, ALL_USERS, OWNER_ONLY};
 
 /// The file that exists once the node has created its logs.
 const INITIALIZED: &str = "initialized";
@@ -45,6 +46,12 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
             })
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            if is_initialized(data)? {
+                return Err(format!(
+                    "{} is missing; restore the file, or start with an empty --data",
+                    path.display()
+                ));
+            }
             let id = NodeId(u128::from_le_bytes(entropy()?));
             write_durably(data, "node", &format!("{id}\n"))
                 .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
@@ -105,24 +112,15 @@ pub(crate) fn set_initialized(data: &Path) -> Result<(), String> {
 }
 
 /// Replaces a small file of a data directory. The new content is durable when the function returns.
-/// After a power loss the file has either the old content or the new.
+/// After a power loss the file has either the old content or the new. List the name in
+/// [`small_files`], and remove the file with [`small_files::remove`].
 pub(crate) fn write_durably(data: &Path, name: &str, text: &str) -> io::Result<()> {
-    replace_file(data, name, text.as_bytes(), 0o666)
+    small_files::write(data, name, text.as_bytes(), ALL_USERS)
 }
 
 /// Like [`write_durably`], for a file that only the owner can read.
 pub(crate) fn write_secret_durably(data: &Path, name: &str, secret: &[u8]) -> io::Result<()> {
-    replace_file(data, name, secret, 0o600)
-}
-
-fn replace_file(data: &Path, name: &str, content: &[u8], mode: u32) -> io::Result<()> {
-    let temporary = data.join(format!("{name}.new"));
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&temporary, data.join(name))?;
-    File::open(data)?.sync_all()
+    small_files::write(data, name, secret, OWNER_ONLY)
 }
 
 /// Returns the identity of the node that created the cluster of this name.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use onebox_replica::{Bootstrap, PeerId};
 
 use crate::directory::identity::write_durably;
+use crate::directory::small_files;
 use crate::settings::{PARTITIONS_MAX, Settings};
 
 /// The file with the first voters of an added partition, on these nodes.
@@ -139,7 +140,7 @@ pub(crate) fn discard_partition_count(data: &Path) -> Result<(), String> {
         return Ok(());
     }
     let path = data.join("partitions");
-    match fs::remove_file(&path) {
+    match small_files::remove(data, "partitions") {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(format!("cannot remove {}: {error}", path.display()))
         }
@@ -175,7 +176,8 @@ pub(crate) fn bootstrap_of_added(folder: &Path) -> Result<Bootstrap, String> {
 }
 
 pub(crate) fn remove_folder(folder: &Path) -> Result<(), String> {
-    match fs::remove_dir_all(folder) {
+    // The scrub would repair the files that are removed first.
+    match small_files::lock(folder).and_then(|_lock| fs::remove_dir_all(folder)) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(|error| format!("cannot remove {}: {error}", folder.display())),
     }

@@ -1,15 +1,16 @@
 //! The part of a node in the placement of replicas: its own settings and condition, and the last plan
 //! if the node runs the planner.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::{fs, io};
 
 use onebox_service::Code;
 use onebox_service::attempt::Reply;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::identity::write_durably;
+use crate::directory::small_files;
 use crate::machine::mutex::lock;
 use crate::partitions::copy_throttle::CopyThrottle;
 use crate::peers::gateway_wire::done;
@@ -90,13 +91,9 @@ impl NodePlacement {
     }
 
     fn store(&self, is_leaving: bool) -> io::Result<()> {
-        let path = self.data.join(LEAVING);
         if is_leaving {
             return write_durably(&self.data, LEAVING, "");
         }
-        if path.try_exists()? {
-            fs::remove_file(path)?;
-        }
-        fs::File::open(&self.data)?.sync_all()
+        small_files::remove(&self.data, LEAVING)
     }
 }

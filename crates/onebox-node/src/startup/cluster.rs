@@ -17,7 +17,7 @@ use onebox_service::attempt::Reply;
 use onebox_store::names::NodeId;
 
 use crate::directory::cluster_key::ClusterKey;
-use crate::directory::identity::{parse_cluster_name, write_durably};
+use crate::directory::identity::{is_initialized, parse_cluster_name, write_durably};
 use crate::directory::partition_count;
 use crate::partition::handle::PartitionHandle;
 use crate::peers::PeerRegistry;
@@ -53,12 +53,21 @@ impl Cluster {
 /// Reads the file `cluster` of a data directory. Returns `None` if the node belongs to no cluster.
 ///
 /// # Errors
-/// The file `cluster` is unreadable or invalid.
+/// The file `cluster` is unreadable or invalid, or a node with peers has lost it.
 pub(crate) fn read(data: &Path) -> Result<Option<Cluster>, String> {
     let path = data.join("cluster");
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            if is_initialized(data)? && PeerRegistry::stored_addresses(data).len() > 1 {
+                return Err(format!(
+                    "{} is missing, but this node has peers; restore the file, or start with an \
+                     empty --data",
+                    path.display()
+                ));
+            }
+            return Ok(None);
+        }
         Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
     };
     parse(text.trim()).map(Some).ok_or_else(|| {
@@ -252,6 +261,15 @@ async fn remove_replaced(handle: &PartitionHandle, node: PeerId) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_without_the_file_does_not_count_as_a_single_node() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("peers"), "1 127.0.0.1:1 0\n2 127.0.0.1:2 0\n").unwrap();
+        assert_eq!(read(folder.path()), Ok(None), "a join was interrupted");
+        fs::write(folder.path().join("initialized"), "").unwrap();
+        assert!(read(folder.path()).unwrap_err().contains("cluster is missing"));
+    }
 
     #[test]
     fn the_file_names_the_cluster_and_the_replaced_node() {

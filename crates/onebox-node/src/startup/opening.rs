@@ -213,6 +213,7 @@ impl PartitionOpener {
         let disk = Folder::with_usage(data, &self.keyring, partition, usage.clone())?;
         handle.set_vacant(false);
         vacancy::clear(&*disk)?;
+        crate::directory::newest_segment::check(data)?;
         let joined = self.cluster.as_ref().is_some_and(|cluster| cluster.joined);
         let seed = u64::from_le_bytes(identity::entropy()?);
         let bootstrap = if partition >= homes {

@@ -410,6 +410,7 @@ fn finish(
 ) -> Result<Opened, Fault> {
     let (_, newest) = found.headers.last_key_value().expect("there is an open segment");
     let is_of_another_version = newest.writer != WRITER;
+    disk.record_newest_segment(&read.path, read.bytes);
     let file = disk.open(&read.path, OpenMode::Write)?;
     let writer =
         LogWriter::new(disk, options, file, read.bytes, is_of_another_version, &read.replay)?;

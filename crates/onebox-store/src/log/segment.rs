@@ -112,6 +112,7 @@ pub(super) fn create(
         let _ = write_zeros(&*file, 0, SEGMENT_HEADER_BYTES);
         return Err(fault);
     }
+    disk.record_newest_segment(&path, bytes);
     Ok((file, bytes))
 }
 

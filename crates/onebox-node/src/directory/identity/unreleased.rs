@@ -59,7 +59,11 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
     };
     let listed: Vec<Listed> =
         text.lines().map(Listed::parse).collect::<Option<_>>().ok_or_else(|| {
-            format!("{} has an invalid line; restore the file, or delete the line", path.display())
+            format!(
+                "{} has an invalid line; restore the file, or delete the line; then delete the \
+                 files small-files.* beside it",
+                path.display()
+            )
         })?;
     let search = |listed: &Listed| log_search::search(data, listed);
     let next = Build::of(schema).next_list(&listed, search, || log_search::ends(data));
