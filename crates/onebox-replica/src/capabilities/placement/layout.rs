@@ -92,9 +92,21 @@ impl Layout {
             (!it.is_copying(), !has_surplus, staying >= it.replicas, staying)
         });
         let is_calm = self.is_calm();
-        for (number, partition) in led {
-            let change =
-                self.change_of(partition, &self.select(partition, &loads, is_calm), &loads);
+        let change_in =
+            |it: &Partition| self.change_of(it, &self.select(it, &loads, is_calm), &loads);
+        let awaits_repair = |it: &Partition| {
+            it.members.voters.len() < it.replicas
+                && matches!(change_in(it), Some(MembershipChange::AddLearner(_)))
+        };
+        for &(number, partition) in &led {
+            let change = change_in(partition);
+            // A copy can take hours. It begins again after the repair.
+            if change.is_none()
+                && let Some(learner) = self.learner_for_balance(partition)
+                && led.iter().any(|&(_, other)| awaits_repair(other))
+            {
+                return Some((number, MembershipChange::Remove(learner)));
+            }
             if change.is_some() || partition.is_copying() {
                 return Some(number).zip(change);
             }
@@ -141,6 +153,13 @@ impl Layout {
     #[must_use]
     pub fn staying_voters(&self, partition: &Partition) -> usize {
         partition.members.voters.iter().filter(|voter| self.nodes[*voter].stays()).count()
+    }
+
+    /// Returns the learner of a partition that has enough voters without it.
+    fn learner_for_balance(&self, partition: &Partition) -> Option<PeerId> {
+        let learner = *partition.members.learners.first()?;
+        let has_enough = self.staying_voters(partition) >= partition.replicas;
+        (has_enough && !partition.members.is_joint()).then_some(PeerId(learner))
     }
 
     /// Returns false during a failure. Replicas then move only to restore their number.

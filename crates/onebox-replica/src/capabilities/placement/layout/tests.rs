@@ -110,3 +110,19 @@ fn a_copy_without_progress_goes_to_another_node() {
     check(32, &[], None, Some(MembershipChange::AddLearner(PeerId(4))));
     check(99, &[], None, Some(MembershipChange::AddLearner(PeerId(3))));
 }
+
+#[test]
+fn a_copy_for_balance_yields_to_the_repair_of_another_partition() {
+    let mut layout = grown(4, 1, 4);
+    layout.partitions[2].members.learners.push(3);
+    layout.partitions[0].members.voters.pop();
+    assert_eq!(layout.next_change(), Some((2, MembershipChange::Remove(PeerId(3)))));
+    let mut abandoned = layout.clone();
+    abandoned.partitions[2].members.learners.clear();
+    assert_eq!(abandoned.next_change(), Some((0, MembershipChange::AddLearner(PeerId(3)))));
+
+    // No node is left for this repair.
+    layout.partitions[0].members.voters = vec![0, 1, 2, 3];
+    layout.partitions[0].replicas = 5;
+    assert_eq!(layout.next_change(), None);
+}
