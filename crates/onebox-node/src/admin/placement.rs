@@ -1,6 +1,9 @@
 //! Reads the plan of a cluster with the setting `replicas`, and lets its nodes leave and return.
 
-use onebox_service::Schema;
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::placement::roster::{Roster, RosterChange};
+use onebox_service::{Format, Schema};
+use prost::Message;
 
 use crate::admin::client::{AdminClient, LEADER_RETRY_INTERVAL, block_on};
 use crate::admin::{Address, Command};
@@ -39,6 +42,21 @@ impl AdminClient<'_> {
         serde_json::from_slice(&response).map_err(|error| format!("invalid plan: {error}"))
     }
 
+    /// Returns the roster before a change, or `None` if the format of the cluster has no roster.
+    pub(crate) async fn roster(
+        self,
+        at: &Address,
+        change: RosterChange,
+    ) -> Result<Option<Roster>, String> {
+        let first = AdminClient { partition: 0, ..self };
+        if first.status(at).await?.format < Format::V5 {
+            return Ok(None);
+        }
+        let request = RequestBody::from(PartitionCommand::Roster(change));
+        let response = response_of(Some(first.ask_leader(at, &request).await?))?;
+        Roster::decode(&response[..]).map(Some).map_err(|error| format!("invalid roster: {error}"))
+    }
+
     pub(super) async fn set_leaving(self, at: &Address, request: SetLeaving) -> Result<(), String> {
         let (status, node) = (self.status(at).await?, request.node);
         let known =
@@ -57,7 +75,11 @@ impl AdminClient<'_> {
         let (id, status) = (format!("{node:x}"), self.status(at).await?);
         if !status.known.iter().any(|known| known.node == node && known.is_connected) {
             let nodes = self.plan(at).await?.nodes;
-            let own = nodes.iter().find(|it| it.id == id).ok_or_else(|| unknown(node))?;
+            let removal = RosterChange { removed: vec![node], ..RosterChange::default() };
+            let Some(own) = nodes.iter().find(|it| it.id == id) else {
+                let before = self.roster(at, removal).await?.unwrap_or_default();
+                return if before.nodes.contains_key(&node) { Ok(()) } else { Err(unknown(node)) };
+            };
             // A removed node deletes its replicas when it returns.
             for &partition in own.partitions.iter().filter(|_| own.condition != "lost") {
                 let (_, held) =
@@ -69,7 +91,8 @@ impl AdminClient<'_> {
                     ));
                 }
             }
-            return self.execute_in_all(at, Command::Remove(node)).await;
+            self.execute_in_all(at, Command::Remove(node)).await?;
+            return self.roster(at, removal).await.map(drop);
         }
         self.set_leaving(at, SetLeaving { node, is_leaving: true }).await?;
         let mut blocked = 0;

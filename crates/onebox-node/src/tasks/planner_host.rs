@@ -8,9 +8,10 @@ use std::time::Duration;
 use onebox_gateway::erased;
 use onebox_replica::capabilities::placement::layout::{Condition, Layout, Node, Partition};
 use onebox_replica::capabilities::placement::planner::{Planner, PlannerConfig, progress_of};
+use onebox_replica::capabilities::placement::roster::RosterChange;
 use onebox_replica::{PartitionCommand, PeerId};
-use onebox_service::Format;
 use onebox_service::attempt::Reply;
+use onebox_service::{Code, Format, Time};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -45,14 +46,18 @@ impl PlannerHost {
     /// Runs as long as the node.
     pub(crate) async fn run(self) {
         let mut planner = None;
+        let mut recorded = RosterChange::default();
         loop {
             let placement = Arc::clone(&self.placement);
             let _ = erased::spawn_blocking(move || placement.check_disk()).await;
             let plan = if self.partitions.first().status().is_some_and(|it| it.replica.is_leader) {
                 let (planner, agrees) =
                     planner.get_or_insert_with(|| (Planner::new(self.config), BTreeMap::new()));
-                self.take_round(planner, agrees).await
+                let reports = self.collect().await;
+                self.update_roster(&reports, &mut recorded).await;
+                self.take_round(reports, planner, agrees).await
             } else {
+                recorded = RosterChange::default();
                 planner = None;
                 None
             };
@@ -65,10 +70,11 @@ impl PlannerHost {
     /// `agrees` keeps whether each node has the settings of this one, also while that node restarts.
     async fn take_round(
         &self,
+        reports: Reports,
         planner: &mut Planner,
         agrees: &mut BTreeMap<u64, bool>,
     ) -> Option<Plan> {
-        let (reports, replicas) = (self.collect().await, self.placement.offer().replicas);
+        let replicas = self.placement.offer().replicas;
         let mut layout = self.layout(&reports, &replicas);
         let next = planner.step(self.partitions.first().uptime(), &mut layout);
         agrees.retain(|id, _| reports.contains_key(id));
@@ -89,6 +95,40 @@ impl PlannerHost {
             }
         }
         erased::spawn_blocking(move || describe(&layout, &reports, obstacles)).await.ok()
+    }
+
+    /// Logs the running nodes of a cluster with encryption, unless `recorded` has the same ones.
+    async fn update_roster(&self, reports: &Reports, recorded: &mut RosterChange) {
+        let first = self.partitions.first();
+        let Some(status) = first.status() else { return };
+        // The first record begins log time, for which the voters compare their clocks.
+        let may_log = status.replica.time > Time(0)
+            || status.members.voters.len() >= self.partitions.voters_promised(0);
+        let has_keyring = first.keys().is_ok_and(|keys| keys.is_enabled());
+        if !may_log || !has_keyring || first.format() < Format::V5 {
+            return;
+        }
+        let mut change = RosterChange::default();
+        for (node, (known, report)) in reports {
+            let Some(report) = report else { continue };
+            if report.placement.as_ref().is_some_and(|offer| offer.is_leaving) {
+                change.removed.push(*node);
+            } else {
+                change.running.insert(*node, known.address.clone());
+            }
+        }
+        if change == *recorded {
+            return;
+        }
+        let reply = first.command_leader(PartitionCommand::Roster(change.clone()));
+        match timeout(RESPONSE_TIME_MAX, reply).await {
+            Ok(Ok(Reply::Done { .. })) => *recorded = change,
+            Ok(Ok(Reply::Refused(refusal))) if refusal.code == Code::ResourceExhausted => {
+                tracing::warn!("{}", refusal.message);
+            }
+            // The next round repeats the change.
+            Ok(_) | Err(_) => {}
+        }
     }
 
     async fn collect(&self) -> Reports {

@@ -1,7 +1,7 @@
 //! Places the replicas of each partition on some of the nodes. docs/internals/placement.md has the
 //! design.
 //!
-//! The capability has no rows: the members of the partitions are its only replicated state. The
+//! The placement needs no rows: the members of the partitions are its only replicated state. The
 //! [`planner`] derives the next change from them, and the leader of the partition executes it.
 //!
 //! Invariant: a leader executes a change only with the members for which it was planned, so a late
@@ -9,6 +9,7 @@
 
 pub mod layout;
 pub mod planner;
+pub mod roster;
 pub mod vacancy;
 
 use onebox_service::attempt::Reply;
