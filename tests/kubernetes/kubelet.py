@@ -56,6 +56,7 @@ def publish_endpoints() -> None:
         ready = [it for it in item["endpoints"] or [] if it["conditions"]["ready"]]
         endpoints[service] = [it["addresses"][0] for it in ready]
         for it in ready:
+            names[f"{service}.drill.svc.cluster.local"] = it["addresses"][0]
             if "hostname" in it:
                 names[f"{it['hostname']}.{service}.drill.svc.cluster.local"] = it["addresses"][0]
     hosts.update(names)
@@ -84,7 +85,7 @@ class Pod:
         assert f"{security['runAsUser']}:{security['runAsGroup']}" == instruction("USER")
         volumes = {volume["name"]: self.volume(volume) for volume in self.spec["volumes"]}
         for spec in self.spec.get("initContainers", []):
-            self.create(spec, volumes).run(*spec["command"])
+            assert self.create(spec, volumes).start(spec["command"]).wait() == 0, self.name
         [spec] = self.spec["containers"]
         self.container = self.create(spec, volumes)
         self.process = self.container.start(spec["command"])
@@ -166,7 +167,7 @@ class Pod:
             variables[variable["name"]] = self.value(variable, variables)
         mounts = [
             Mount(volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False))
-            for mount in spec["volumeMounts"]
+            for mount in spec.get("volumeMounts", [])
         ]
         return Container(f"{self.name}.{spec['name']}", self.network, mounts, variables)
 

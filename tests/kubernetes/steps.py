@@ -206,6 +206,7 @@ def upgrade() -> None:
         helm_upgrade("image=inventory:2", "settings.trace_slow_ms=100")
     check_cluster(3)
     assert {pod.spec["containers"][0]["image"] for pod in pods.values()} == {"inventory:2"}
+    assert "waiting for the upgrade of the nodes" in logged("shop-gateway-*.after-nodes")
     (WORK / "values.json").write_text(run("helm", "get", "values", "shop", "-o=json"))
 
 
@@ -243,6 +244,10 @@ def scale() -> None:
         wait_until("the surplus pods have ended", lambda: len(pods) == 4)
     check_cluster(3)
     assert "left from a removed node" in refused_upgrade("nodes=4")
+    with contextlib.suppress(CommandFailed):
+        run("helm", "rollback", "shop", *WAIT)
+    assert "the rollback would add pods" in logged("shop-pre-rollback-*")
+    helm_upgrade("nodes=3")
     run("kubectl", "delete", "pvc", "data-shop-3")
     helm_upgrade("nodes=4")
     check_cluster(4)

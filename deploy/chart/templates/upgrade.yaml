@@ -17,10 +17,20 @@ spec:
   backoffLimit: 0
   template:
     {{- include "onebox.jobPod" $ | nindent 4 }}
+            - name: CURRENT_PEERS
+              valueFrom: {configMapKeyRef: {name: {{ $.Release.Name }}-settings, key: peers}}
           command:
             - sh
             - -ec
             - |
+              {{- if eq $hook "pre-rollback" }}
+              # A rollback renders no template, so checks.yaml cannot look for old claims.
+              if [ "`echo "$CURRENT_PEERS" | tr , ' ' | wc -w`" -lt {{ int $.Values.nodes }} ]; then
+                echo "the rollback would add pods, whose claims may be left from removed nodes;" \
+                  "first run helm upgrade with nodes={{ int $.Values.nodes }}"
+                exit 1
+              fi
+              {{- end }}
               {{ $.Values.program }} cluster shrink {{ $flags }} --keep {{ include "onebox.peers" $ }}
               {{- if eq $hook "pre-upgrade" }}
               {{ $.Values.program }} cluster wait {{ $flags }}
