@@ -54,6 +54,38 @@ tests:
         exp_samples:
           - {labels: '{alertname="OneboxNoLeader"}', value: 1}
           - {labels: '{alertname="OneboxNodeDown"}', value: 1}
+  - name: All replicas of one partition are down.
+    interval: 1m
+    input_series:
+      - {series: 'onebox_leader{job="onebox",instance="a",partition="0"}', values: 1x16}
+      - {series: 'onebox_healthy{job="onebox",instance="a",partition="0"}', values: 1x16}
+      - {series: 'onebox_healthy{job="onebox",instance="a",partition="1"}', values: 0x16}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="OneboxNoLeader"}', value: 1}
+          - {labels: '{alertname="OneboxNotHealthy"}', value: 1}
+  - name: Only a gateway node responds.
+    interval: 1m
+    input_series:
+      - {series: 'up{job="onebox",instance="g"}', values: 1x16}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="OneboxNoLeader"}', value: 1}
+  - name: One node lacks the setting archive.
+    interval: 1m
+    input_series:
+      - {series: 'onebox_leader{job="onebox",instance="a",partition="0"}', values: 1x16}
+      - {series: 'onebox_leader{job="onebox",instance="b",partition="0"}', values: 0x16}
+      - {series: 'onebox_archive_failures{job="onebox",instance="b",partition="0"}', values: 0x16}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="OneboxNotHealthy"}', value: 1}
   - name: Two of a hundred requests fail, and connections are refused.
     interval: 1m
     input_series:

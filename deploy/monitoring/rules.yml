@@ -11,7 +11,13 @@ groups:
           summary: "No node of {{ $labels.job }} responds to Prometheus."
           remedy: docs/operate/monitoring.md#log-messages
       - alert: OneboxNoLeader
-        expr: max by (job, partition) (onebox_leader) == 0
+        # Only replicas report onebox_leader, but each data node reports onebox_healthy for all
+        # partitions. The last lines cover a cluster of which only processes without data respond.
+        expr: |
+          max by (job, partition) (onebox_leader or 0 * onebox_healthy) == 0
+            or (label_replace(
+                max by (job) (up{job=~"onebox.*"}) == 1, "partition", "0", "job", ".*")
+              unless on (job) onebox_leader)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -85,6 +91,17 @@ groups:
 
   - name: onebox-data
     rules:
+      - alert: OneboxNotHealthy
+        # The last lines find a node without the setting archive, which only a comparison shows.
+        expr: |
+          min by (job) (onebox_healthy) == 0
+            or (group by (job) (onebox_leader unless onebox_archive_failures)
+              and on (job) onebox_archive_failures)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} lacks a copy or a current archive; see `cluster status`."
+          remedy: docs/operate/monitoring.md#health
       - alert: OneboxPlacementBlocked
         expr: max by (job) (onebox_placement_obstacles) > 0
         for: 15m

@@ -20,7 +20,7 @@ mod tenant_commands;
 
 pub use onebox_replica::capabilities::api_keys::ApiKey;
 pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
-pub use onebox_replica::{PartitionCommand, capabilities};
+pub use onebox_replica::{PartitionCommand, capabilities, verdict};
 
 pub use self::address::{Address, UrlAccess};
 pub use self::api_keys::{NewApiKey, api_keys, create_api_key, revoke_api_key};
@@ -29,6 +29,6 @@ pub use self::creation::{NewCluster, create_cluster};
 pub use self::growth::add_partitions;
 pub use self::journals::unfinished_runs;
 pub use self::placement::{plan, remove_placed};
-pub use self::status::{ClusterStatus, KnownNode, status, statuses};
+pub use self::status::{ClusterStatus, KnownNode, health_json, status, statuses};
 pub use self::tenant_commands::command_tenant;
 pub use crate::peers::placement_wire::{Plan, PlannedMove, PlannedNode};

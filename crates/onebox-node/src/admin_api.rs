@@ -34,14 +34,14 @@ use onebox_service::journal::{Entry, Run};
 use onebox_service::{Code, Fault, Refusal, Schema, TenantId, version};
 use onebox_store::state::View;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use self::actions::Action;
 use self::limits::{READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
 use self::relay::Relay;
 use self::report::{Cluster, Member};
-use crate::admin::{self, Address, Command, TimerAction, TimerCommand};
+use crate::admin::{self, Address, Command, TimerAction, TimerCommand, health_json};
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::published::view_of;
 use crate::partitions::tenant_search::find_tenant;
@@ -131,6 +131,7 @@ impl AdminApi {
         }
         let response = match (request.is_command, &request.name[..]) {
             (false, "cluster") => self.cluster(&request).await,
+            (false, "health") => self.health().await?,
             (false, "stuck") => {
                 self.stuck_work(request.get("partitions").split(',').flat_map(str::parse)).into()
             }
@@ -225,9 +226,20 @@ impl AdminApi {
             "activeVersion": stored.iter().min(),
             "nodes": cluster.members.iter().map(describe).collect::<Value>(),
             "partitions": cluster.partitions,
+            "health": health_json(&cluster.verdict()),
             "problems": problems,
             "plan": plan,
         })
+    }
+
+    /// The probe for monitors: fails unless the cluster is healthy.
+    async fn health(&self) -> Result<Value, Refusal> {
+        let verdict = Cluster::collect(&self.partitions, &self.peers).await.verdict();
+        if let Some(reason) = verdict.reasons().first() {
+            let message = format!("the cluster is not healthy: {reason}");
+            return Err(Refusal::platform(Code::Unavailable, message));
+        }
+        Ok(health_json(&verdict))
     }
 
     /// Returns the address of this node for the admin client.
@@ -255,13 +267,21 @@ impl AdminApi {
                 .map(drop)
             })
         } else {
-            let command = self.cluster_command(&request).await?;
+            let action: Action = serde_json::from_value(request.get("action").into())
+                .map_err(|_| invalid("field action: use transfer, promote, drain or remove"))?;
+            let announcement = match action {
+                Action::Drain | Action::Remove => Some(self.announce_removal().await?),
+                Action::Transfer | Action::Promote => None,
+            };
+            let command = self.cluster_command(action, &request).await?;
             let shown = format!("{command:x?}");
             tracing::info!(caller = request.caller, command = shown, "executing an admin command");
             let stops_this_node =
                 matches!(command, Command::Drain(node) if node == self.peers.local_node());
-            let task =
-                erased::spawn_blocking(move || admin::command(schema, &settings, &at, command));
+            let task = erased::spawn_blocking(move || {
+                let _announcement = announcement;
+                admin::command(schema, &settings, &at, command)
+            });
             if stops_this_node {
                 // The shutdown waits for this request.
                 return Ok(());
@@ -271,18 +291,30 @@ impl AdminApi {
         task.await.map_err(internal)?.map_err(rejected)
     }
 
-    async fn cluster_command(&self, request: &AdminRequest) -> Result<Command, Refusal> {
-        let action: Action = serde_json::from_value(request.get("action").into())
-            .map_err(|_| invalid("field action: use transfer, promote, drain or remove"))?;
+    /// Keeps other nodes from draining or removing a member until the permit is dropped.
+    async fn announce_removal(&self) -> Result<OwnedSemaphorePermit, Refusal> {
+        let permit = Arc::clone(&self.partitions.member_removal).try_acquire_owned();
+        let permit = permit.map_err(|_| rejected("another command is running; retry later"))?;
+        // The further checks need later reports: another action may end between two of these.
+        let cluster = Cluster::collect(&self.partitions, &self.peers).await;
+        actions::check_no_other_removal(&cluster, self.peers.local_node()).map_err(rejected)?;
+        Ok(permit)
+    }
+
+    async fn cluster_command(
+        &self,
+        action: Action,
+        request: &AdminRequest,
+    ) -> Result<Command, Refusal> {
         let cluster = Cluster::collect(&self.partitions, &self.peers).await;
         let member = cluster.member(request.get("node"));
         let member = member.ok_or_else(|| invalid("field node: use the id of a member"))?;
         action.check(&cluster, member).map_err(rejected)?;
         let own = cluster.members.iter().find(|it| it.number == self.peers.local_node());
         if action == Action::Drain
-            && own.is_some_and(|own| own.id != member.id && !actions::is_healthy(&cluster, own))
+            && own.is_some_and(|own| own.id != member.id && !actions::is_fit(&cluster, own))
         {
-            return Err(rejected("this node may have an old list of voters; use a healthy node"));
+            return Err(rejected("this node may have an old list of voters; use a ready node"));
         }
         Ok(action.command(member.number))
     }

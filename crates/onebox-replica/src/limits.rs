@@ -256,6 +256,10 @@ pub const REPLAY_EXAMPLES_MAX: usize = 3;
 /// Ticks for which a stopping leader without a successor waits for its last upload to the archive.
 pub const ARCHIVE_DRAIN_TICKS_MAX: u64 = 60;
 
+/// Ticks beyond the interval of uploads after which an archive is behind, and its cluster is not
+/// healthy.
+pub const ARCHIVE_DELAY_TICKS_MAX: u64 = 1_200;
+
 /// Bytes of events or rows that a compaction reads at once, and at which a batch of a stream ends.
 pub const COMPACTION_BATCH_BYTES: usize = 256 * KIB;
 

@@ -179,8 +179,17 @@ fn writes_continue_while_the_store_fails_and_a_new_node_starts_from_the_archive(
     put(&mut first.connect(), location, product, 7);
     let status = || run(&["cluster", "status", "--at", &data]).unwrap();
     await_condition("the status has the alarm", || status().contains("archive: FAILING"));
+    let probe = || first.connect().request(&Request::get("/onebox/v1/admin/health")).status;
+    await_condition("the node is ready", || first.is_ready());
+    assert!(status().contains("NOT HEALTHY") && probe() == 503);
+    check_failure(&["cluster", "wait", "--timeout", "1s", "--at", &data], "timed out");
+    crate::tools::console::await_gauge(&first, "healthy", 0);
     fs::remove_file(folder.join("archive")).unwrap();
     first.await_line("the archive has a checkpoint");
+    run(&["cluster", "wait", "--timeout", "1m", "--at", &data]).unwrap();
+    await_condition("the probe succeeds", || probe() == 200);
+    crate::tools::console::await_gauge(&first, "healthy", 1);
+    assert!(status().contains("last moment that the archive can restore: 2"));
 
     let peer = first.peer_address().to_string();
     let joining = [&common[..], &[("ONEBOX_PEERS", &peer)]].concat();

@@ -1,6 +1,8 @@
 //! Queries the status of a cluster, as one node reports it.
 
-use onebox_service::{Format, Schema};
+use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
+use onebox_service::{Format, Schema, Time, Timestamp};
+use serde_json::{Value, json};
 
 use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
@@ -69,6 +71,14 @@ pub struct ClusterStatus {
     pub is_placed: bool,
     /// Whether other nodes serve the partition for this one. The members are then those of the leader.
     pub is_remote: bool,
+    /// The number of voters by the setting `replicas`, or 0.
+    pub voters_promised: usize,
+    /// Whether a scrub or a read has found a corrupt entry.
+    pub has_damaged_entries: bool,
+    /// Whether the node leads, and its uploads to the archive do not keep up.
+    pub is_archive_behind: bool,
+    /// The archive is known to restore all writes up to this time.
+    pub restorable_until: Option<Time>,
 }
 
 impl ClusterStatus {
@@ -80,6 +90,33 @@ impl ClusterStatus {
     #[must_use]
     pub fn is_member(&self, node: u64) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
+    }
+
+    /// Returns the members in this status, with the statuses that they have reported themselves.
+    #[must_use]
+    pub fn facts(&self, responses: &[ClusterStatus]) -> PartitionFacts {
+        let promised = responses.iter().map(|own| own.voters_promised);
+        PartitionFacts {
+            voters: self.voters.clone(),
+            learners: self.learners.clone(),
+            is_changing: self.is_changing,
+            voters_promised: promised.fold(self.voters_promised, usize::max),
+            copies: responses.iter().map(|own| (own.node, own.copy_facts())).collect(),
+        }
+    }
+
+    fn copy_facts(&self) -> CopyFacts {
+        CopyFacts {
+            // The status has no flag for this. All releases begin the reason with the same word.
+            unready_reason: (!self.health.starts_with("ready")).then(|| self.health.clone()),
+            is_remote: self.is_remote,
+            events_missing: self.events_missing,
+            has_damaged_entries: self.has_damaged_entries,
+            has_archive: Some(self.archived.is_some()),
+            archive_failures: self.archive_failures,
+            is_archive_behind: self.is_archive_behind,
+            restorable_until: self.restorable_until,
+        }
     }
 
     /// Returns the peer address of the node that reported this status.
@@ -126,6 +163,18 @@ pub fn statuses(
     let address = &address.pinned_to(first.node);
     let rest = (1..first.partitions).map(|partition| status(schema, settings, address, partition));
     std::iter::once(Ok(first)).chain(rest).collect()
+}
+
+/// Returns a verdict as the admin API and `cluster status --json` report it.
+#[must_use]
+pub fn health_json(verdict: &Verdict) -> Value {
+    let restorable_until = verdict.restorable_until.map(|time| Timestamp::from(time).to_string());
+    json!({
+        "isHealthy": verdict.defects.is_empty(),
+        "defects": verdict.reasons(),
+        "hasArchive": verdict.has_archive,
+        "restorableUntil": restorable_until,
+    })
 }
 
 pub(super) fn cluster_status(
@@ -175,5 +224,9 @@ pub(super) fn cluster_status(
         is_rejoining: status.is_rejoining,
         archived: status.archived,
         archive_failures: status.archive_failures,
+        voters_promised: status.voters_promised as usize,
+        has_damaged_entries: status.has_damaged_entries,
+        is_archive_behind: status.is_archive_behind,
+        restorable_until: (status.restorable_until != 0).then_some(Time(status.restorable_until)),
     }
 }

@@ -42,14 +42,13 @@ impl Action {
             let mut own = cluster.partitions.iter().filter(|it| it.voters.contains(&member.id));
             own.all(|partition| {
                 let voters = partition.voters.iter().filter_map(|id| cluster.member(id));
-                let healthy = voters.filter(|it| it.id != member.id && is_healthy(cluster, it));
+                let fit = voters.filter(|it| it.id != member.id && is_fit(cluster, it));
                 let can_be_elected = |candidate| {
-                    let votes = healthy
-                        .clone()
-                        .filter(|it| reaches(it, candidate) && reaches(candidate, it));
+                    let votes =
+                        fit.clone().filter(|it| reaches(it, candidate) && reaches(candidate, it));
                     2 * votes.count() > partition.voters.len() - removed
                 };
-                healthy.clone().any(can_be_elected)
+                fit.clone().any(can_be_elected)
             })
         };
         let shares_host = |other: &Member| {
@@ -59,8 +58,8 @@ impl Action {
             Action::Promote | Action::Remove if cluster.is_placed() => {
                 "the cluster places its replicas itself; use `cluster remove`, which waits for the moves"
             }
-            Action::Transfer | Action::Promote if !is_healthy(cluster, member) => {
-                "the node is behind or not healthy; wait until it has caught up"
+            Action::Transfer | Action::Promote if !is_fit(cluster, member) => {
+                "the node is behind or not ready; wait until it has caught up"
             }
             Action::Transfer
                 if cluster.clock_skew(member).unsigned_abs() > CLOCK_SKEW_MICROS_MAX =>
@@ -76,7 +75,7 @@ impl Action {
             Action::Drain | Action::Remove
                 if !keeps_majority(usize::from(self == Action::Remove)) =>
             {
-                "the other healthy voters would not be a majority; repair or add a node first"
+                "the other ready voters would not be a majority; repair or add a node first"
             }
             Action::Remove if has_all_events(member) && !others.any(has_all_events) => {
                 "only this node has all events; wait until another node has fetched them"
@@ -86,7 +85,22 @@ impl Action {
     }
 }
 
-pub(super) fn is_healthy(cluster: &Cluster, member: &Member) -> bool {
+/// Returns the reason if another node drains or removes a member.
+///
+/// A node announces its own action in its report before it collects the reports for this check. Of
+/// two nodes that begin at once, at least one therefore sees the other.
+pub(super) fn check_no_other_removal(cluster: &Cluster, local_node: u64) -> Result<(), String> {
+    let mut others = cluster.members.iter().filter(|member| member.number != local_node);
+    match others.find(|other| other.report.as_ref().is_some_and(|it| it.is_removing_member)) {
+        Some(other) => {
+            Err(format!("the node {} drains or removes a member; retry later", other.address))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns true if a member can vote and lead. The archive has no part in this.
+pub(super) fn is_fit(cluster: &Cluster, member: &Member) -> bool {
     all(member, |it| it.is_ready && !it.is_disk_full) && cluster.lag(member) <= LAG_ENTRIES_MAX
 }
 
@@ -95,7 +109,7 @@ fn reaches(from: &Member, to: &Member) -> bool {
 }
 
 fn has_all_events(member: &Member) -> bool {
-    all(member, |replica| replica.events_missing == 0)
+    all(member, |replica| replica.events_missing == 0 && !replica.has_damaged_entries)
 }
 
 fn all(member: &Member, holds: fn(&Replica) -> bool) -> bool {
@@ -117,8 +131,21 @@ mod tests {
     }
 
     #[test]
+    fn a_removal_is_refused_while_another_node_runs_one() {
+        let mut cluster = Cluster::example();
+        cluster.members[1].report.as_mut().unwrap().is_removing_member = true;
+        assert!(check_no_other_removal(&cluster, 0xa).is_err());
+        assert!(check_no_other_removal(&cluster, 0xb).is_ok());
+    }
+
+    #[test]
     fn unsafe_actions_are_refused() {
         check(|_| {}, &[]);
+        check(|it| it.replica_mut(2).archive_failures = 1, &[]);
+        check(
+            |it| [0, 2].into_iter().for_each(|n| it.replica_mut(n).has_damaged_entries = true),
+            &[Remove],
+        );
         check(|it| it.members[0].report.as_mut().unwrap().connected.truncate(2), &[Drain, Remove]);
         check(|it| it.members[2].report = None, &[Drain, Remove]);
         check(|it| it.replica_mut(2).applied = 0, &[Drain, Remove]);

@@ -1,8 +1,9 @@
 //! Turns the reports of the members into problems: a cause in words, and the command that helps.
 
+use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use serde::Serialize;
 
-use super::actions::is_healthy;
+use super::actions::is_fit;
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
 use super::report::{Cluster, Member, Partition};
 use crate::partitions::node_report::Replica;
@@ -45,6 +46,14 @@ pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str))
         };
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
+    for (partition, defect) in &cluster.verdict().defects {
+        // The verdict lists all partitions. One problem of each kind is enough for the advice.
+        if let Some(problem) = of_defect(*partition, defect, &command)
+            && problems.iter().all(|it| it.kind != problem.kind)
+        {
+            problems.push(problem);
+        }
+    }
     let busiest = format!("{program} tenant list --busiest --at {listen}");
     problems.extend(
         (0..cluster.partitions.len()).flat_map(|it| of_load(cluster, it, &busiest, &command)),
@@ -69,6 +78,41 @@ pub(super) fn of_placement(obstacle: &str, program: &str, at: &str) -> Problem {
 }
 
 type Command<'c> = &'c dyn Fn(&str) -> String;
+
+fn of_defect(partition: usize, defect: &Defect, command: Command<'_>) -> Option<Problem> {
+    let title = format!("In partition {partition}, {defect}");
+    let problem = |kind: &'static str, advice: &str, verb: &str| {
+        Some(Problem::new(kind, title, advice, &command(verb)))
+    };
+    match defect {
+        Defect::VotersMissing(_) => problem(
+            "replicasMissing",
+            "The cluster adds replicas by itself if it has enough hosts. Check the plan:",
+            "cluster plan",
+        ),
+        Defect::Replica(_, ReplicaDefect::EventsMissing) => problem(
+            "eventsMissing",
+            "Remove no other node meanwhile. This command shows the progress:",
+            "cluster status",
+        ),
+        Defect::Archive(_, ArchiveDefect::NotSet) => problem(
+            "archiveNotSet",
+            "No write is archived while this node leads. Restart it with the setting, and check:",
+            "cluster status",
+        ),
+        Defect::Archive(_, ArchiveDefect::Behind) => problem(
+            "archiveBehind",
+            "A restore would lack recent writes. Check the store if this shows no progress:",
+            "cluster status",
+        ),
+        // The problems of leaders and members name the causes of these, or they pass at once.
+        Defect::MembersUnknown
+        | Defect::MembersChanging
+        | Defect::Replica(_, ReplicaDefect::Unreachable | ReplicaDefect::Remote)
+        | Defect::Replica(_, ReplicaDefect::NotReady(_) | ReplicaDefect::Damaged)
+        | Defect::Archive(_, ArchiveDefect::Failing) => None,
+    }
+}
 
 fn of_leaders(cluster: &Cluster, program: &str, command: Command<'_>) -> Option<Problem> {
     let mut partitions = cluster.partitions.iter().enumerate();
@@ -230,7 +274,7 @@ fn of_disk(
     } else if sync(member) > SYNC_MICROS_MAX {
         let leads = cluster.partitions.iter().any(|it| it.leader.as_ref() == Some(&member.id));
         let faster = cluster.members.iter().find(|other| {
-            cluster.is_voter(other) && is_healthy(cluster, other) && sync(other) <= SYNC_MICROS_MAX
+            cluster.is_voter(other) && is_fit(cluster, other) && sync(other) <= SYNC_MICROS_MAX
         });
         if let Some(faster) = faster.filter(|_| leads) {
             let advice = "Every write waits for the disk of the leader. Transfer the leadership:";
@@ -275,6 +319,14 @@ mod tests {
         check(|it| it.partitions[0].voters.truncate(2), &["Two voters tolerate no failure"]);
         check(|it| it.members[1].report = None, &["Node b does not respond"]);
         check(|it| it.partitions[0].leader = None, &["Partition 0 has no leader"]);
+        check(
+            |it| it.replica_mut(1).events_missing = 1,
+            &["In partition 0, node b is fetching older events"],
+        );
+        check(
+            |it| it.replica_mut(0).is_archive_behind = true,
+            &["In partition 0, node a is behind with its uploads to the archive"],
+        );
         check(|it| it.replica_mut(1).applied = 4_000, &[]);
         check(|it| it.replica_mut(1).applied = 3_999, &["A replica on b is 1001 entries behind"]);
         check(|it| it.replica_mut(1).is_disk_full = true, &["The disk of b is nearly full"]);

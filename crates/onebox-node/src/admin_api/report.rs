@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use onebox_gateway::erased;
+use onebox_replica::verdict::{PartitionFacts, Verdict};
 use serde::Serialize;
 
 use super::limits::REPORT_TIME_MAX;
@@ -32,6 +33,8 @@ pub(super) struct Partition {
     pub(super) committed: u64,
     pub(super) voters: Vec<String>,
     pub(super) learners: Vec<String>,
+    #[serde(skip)]
+    pub(super) is_changing: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -61,9 +64,31 @@ impl Cluster {
                 committed: replicas.map(|replica| replica.committed).max().unwrap_or(0),
                 voters: membership.voters.iter().copied().map(name).collect(),
                 learners: membership.learners.iter().copied().map(name).collect(),
+                is_changing: membership.is_joint(),
             }
         });
         Cluster { partitions: partitions.collect(), members }
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        Verdict::of(&Vec::from_iter((0..self.partitions.len()).map(|number| self.facts(number))))
+    }
+
+    fn facts(&self, number: usize) -> PartitionFacts {
+        let partition = &self.partitions[number];
+        let reports = self.members.iter().filter_map(|it| Some((it.number, it.report.as_ref()?)));
+        let promised = reports
+            .clone()
+            .filter_map(|(_, report)| report.placement.as_ref()?.replicas.get(number).copied());
+        let copies =
+            reports.filter_map(|(node, report)| Some((node, report.replicas.get(number)?.facts())));
+        PartitionFacts {
+            voters: partition.voters.iter().map(|id| number_of(id)).collect(),
+            learners: partition.learners.iter().map(|id| number_of(id)).collect(),
+            is_changing: partition.is_changing,
+            voters_promised: promised.max().unwrap_or(0),
+            copies: copies.collect(),
+        }
     }
 
     pub(super) fn member(&self, id: &str) -> Option<&Member> {
@@ -119,6 +144,10 @@ impl Member {
     }
 }
 
+fn number_of(id: &str) -> u64 {
+    u64::from_str_radix(id, 16).expect("this node has formatted the id")
+}
+
 #[cfg(test)]
 impl Cluster {
     /// Returns the healthy voters a, b and c. The leader is a.
@@ -127,6 +156,7 @@ impl Cluster {
         let replicas = vec![Replica { is_ready: true, applied: 5_000, ..Replica::default() }];
         let report = Some(Report { connected: voters.clone(), replicas, ..Report::default() });
         let member = |id: &String| Member {
+            number: number_of(id),
             id: id.clone(),
             address: id.clone(),
             report: report.clone(),
@@ -141,6 +171,7 @@ impl Cluster {
                 committed: 5_000,
                 voters,
                 learners: Vec::new(),
+                is_changing: false,
             }],
         }
     }

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
+use onebox_service::Time;
 use onebox_service::attempt::Reply;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +35,8 @@ pub(crate) struct Report {
     pub(crate) modules: BTreeMap<String, String>,
     /// `None` without the setting `replicas`.
     pub(crate) placement: Option<Offer>,
+    /// An action of this node drains or removes a member.
+    pub(crate) is_removing_member: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -55,7 +59,11 @@ pub(crate) struct Replica {
     pub(crate) stall_micros: u64,
     pub(crate) is_disk_full: bool,
     pub(crate) has_damaged_entries: bool,
+    /// `None` in the report of an older release.
+    pub(crate) has_archive: Option<bool>,
     pub(crate) archive_failures: u32,
+    pub(crate) is_archive_behind: bool,
+    pub(crate) restorable_until_micros: Option<u64>,
     pub(crate) is_paused: bool,
     pub(crate) load: LoadReport,
 }
@@ -72,6 +80,7 @@ impl Report {
             replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
             modules: lock(&partitions.module_states).clone(),
             placement: partitions.placement.get().map(|it| it.offer()),
+            is_removing_member: partitions.member_removal.available_permits() == 0,
         }
     }
 
@@ -98,7 +107,50 @@ impl Report {
     }
 }
 
+impl Partitions {
+    /// Returns the number of voters of a partition by the setting `replicas`, or 0.
+    pub(crate) fn voters_promised(&self, partition: u32) -> usize {
+        let offer = self.placement.get().map(|it| it.offer()).unwrap_or_default();
+        offer.replicas.get(partition as usize).copied().unwrap_or(0)
+    }
+
+    /// Judges the facts that this node has without a request: the members, its connections and its
+    /// own replicas. Each other node judges its own replicas.
+    pub(crate) fn local_verdict(&self) -> Verdict {
+        let local_node = self.peers.get().map(|peers| peers.local_node());
+        let known = self.peers.get().map_or_else(Vec::new, |peers| peers.known());
+        let partitions = Vec::from_iter(self.all().map(|handle| {
+            let connected = known.iter().filter(|peer| peer.is_connected);
+            let mut copies =
+                BTreeMap::from_iter(connected.map(|it| (it.node, CopyFacts::default())));
+            copies.extend(local_node.map(|node| (node, Replica::of(handle).facts())));
+            let members = handle.overview().members;
+            PartitionFacts {
+                is_changing: members.is_joint(),
+                voters: members.voters,
+                learners: members.learners,
+                voters_promised: self.voters_promised(handle.partition),
+                copies,
+            }
+        }));
+        Verdict::of(&partitions)
+    }
+}
+
 impl Replica {
+    pub(crate) fn facts(&self) -> CopyFacts {
+        CopyFacts {
+            unready_reason: (!self.is_ready).then(|| self.health.clone()),
+            is_remote: self.is_remote,
+            events_missing: self.events_missing,
+            has_damaged_entries: self.has_damaged_entries,
+            has_archive: self.has_archive,
+            archive_failures: self.archive_failures,
+            is_archive_behind: self.is_archive_behind,
+            restorable_until: self.restorable_until_micros.map(Time),
+        }
+    }
+
     fn of(handle: &PartitionHandle) -> Replica {
         let (health, is_remote) = (handle.replica_health(), handle.is_remote());
         let load = lock(&handle.recent_load).report(handle.uptime());
@@ -132,7 +184,10 @@ impl Replica {
             stall_micros: replica.sync_stall.unwrap_or(0),
             is_disk_full: replica.disk_low,
             has_damaged_entries: replica.has_damaged_entries,
+            has_archive: Some(replica.archive.is_some()),
             archive_failures: replica.archive.unwrap_or_default().failures,
+            is_archive_behind: replica.is_archive_behind(),
+            restorable_until_micros: replica.restorable_until().map(|time| time.0),
             is_paused,
             load,
         }

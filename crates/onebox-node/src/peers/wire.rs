@@ -553,6 +553,17 @@ pub(crate) struct StatusMessage {
     /// No replica of this node serves the partition. The members are those of the leader.
     #[prost(bool, tag = "24")]
     pub(crate) is_remote: bool,
+    /// The number of voters by the setting `replicas`, or 0.
+    #[prost(uint32, tag = "25")]
+    pub(crate) voters_promised: u32,
+    #[prost(bool, tag = "26")]
+    pub(crate) has_damaged_entries: bool,
+    /// The node leads, and its uploads do not keep up.
+    #[prost(bool, tag = "27")]
+    pub(crate) is_archive_behind: bool,
+    /// The archive is known to restore all writes up to this time, or 0.
+    #[prost(fixed64, tag = "28")]
+    pub(crate) restorable_until: u64,
 }
 
 /// A gateway node or an observer with an older build.

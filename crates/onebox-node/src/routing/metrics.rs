@@ -46,7 +46,12 @@ const STATUS_GAUGES: [StatusGauge; 9] = [
 ];
 
 /// These are reported only with an archive.
-const ARCHIVE_GAUGES: [StatusGauge; 3] = [
+const ARCHIVE_GAUGES: [StatusGauge; 4] = [
+    (
+        "archive_restorable_time_seconds",
+        "Unix time of the last restorable moment, or 0",
+        |status| status.restorable_until().map_or(0, |time| time.0 / 1_000_000),
+    ),
     ("archive_lag_entries", "Committed log entries that this leader has not archived", |status| {
         let archive = status.archive.filter(|_| status.is_leader);
         archive.map_or(0, |archive| status.committed.0.saturating_sub(archive.end.index.0))
@@ -100,6 +105,21 @@ fn label(handle: &PartitionHandle) -> [(&'static str, String); 1] {
     [("partition", handle.partition.to_string())]
 }
 
+impl NodeMetrics {
+    /// Includes the partitions on other nodes, so that a partition without a running replica still
+    /// has a series.
+    fn encode_health(&self, encoder: &mut DescriptorEncoder) -> Result<(), fmt::Error> {
+        let verdict = self.partitions.local_verdict();
+        let about = "0 if this node sees a defect in the copies or the archive of the partition";
+        let mut metric = encoder.encode_descriptor("healthy", about, None, MetricType::Gauge)?;
+        for handle in self.partitions.all() {
+            let is_healthy = verdict.defects_of(handle.partition as usize).is_empty();
+            metric.encode_family(&label(handle))?.encode_gauge(&u64::from(is_healthy))?;
+        }
+        Ok(())
+    }
+}
+
 impl Collector for NodeMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
         let handles: Vec<_> = self.partitions.all().filter(|it| !it.is_vacant()).collect();
@@ -115,6 +135,7 @@ impl Collector for NodeMetrics {
                 metric.encode_family(labels)?.encode_gauge(&value(status))?;
             }
         }
+        self.encode_health(&mut encoder)?;
         for (name, about, value) in CENSUS_GAUGES {
             let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
             for handle in &handles {

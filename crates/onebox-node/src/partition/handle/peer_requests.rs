@@ -56,16 +56,7 @@ impl PartitionHandle {
                     None => admin_input(token, command),
                 })
             }
-            Some(RequestBody::Status(())) => {
-                let reply = Some(ReplyMessage::Status(self.status_message()));
-                responder.respond(PeerResponse {
-                    number: responder.number,
-                    at: self.published().0,
-                    time: self.last_entry_time().0,
-                    reply,
-                    phases: None,
-                });
-            }
+            Some(RequestBody::Status(())) => self.send_status(responder, 0),
             Some(RequestBody::SlowRequest(request)) => {
                 // If the inbox is full, the sender's next report takes its place.
                 let _ = self.submit(Input::SlowRequest(request));
@@ -124,6 +115,19 @@ impl PartitionHandle {
             )
             | None => self.respond(ReplyTo::Peer(responder), wire::unsupported(), LogIndex(0)),
         }
+    }
+
+    /// Responds with the status. `voters_promised` is 0 without the setting `replicas`.
+    pub(crate) fn send_status(&self, responder: Responder, voters_promised: usize) {
+        let voters_promised = voters_promised as u32;
+        let status = StatusMessage { voters_promised, ..self.status_message() };
+        responder.respond(PeerResponse {
+            number: responder.number,
+            at: self.published().0,
+            time: self.last_entry_time().0,
+            reply: Some(ReplyMessage::Status(status)),
+            phases: None,
+        });
     }
 
     /// Adds an input to the scheduler's inbox and sends the reply to `responder`.
@@ -221,6 +225,9 @@ impl PartitionHandle {
             is_rejoining: replica.is_rejoining,
             archived: replica.archive.map(|archive| archive.end.index.0),
             archive_failures: replica.archive.unwrap_or_default().failures,
+            has_damaged_entries: replica.has_damaged_entries,
+            is_archive_behind: replica.is_archive_behind(),
+            restorable_until: replica.restorable_until().unwrap_or_default().0,
             residences_version: self
                 .published_view()
                 .and_then(|view| residences_version(&view).ok())

@@ -8,8 +8,8 @@ use onebox_replica::copies::{
     Compacted, CompactedStream, Compaction, CompactionOptions, Moment, RebuildOptions,
 };
 use onebox_replica::limits::{
-    ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX, COMPACTION_BATCH_BYTES,
-    DELETED_OBJECTS_PER_LISTING, LOST_CHECKPOINT_TICKS_MAX,
+    ARCHIVE_DELAY_TICKS_MAX, ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX,
+    COMPACTION_BATCH_BYTES, DELETED_OBJECTS_PER_LISTING, LOST_CHECKPOINT_TICKS_MAX,
 };
 use onebox_replica::peer::{PeerBody, RaftMessage, RaftMessageKind};
 use onebox_replica::{
@@ -348,4 +348,28 @@ fn readers_uploaders_and_trims_respect_entries_that_are_given_up() {
         harness.run_until_idle();
         assert_eq!(status(&harness).failures, 0);
     }
+}
+
+#[test]
+fn an_archive_is_current_until_its_uploads_are_late() {
+    let mut harness = Harness::new(Limits::default());
+    let store = connect(&mut harness, u64::MAX);
+    assert!(!status(&harness).is_current && status(&harness).restorable_until.is_none());
+    let session = harness.session();
+    tick_until(&mut harness, |harness| status(harness).is_current);
+
+    store.content().failing = Some("/entries/");
+    harness.set(session, "a", b"1");
+    tick_until(&mut harness, |harness| status(harness).failures > 0);
+    let before = status(&harness);
+    assert!(before.is_current && before.restorable_until.is_some());
+    for _ in 0..ARCHIVE_DELAY_TICKS_MAX + 2 {
+        harness.tick();
+        harness.run_until_idle();
+    }
+    assert!(!status(&harness).is_current);
+    assert_eq!(status(&harness).restorable_until, before.restorable_until);
+
+    store.content().failing = None;
+    tick_until(&mut harness, |harness| status(harness).is_current);
 }

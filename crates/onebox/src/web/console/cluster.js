@@ -4,7 +4,7 @@ import { get, isDemo, post } from "./api.js";
 import { hotTenants } from "./tenants.js";
 import { charts } from "./traffic.js";
 import {
-  action, badge, bar, card, count, duration, h, note, table, terms, toolbar,
+  action, badge, bar, card, count, duration, h, note, table, terms, time, toolbar,
 } from "./view.js";
 
 const ACTIONS = {
@@ -27,10 +27,12 @@ export async function render(_, schema) {
     get("admin/traffic").then(charts, error => note(`The charts are missing: ${error.message}`)),
   ]);
   const problems = [...cluster.problems, ...hotTenants(usage, schema.service)];
-  const { nodes, partitions } = cluster;
+  const { nodes, partitions, health } = cluster;
   return [
-    h("div.stack", {}, problems.length ? problems.map(problem) : h("div.problem.good", {},
-      h("h3", {}, "No problems"), note("Every partition has a leader, and all nodes are current."))),
+    h("div.stack", {}, problems.map(problem),
+      problems.length === 0 && health.isHealthy && h("div.problem.good", {},
+        h("h3", {}, "No problems"),
+        note("Every partition has a leader, and all nodes are current."))),
     traffic,
     h("div.overview", {},
       card("Map", map(cluster)),
@@ -40,6 +42,7 @@ export async function render(_, schema) {
           "Log entries": count(partitions.reduce((sum, { committed }) => sum + committed, 0)),
           "Active version": cluster.activeVersion ?? "–",
         }),
+        healthCard(health),
         cluster.plan?.moves.length > 0 && card("Replicas that move", moves(cluster)),
         card("Replicas", replicas(cluster)))),
     h("div.nodes", {}, nodes.map(node => nodeCard(cluster, node))),
@@ -49,6 +52,15 @@ export async function render(_, schema) {
 export function problem({ isCritical, title, advice, command }) {
   return h("div.problem", { class: isCritical ? "bad" : "warn" },
     h("h3", {}, title), note(advice), h("code", {}, command));
+}
+
+function healthCard({ isHealthy, defects, hasArchive, restorableUntil }) {
+  const more = defects.length > 1 ? ` (and ${defects.length - 1} more)` : "";
+  const noMoment = hasArchive ? "no moment is known" : "no archive is set";
+  return card("Health", terms("facts", {
+    Cluster: isHealthy ? "healthy" : `not healthy: ${defects[0]}${more}`,
+    Restorable: restorableUntil ? ["up to ", time(restorableUntil)] : noMoment,
+  }));
 }
 
 const nameOf = node => (node.address.startsWith("unix:") ? "this machine" : node.address);

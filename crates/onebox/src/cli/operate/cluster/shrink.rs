@@ -71,7 +71,7 @@ fn remove_next(
         return Err(format!("no member has the address {unknown:?}; check `cluster status`"));
     }
     let ignored = Vec::from_iter(surplus.iter().map(|it| it.node));
-    partitions.iter().try_for_each(|it| it.check_healthy_except(&ignored))?;
+    health::check_replicas_except(&partitions, &ignored)?;
     *at = at.of_member(kept[0]);
     admin::command(schema, settings, at, Command::Remove(next.node))?;
     removed.push(next.node);

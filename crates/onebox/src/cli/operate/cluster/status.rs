@@ -1,10 +1,11 @@
-//! `cluster status`: shows the nodes of each partition.
+//! `cluster status`: shows the nodes and the health of each partition.
 
 use std::process::ExitCode;
 
 use onebox_node::Settings;
+use onebox_node::admin::verdict::{Defect, ReplicaDefect, Verdict};
 use onebox_node::admin::{self, Address, ClusterStatus};
-use onebox_service::{Format, Schema};
+use onebox_service::{Format, Schema, Timestamp};
 use serde_json::{Value, json};
 
 use super::Cluster;
@@ -33,16 +34,28 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let (schema, settings) = (context.schema(), context.settings()?);
     let at = &arguments.cluster.address(context)?;
     let statuses = admin::statuses(schema, settings, at)?;
-    let (mut partitions, mut text) = (Vec::new(), String::new());
+    let (mut all_members, mut facts) = (Vec::new(), Vec::new());
     for (partition, first) in (0..).zip(&statuses) {
+        let members = members(schema, settings, at, partition, first);
+        facts.push(first.facts(&Vec::from_iter(members.iter().filter_map(|it| it.status.clone()))));
+        all_members.push(members);
+    }
+    let verdict = Verdict::of(&facts);
+    let (mut partitions, mut text) = (Vec::new(), String::new());
+    for (partition, (first, members)) in statuses.iter().zip(&all_members).enumerate() {
         if statuses.len() > 1 {
             text += &format!("\npartition {partition} of {}\n", statuses.len());
         }
-        let members = members(schema, settings, at, partition, first);
-        text += &to_text(first, &members);
-        partitions.push(to_json(first, &members));
+        text += &to_text(first, members, &verdict.defects_of(partition));
+        partitions.push(to_json(first, members));
     }
-    arguments.form.print(&json!({ "partitions": partitions }), || text)?;
+    let restorable_until = verdict.restorable_until.map(|time| Timestamp::from(time).to_string());
+    if verdict.has_archive {
+        let moment = restorable_until.as_deref().unwrap_or("none is known");
+        text += &format!("\nlast moment that the archive can restore: {moment}\n");
+    }
+    let health = admin::health_json(&verdict);
+    arguments.form.print(&json!({ "partitions": partitions, "health": health }), || text)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -124,9 +137,12 @@ fn to_json(first: &ClusterStatus, members: &[Member]) -> Value {
 }
 
 /// Formats the status of a partition, with one line for each node.
-fn to_text(first: &ClusterStatus, members: &[Member]) -> String {
-    let mut text =
-        format!("cluster {}, seen from node {:x}: {}\n", first.cluster, first.node, first.health);
+fn to_text(first: &ClusterStatus, members: &[Member], defects: &[&Defect]) -> String {
+    let ClusterStatus { cluster, node, health, .. } = first;
+    let verdict = if defects.is_empty() { "healthy" } else { "NOT HEALTHY" };
+    let mut text = format!(
+        "cluster {cluster}, seen from node {node:x}: {health}; the partition is {verdict}\n"
+    );
     if first.is_changing {
         text.push_str("a membership change is in progress\n");
     }
@@ -151,7 +167,16 @@ fn to_text(first: &ClusterStatus, members: &[Member]) -> String {
     });
     let header = ["node", "role", "address", "state digest", "applied/committed/in log", "events"];
     let statuses = Vec::from_iter(members.iter().filter_map(|member| member.status.as_ref()));
-    text + &table(header, rows) + &archive_text(&statuses)
+    let defects = String::from_iter(defects.iter().copied().map(defect_text));
+    text + &table(header, rows) + &defects + &archive_text(&statuses)
+}
+
+fn defect_text(defect: &Defect) -> String {
+    // The reason can contain the name of a role, by which scripts select the lines of nodes.
+    if let Defect::Replica(node, ReplicaDefect::NotReady(_)) = defect {
+        return format!("defect: node {node:x} is not ready; --json has the reason\n");
+    }
+    format!("defect: {defect}\n")
 }
 
 /// Describes the archive, if a node has one.
@@ -160,10 +185,8 @@ fn archive_text(nodes: &[&ClusterStatus]) -> String {
         return String::new();
     };
     let mut text = format!("archive: up to entry {end}\n");
-    for ClusterStatus { node, archived, archive_failures, .. } in nodes {
-        if archived.is_none() {
-            text += &format!("archive: node {node:x} lacks the setting archive; set it\n");
-        } else if *archive_failures > 0 {
+    for ClusterStatus { node, archive_failures, .. } in nodes {
+        if *archive_failures > 0 {
             text += &format!("archive: FAILING on node {node:x}; its log has the reason\n");
         }
     }

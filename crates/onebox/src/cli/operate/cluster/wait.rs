@@ -12,7 +12,7 @@ use crate::cli::values;
 /// The pause between two attempts, each of which may query all replicas.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Waits until all members are ready and have their events
+/// Waits until all promised copies exist, and the archive can restore them
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Waits only until no majority depends on the node at --at; fails at once if that node does
@@ -35,7 +35,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         let checked = if arguments.may_stop {
             partitions?.iter().try_for_each(PartitionHealth::check_may_stop)
         } else {
-            partitions.and_then(|all| all.iter().try_for_each(|it| it.check_healthy_except(&[])))
+            partitions.and_then(|all| health::check_healthy(&all))
         };
         let Err(reason) = checked else { break };
         retries.pause(reason)?;
