@@ -180,13 +180,17 @@ impl BlockHeader {
     }
 }
 
+/// Verifies the checksum of a block.
+pub(super) fn check_block(bytes: &[u8]) -> Result<(), &'static str> {
+    let is_intact = bytes.len() >= BLOCK_HEADER_BYTES
+        && get_u32(bytes, 0) == crc_fast::crc32_iscsi(&bytes[4..]);
+    if is_intact { Ok(()) } else { Err("checksum mismatch in a block") }
+}
+
 /// Decodes a block. Returns its header and its entries, or what is wrong with it.
 pub(super) fn decode_block(bytes: &[u8]) -> Result<(BlockHeader, Vec<LogEntry>), &'static str> {
-    const MISMATCH: &str = "checksum mismatch in a block";
     const MALFORMED: &str = "malformed block";
-    if bytes.len() < BLOCK_HEADER_BYTES || get_u32(bytes, 0) != crc_fast::crc32_iscsi(&bytes[4..]) {
-        return Err(MISMATCH);
-    }
+    check_block(bytes)?;
     let header = BlockHeader::decode_unverified(bytes);
     let compressed = &bytes[BLOCK_HEADER_BYTES..];
     if header.block_bytes != bytes.len()
@@ -228,8 +232,7 @@ pub(super) fn with_wrong_entry(block: &[u8], mut entries: Vec<LogEntry>) -> Vec<
 
 /// Returns the fault for corrupt bytes of a history file.
 pub(super) fn corruption(path: &str, offset: u64, what: &str) -> Fault {
-    let detail =
-        format!("{what} at offset {offset}; replace this node (see docs/operate/cluster.md)");
+    let detail = format!("{what} at offset {offset} (see docs/operate/scrubs.md)");
     Fault::new(FaultKind::Corruption, "read", path, detail)
 }
 

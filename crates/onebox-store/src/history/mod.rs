@@ -6,7 +6,8 @@
 //!
 //! A node copies its committed entries to the history before it removes their log segments. A node
 //! that installed a snapshot lacks entries. It fetches them from its peers, from the newest to the
-//! oldest. The [`LogHash`] proves that each fetched block is correct.
+//! oldest. The [`LogHash`] proves that each fetched block is correct. A [`HistoryScrub`] finds a
+//! damaged file, and a [`HistoryRepair`] replaces it.
 //!
 //! Invariants: a file of the history is complete and durable before its name exists. Entries are
 //! removed only if the archive has them. Use [`LogReader`](crate::log::LogReader) to read entries of
@@ -16,19 +17,24 @@ mod file;
 mod format;
 mod hash;
 mod import;
+mod repair;
+mod scrub;
 mod trim;
 mod writer;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
-use onebox_service::Fault;
 use onebox_service::buggify::buggify;
+use onebox_service::{Fault, FaultKind};
 
 use self::file::HistoryFile;
 pub use self::format::HistoryRange;
 pub use self::hash::LogHash;
 pub use self::import::HistoryImport;
+pub use self::repair::{HistoryRepair, RepairProgress, entries_of_block};
+pub use self::scrub::HistoryScrub;
 pub use self::trim::HistoryTrim;
 pub use self::writer::HistoryWriter;
 pub(crate) use self::writer::write_empty;
@@ -47,6 +53,8 @@ pub struct History {
     disk: Arc<dyn Disk>,
     /// The first and the last entry of each file.
     files: BTreeMap<LogIndex, LogIndex>,
+    /// The files without entries.
+    empty_files: BTreeSet<HistoryName>,
     /// The ranges, ascending. There is a gap between two ranges.
     ranges: Vec<HistoryRange>,
     /// These entries do not count as missing.
@@ -56,6 +64,28 @@ pub struct History {
     file: Option<HistoryFile>,
     /// The block that was read last.
     block: Vec<LogEntry>,
+}
+
+/// The name of a history file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HistoryName {
+    /// The first entry.
+    pub first: LogIndex,
+    /// The last entry, or the one before `first` if the file has no entries.
+    pub last: LogIndex,
+}
+
+impl HistoryName {
+    /// Returns the name in a path, if the path is that of a history file.
+    pub fn of_path(path: &str) -> Option<HistoryName> {
+        let (first, last) = parse(path.rsplit('/').next()?)?;
+        Some(HistoryName { first, last })
+    }
+
+    /// Returns the path in the folder of the partition.
+    pub fn path(self) -> String {
+        path(self.first, self.last)
+    }
 }
 
 /// The entries that an archive has.
@@ -82,6 +112,23 @@ pub struct HistoryGap {
     pub hash: LogHash,
 }
 
+impl HistoryGap {
+    /// Returns the name of a file that would fill the gap.
+    pub fn name(&self) -> HistoryName {
+        HistoryName { first: self.after.next(), last: self.last }
+    }
+
+    /// Describes the missing entries.
+    pub fn fault(&self) -> Fault {
+        let detail = format!(
+            "no file has the entries {} to {} (see docs/operate/scrubs.md)",
+            self.after.next(),
+            self.last
+        );
+        Fault::new(FaultKind::Corruption, "read", self.name().path(), detail)
+    }
+}
+
 impl History {
     /// Opens the history. Creates its folder if it is missing.
     ///
@@ -101,9 +148,20 @@ impl History {
         });
         let ranges = named.chunk_by(|(_, last), (first, _)| last.next() == *first);
         let ranges = ranges.map(|files| read_range(&*disk, files)).collect::<Result<_, _>>()?;
+        let names = named.iter().map(|&(first, last)| HistoryName { first, last });
+        let empty_files = names.filter(|name| name.last < name.first).collect();
         let files = named.into_iter().filter(|(first, last)| first <= last).collect();
         let (archived, trimmed) = Default::default();
-        Ok(History { disk, files, ranges, archived, trimmed, file: None, block: Vec::new() })
+        Ok(History {
+            disk,
+            files,
+            empty_files,
+            ranges,
+            archived,
+            trimmed,
+            file: None,
+            block: Vec::new(),
+        })
     }
 
     /// Removes the files that begin after an entry, from a history that no replica uses yet.
@@ -116,13 +174,73 @@ impl History {
         later.try_for_each(|(first, last)| disk.remove(&path(first, last)))
     }
 
+    /// Renames the file of a fault if its header is corrupt, because such a file can prevent
+    /// [`History::open`]. Its entries then count as missing. Returns true if the file was renamed.
+    ///
+    /// # Errors
+    /// Returns the disk's fault.
+    pub fn move_aside(disk: &dyn Disk, fault: &Fault) -> Result<bool, Fault> {
+        let is_corrupt = |fault: &Fault| fault.kind == FaultKind::Corruption;
+        let Some(path) = HistoryName::of_path(&fault.file).map(HistoryName::path) else {
+            return Ok(false);
+        };
+        let has_corrupt_header = is_corrupt(fault)
+            && HistoryFile::read_range(disk, &path).as_ref().is_err_and(is_corrupt);
+        if has_corrupt_header {
+            disk.rename(&path, &format!("{path}.corrupt"))?;
+            disk.sync_folder(FOLDER)?;
+        }
+        Ok(has_corrupt_header)
+    }
+
+    /// Returns the file after another one, or the oldest file for `None`.
+    pub fn file_after(&self, previous: Option<HistoryName>) -> Option<HistoryName> {
+        let from = previous.map_or(LogIndex(0), |name| name.last.next());
+        let full =
+            self.files.range(from..).next().map(|(&first, &last)| HistoryName { first, last });
+        let after = previous.map_or(Bound::Unbounded, Bound::Excluded);
+        let empty = self.empty_files.range((after, Bound::Unbounded)).next().copied();
+        full.into_iter().chain(empty).min()
+    }
+
+    /// Returns true if a file belongs to the history.
+    pub fn has_file(&self, name: HistoryName) -> bool {
+        self.files.get(&name.first) == Some(&name.last) || self.empty_files.contains(&name)
+    }
+
+    /// Adds a file that a [`HistoryRepair`] has written.
+    pub fn add_repaired(&mut self, range: HistoryRange) {
+        // The open file may be the replaced one.
+        self.file = None;
+        if !self.has_file(HistoryName { first: range.first, last: range.last }) {
+            self.add(range);
+        }
+    }
+
+    /// Returns the log hash at a boundary of a file or a gap, unless the headers on both sides are
+    /// unreadable.
+    fn hash_at(&self, index: LogIndex) -> Option<LogHash> {
+        let bounds = [
+            HistoryRange::empty_after(LogIndex(0), LogHash::default()),
+            HistoryRange::empty_after(self.archived.last, self.archived.hash),
+        ];
+        let paths = [index, index.next()].into_iter().filter_map(|index| self.path_of(index));
+        let headers = paths.filter_map(|path| HistoryFile::read_range(&*self.disk, &path).ok());
+        self.ranges.iter().copied().chain(headers).chain(bounds).find_map(|range| {
+            let before = (range.first == index.next()).then_some(range.hash_before);
+            before.or((range.last == index).then_some(range.hash_after))
+        })
+    }
+
     /// Adds a file that was written.
     pub fn add(&mut self, range: HistoryRange) {
         if range.first <= self.trimmed {
             // The import of this file began before the trim.
             return;
         }
-        if !range.is_empty() {
+        if range.is_empty() {
+            self.empty_files.insert(HistoryName { first: range.first, last: range.last });
+        } else {
             self.files.insert(range.first, range.last);
         }
         let at = self
@@ -244,6 +362,7 @@ impl History {
     pub fn forget(&mut self, trim: HistoryTrim) {
         self.trimmed = self.trimmed.max(trim.last);
         self.files.retain(|_, last| *last > trim.last);
+        self.empty_files.retain(|name| name.last > trim.last);
         self.ranges.retain(|range| range.last > trim.last);
         let oldest = self.ranges.first_mut().expect("the newest file stays");
         if oldest.first <= trim.last {
@@ -300,6 +419,7 @@ impl History {
         History {
             disk: Arc::clone(&self.disk),
             files: self.files.clone(),
+            empty_files: self.empty_files.clone(),
             ranges: self.ranges.clone(),
             archived: self.archived,
             trimmed: self.trimmed,

@@ -17,6 +17,8 @@ use crate::names::LogIndex;
 #[derive(Debug)]
 pub struct HistoryWriter {
     file: Arc<dyn DiskFile>,
+    /// The path of the file until it is complete.
+    temporary: &'static str,
     block_bytes: u64,
     first: LogIndex,
     hash_before: LogHash,
@@ -34,10 +36,20 @@ impl HistoryWriter {
         disk: &dyn Disk,
         options: &LogOptions,
     ) -> Result<HistoryWriter, Fault> {
-        let (last, hash) = history.end();
+        HistoryWriter::begin_after(history.end(), disk, options, NEW_FILE)
+    }
+
+    /// Begins a file after an entry with this log hash.
+    pub(super) fn begin_after(
+        (last, hash): (LogIndex, LogHash),
+        disk: &dyn Disk,
+        options: &LogOptions,
+        temporary: &'static str,
+    ) -> Result<HistoryWriter, Fault> {
         let first = last.next();
         Ok(HistoryWriter {
-            file: disk.open(NEW_FILE, OpenMode::Create)?,
+            file: disk.open(temporary, OpenMode::Create)?,
+            temporary,
             block_bytes: options.history_block_bytes(),
             first,
             hash_before: hash,
@@ -98,7 +110,7 @@ impl HistoryWriter {
             hash_before: self.hash_before,
             hash_after: self.block.hash_after(),
         };
-        publish(disk, &*self.file, &range)?;
+        publish(disk, &*self.file, self.temporary, &range)?;
         if mutant("history file deleted") {
             disk.remove(&path(range.first, range.last))?;
         }
@@ -129,12 +141,17 @@ pub(super) fn write_blocks<'b>(
         file.write_at(offset, block)?;
         offset += block.len() as u64;
     }
-    publish(disk, &*file, range)
+    publish(disk, &*file, NEW_FILE, range)
 }
 
-fn publish(disk: &dyn Disk, file: &dyn DiskFile, range: &HistoryRange) -> Result<(), Fault> {
+fn publish(
+    disk: &dyn Disk,
+    file: &dyn DiskFile,
+    temporary: &str,
+    range: &HistoryRange,
+) -> Result<(), Fault> {
     file.write_at(0, &encode_header(range))?;
     file.sync()?;
-    disk.rename(NEW_FILE, &path(range.first, range.last))?;
+    disk.rename(temporary, &path(range.first, range.last))?;
     disk.sync_folder(FOLDER)
 }

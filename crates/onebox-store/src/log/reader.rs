@@ -17,7 +17,7 @@ use super::segment;
 use super::segment_reader::SegmentReader;
 use super::{Appended, LogEntry, LogOptions, LogScrub};
 use crate::disk::{Disk, OpenMode};
-use crate::history::{History, HistoryImport, LogHash};
+use crate::history::{History, HistoryImport, HistoryName, HistoryRepair, LogHash};
 use crate::names::{LogIndex, Term};
 
 /// Reads the entries of a node: those of the history, then those of the log.
@@ -387,6 +387,15 @@ impl LogReader {
         LogScrub::new(self.options, segments, self.end)
     }
 
+    /// Checks that all segments exist. A scrub skips a missing segment, which may be retired.
+    ///
+    /// # Errors
+    /// Returns the fault of opening a segment.
+    pub fn check_segments_exist(&self) -> Result<(), Fault> {
+        let mut paths = self.segments.firsts.keys().map(|number| segment::path(*number));
+        paths.try_for_each(|path| self.disk.open(&path, OpenMode::Read).map(drop))
+    }
+
     /// Forgets these segments, whose entries are in the history. The caller then removes them with
     /// [`remove_segments`](super::remove_segments).
     ///
@@ -426,6 +435,14 @@ impl LogReader {
     pub fn history_import(&self) -> Option<HistoryImport> {
         let gap = self.history.newest_gap()?;
         Some(HistoryImport::new(gap, self.options.fetched_file_bytes()))
+    }
+
+    /// Begins to write a damaged file of the history again, or the file for a gap.
+    ///
+    /// # Errors
+    /// Returns the disk's fault, or corruption if the log hash at an end of the file is lost.
+    pub fn repair_history(&self, name: HistoryName) -> Result<HistoryRepair, Fault> {
+        HistoryRepair::begin(&self.history, name, &self.options)
     }
 
     /// Begins a new range of the history after the checkpoint's last entry, unless the history

@@ -300,3 +300,20 @@ fn the_term_of_a_copied_entry_is_compared_with_the_checkpoint() {
     open(term).expect("the history has the later entries");
     assert_eq!(open(Term(term.0 + 1)).expect_err("another term").kind, FaultKind::Corruption);
 }
+
+#[test]
+fn a_repair_with_a_wrong_entry_keeps_the_damaged_file() {
+    let (disk, mut opened, model) = log_with(60, 7);
+    peer_with_all(&model, &mut opened, &disk);
+    let name = opened.reader.history().file_after(None).expect("there is a file");
+    let intact = disk.read_file(&name.path());
+    disk.flip_bit(&name.path(), 150);
+    let damaged = disk.read_file(&name.path());
+    let repair = |entries| opened.reader.repair_history(name).expect("begins").step(&disk, entries);
+    let mut wrong = model.entries.clone();
+    wrong[0].data.push(0);
+    assert_eq!(repair(wrong).expect_err("the log hash differs").kind, FaultKind::Corruption);
+    assert!(disk.read_file(&name.path()) == damaged);
+    repair(model.entries.clone()).expect("the entries are correct");
+    assert!(disk.read_file(&name.path()) == intact);
+}
