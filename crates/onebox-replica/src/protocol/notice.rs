@@ -187,6 +187,15 @@ pub enum Notice {
     FormatActivated(onebox_service::Format),
     /// The history has all entries from the first one on.
     HistoryComplete,
+    /// A history file is damaged, or its repair has failed. This replica fetches the entries.
+    HistoryDamaged(Fault),
+    /// The history lacks entries, and this replica has neither a peer nor an archive.
+    HistoryMissing(Fault),
+    /// A damaged history file is replaced.
+    HistoryRepaired {
+        /// The path of the file.
+        file: String,
+    },
     /// This replica has caught up after an unclean stop, and votes again.
     Rejoined,
     /// A message from a peer was invalid, and was ignored.

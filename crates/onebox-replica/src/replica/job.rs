@@ -9,6 +9,7 @@ use onebox_store::state::{
     Surveyed,
 };
 
+use super::history_upkeep::{UpkeepDone, UpkeepJob};
 use crate::archive::archiver::{ArchiveJob, ArchiveStep};
 use crate::archive::reader::{ArchiveRead, ReadJob};
 use crate::consensus::durability::UncleanFile;
@@ -57,6 +58,8 @@ pub enum Job {
     ReadHistory(HistoryReadJob),
     /// Verifies and writes a block of a peer's history.
     WriteHistory(Box<HistoryWriteJob>),
+    /// Verifies or repairs a part of a history file.
+    HistoryUpkeep(Box<UpkeepJob>),
     /// Reads old entries for a backup.
     ReadEntries(Box<EntriesJob>),
     /// Takes a step of the archiver. It waits for the network, and needs a thread of its own.
@@ -103,6 +106,8 @@ pub enum JobDone {
     ReadHistory(Result<(PeerId, HistoryBlock), Fault>),
     /// Of [`Job::WriteHistory`].
     WriteHistory(HistoryWritten),
+    /// Of [`Job::HistoryUpkeep`].
+    HistoryUpkeep(Box<UpkeepDone>),
     /// Of [`Job::ReadEntries`].
     ReadEntries(Result<Box<EntriesRead>, Fault>),
     /// Of [`Job::Archive`].
@@ -143,6 +148,7 @@ impl Job {
             Job::Import(job) => JobDone::Import(job.run(disk)),
             Job::ReadHistory(job) => JobDone::ReadHistory(job.run(disk)),
             Job::WriteHistory(job) => JobDone::WriteHistory(job.run(disk)),
+            Job::HistoryUpkeep(job) => JobDone::HistoryUpkeep(job.run(disk)),
             Job::ReadEntries(job) => JobDone::ReadEntries(job.run()),
             Job::Archive(job) => JobDone::Archive(job.run()),
             Job::ReadArchive(job) => JobDone::ReadArchive(job.run()),

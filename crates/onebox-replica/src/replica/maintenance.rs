@@ -149,7 +149,7 @@ impl Replica {
             JobDone::ReadEntries(Ok(read)) => self.entries_read(*read),
             JobDone::ReadEntries(Err(fault)) => {
                 self.entries_sender.read_failed();
-                notices.push(self.jobs.entries_unreadable(fault));
+                self.entries_unreadable(fault);
             }
             JobDone::Import(written) => match self.snapshot_receiver.written(written, self.ticks) {
                 Ok(None) => {
@@ -167,9 +167,13 @@ impl Replica {
                 }
             }
             JobDone::Archive(step) => {
-                // This leader then resigns, and its successor uploads the entries.
-                notices
-                    .extend(step.corrupt_entries().map(|fault| self.jobs.log_scrub_failed(fault)));
+                let history = self.consensus.reader().history();
+                if let Some(fault) = step.corrupt_entries()
+                    && let Some(fault) = self.history_upkeep.read_failed(fault, history)
+                {
+                    // This leader then resigns, and its successor uploads the entries.
+                    notices.push(self.jobs.log_scrub_failed(fault));
+                }
                 let archiver = self.archiver.as_mut().expect("the archiver has started the job");
                 let trim = archiver.finish_job(*step, self.consensus.reader(), notices, ticks);
                 self.effects.jobs.extend(trim.map(Job::TrimHistory));
@@ -181,6 +185,7 @@ impl Replica {
             JobDone::TrimHistory(Ok(())) => {}
             JobDone::DestroyKeys(result) => self.keys_destroyed(result),
             JobDone::ReadHistory(read) => self.history_block_read(read),
+            JobDone::HistoryUpkeep(done) => self.finish_history_upkeep(*done),
             JobDone::WriteHistory(written) => self.history_block_written(written),
             JobDone::Flush(Err(fault))
             | JobDone::PreallocateSegment(Err(fault))

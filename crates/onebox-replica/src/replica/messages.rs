@@ -79,6 +79,8 @@ impl Replica {
                 Ok(())
             }
             Some(PeerBody::HistoryBlock(block)) => {
+                let repair = self.history_upkeep.receive(&block);
+                self.effects.jobs.extend(repair.map(Job::HistoryUpkeep));
                 let job = self.history_receiver.receive(from, block);
                 self.effects.jobs.extend(job.map(Job::WriteHistory));
                 Ok(())

@@ -15,6 +15,7 @@ use onebox_store::{Disk, LogIndex, NodeId, Term};
 use super::background_jobs::BackgroundJobs;
 use super::effect::Effects;
 use super::format::Formats;
+use super::history_upkeep::HistoryUpkeep;
 use super::reads::PositionReads;
 use super::{Replica, Role};
 use crate::archive::reader::ArchiveReader;
@@ -147,7 +148,18 @@ impl Replica {
         versions::check_active(&*service, &state)?;
         let lost = find_lost_checkpoint(disk, log_options, checkpoint.applied.index)?;
         let (applied, term) = lost.unwrap_or((checkpoint.applied.index, checkpoint.applied.term));
-        let mut log = log::open(Arc::clone(disk), log_options, applied, term, None)?;
+        let members = checkpoint.membership.as_deref().and_then(Membership::decode);
+        let has_peers = members.is_some_and(|members| members.peers().len() > 1);
+        let mut moved_aside = Vec::new();
+        let mut log = loop {
+            match log::open(Arc::clone(disk), log_options, applied, term, None) {
+                Ok(log) => break log,
+                Err(fault) if has_peers && History::move_aside(&**disk, &fault)? => {
+                    moved_aside.push(fault);
+                }
+                Err(fault) => return Err(moved_aside.pop().unwrap_or(fault)),
+            }
+        };
         check_log_continues(&log, applied)?;
         if lost.is_none() {
             log.reader.continue_history(applied, checkpoint.log_hash)?;
@@ -242,6 +254,7 @@ impl Replica {
             snapshot_sender: SnapshotSender::default(),
             history_receiver: HistoryReceiver::default(),
             history_sender: HistorySender::default(),
+            history_upkeep: HistoryUpkeep::new(moved_aside),
             entries_sender: EntriesSender::default(),
             archiver: None,
             archive_reader: ArchiveReader::default(),

@@ -3,6 +3,7 @@
 use onebox_service::Fault;
 use onebox_store::{LogIndex, Term};
 
+use super::history_upkeep::{RepairStep, UpkeepDone};
 use super::job::Job;
 use super::{Replica, Role};
 use crate::protocol::membership::PeerId;
@@ -139,17 +140,70 @@ impl Replica {
         if !self.has_readable_state() || is_busy || self.is_disk_low() {
             return;
         }
-        // Ask the leader last: it has the most work.
-        let (id, leader) = (self.consensus.id(), self.consensus.leader());
-        let mut peers: Vec<PeerId> = self.consensus.membership().peers();
-        peers.retain(|peer| *peer != id);
-        peers.sort_by_key(|peer| Some(*peer) == leader);
+        let peers = self.history_sources();
         let job = self.history_receiver.write_if_stalled(peers.len());
         self.effects.jobs.extend(job.map(Job::WriteHistory));
         let reader = self.consensus.reader();
         if let Some((to, request)) = self.history_receiver.next_request(reader, &peers, self.ticks)
         {
             self.send(to, PeerBody::HistoryRequest(request));
+        }
+    }
+
+    fn history_sources(&self) -> Vec<PeerId> {
+        // Ask the leader last: it has the most work.
+        let (id, leader) = (self.consensus.id(), self.consensus.leader());
+        let mut peers: Vec<PeerId> = self.consensus.membership().peers();
+        peers.retain(|peer| *peer != id);
+        peers.sort_by_key(|peer| Some(*peer) == leader);
+        peers
+    }
+
+    /// Begins a scrub of all history files, without the usual pause after the last one.
+    pub fn scrub_history(&mut self) {
+        self.history_upkeep.restart_scrub();
+    }
+
+    /// Continues the scrub of the history, and the repair of a damaged file.
+    pub(super) fn continue_history_upkeep(&mut self) {
+        self.effects.notices.extend(self.history_upkeep.take_notices());
+        if !self.has_readable_state() || self.snapshot_receiver.progress().is_some() {
+            return;
+        }
+        let peers = self.history_sources();
+        let archive = self.archiver.as_ref().map(|archiver| &archiver.config);
+        let has_sources = !peers.is_empty() || archive.is_some();
+        let history = self.consensus.reader().history();
+        let scrub = self.history_upkeep.continue_scrub(history, has_sources, self.ticks);
+        self.effects.jobs.extend(scrub.map(Job::HistoryUpkeep));
+        if self.is_disk_low() {
+            return;
+        }
+        let reader = self.consensus.reader();
+        match self.history_upkeep.continue_repair(reader, &peers, archive, self.ticks) {
+            Some(RepairStep::Run(job)) => self.effects.jobs.push(Job::HistoryUpkeep(job)),
+            Some(RepairStep::Request(to, request)) => {
+                self.send(to, PeerBody::HistoryRequest(request));
+            }
+            None => {}
+        }
+    }
+
+    pub(super) fn finish_history_upkeep(&mut self, done: UpkeepDone) {
+        let history = self.consensus.reader().history_mut();
+        let next = self.history_upkeep.finish_job(done, history, self.ticks);
+        self.effects.notices.extend(self.history_upkeep.take_notices());
+        match next {
+            Ok(job) => self.effects.jobs.extend(job.map(Job::HistoryUpkeep)),
+            Err(fault) => self.stop(StopReason::Fault(fault)),
+        }
+    }
+
+    /// Records that entries could not be read for a peer or an observer.
+    pub(super) fn entries_unreadable(&mut self, fault: Fault) {
+        let history = self.consensus.reader().history();
+        if let Some(fault) = self.history_upkeep.read_failed(fault, history) {
+            self.effects.notices.push(self.jobs.entries_unreadable(fault));
         }
     }
 
@@ -196,7 +250,7 @@ impl Replica {
         self.history_sender.block_read();
         match read {
             Ok((to, block)) => self.send(to, PeerBody::HistoryBlock(block)),
-            Err(fault) => self.effects.notices.push(self.jobs.entries_unreadable(fault)),
+            Err(fault) => self.entries_unreadable(fault),
         }
         self.read_history_block();
     }

@@ -2,6 +2,7 @@
 
 mod changed_messages;
 mod confirmation;
+mod damaged_history;
 mod divergence;
 mod memory_quorum;
 mod pipeline;

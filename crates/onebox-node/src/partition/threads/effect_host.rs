@@ -80,12 +80,16 @@ impl Host for EffectHost {
             Job::ReadEntries(_) => self.log_reads.send(Work::Run(job)),
             Job::Archive(_) => self.uploads.send(Work::Run(job)),
             Job::ReadArchive(_) => self.archive_reads.send(Work::Run(job)),
+            Job::HistoryUpkeep(ref step) if step.reads_archive() => {
+                self.archive_reads.send(Work::Run(job))
+            }
             Job::Flush(ref flush) if flush.is_late() => self.late_flushes.send(Work::Run(job)),
             Job::Flush(_)
             | Job::TrimHistory(_)
             | Job::CopyToHistory(_)
             | Job::Scrub { .. }
             | Job::ScrubLog(_)
+            | Job::HistoryUpkeep(_)
             | Job::ReadRows(_)
             | Job::Import(_)
             | Job::ReadHistory(_)

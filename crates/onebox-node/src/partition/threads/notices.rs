@@ -173,6 +173,17 @@ pub(super) fn log(
         }
         Notice::Rejoined => tracing::info!("this node has rejoined after an unclean stop"),
         Notice::FormatActivated(format) => tracing::info!(%format, "the format is active"),
+        Notice::HistoryDamaged(fault) => tracing::error!(
+            %fault,
+            "a history file is damaged; its repair needs a peer or an archive with the entries"
+        ),
+        Notice::HistoryMissing(fault) => tracing::warn!(
+            %fault,
+            "old events are missing, and this node has neither a peer nor an archive"
+        ),
+        Notice::HistoryRepaired { file } => {
+            tracing::warn!(%file, "a history file is repaired; check this machine's disk")
+        }
         Notice::HistoryComplete => {
             tracing::info!("this node has all events: the missing ones were fetched from peers")
         }
