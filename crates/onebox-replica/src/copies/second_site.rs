@@ -5,18 +5,20 @@
 //! only if the archive has it. Only the first start needs the store.
 
 pub mod promotion;
+mod scrub;
 
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, Service, Time};
-use onebox_store::history::HistoryTrim;
+use onebox_service::{Fault, FaultKind, Service, Time};
+use onebox_store::history::{ArchivedRange, History, HistoryName, HistoryTrim, HistoryWriter};
 use onebox_store::log::{
     self, Batch, HardState, HistoryCopy, LogEntry, LogOptions, Reset, SegmentNumber,
 };
 use onebox_store::state::{CHECKPOINT_FILE, ScrubProgress, SnapshotSource, StatePosition, View};
 use onebox_store::{Disk, LogIndex};
 
+use self::scrub::Scrub;
 use super::archived_state::{ArchivedState, Moment, Progress, RebuildOptions};
 use super::follower;
 use super::restore::ENTRY_OVERHEAD_BYTES;
@@ -28,6 +30,9 @@ use crate::capabilities::growth::Growth;
 use crate::capabilities::timelines;
 use crate::health::disk_space::DiskSpace;
 use crate::{Membership, PeerId, ReplicaConfig, TimelineId};
+
+/// A damaged checkpoint, until its replacement is complete.
+const CORRUPT_CHECKPOINT: &str = "checkpoint.corrupt";
 
 /// The leaders of the followed cluster. Each call blocks, and returns the reason of a failure.
 pub trait Primary {
@@ -56,6 +61,8 @@ pub struct Lag {
     pub trim_error: Option<Fault>,
     /// The follower fetches nothing, because the free space is below `disk_free_min`.
     pub is_disk_low: bool,
+    /// A damaged file that is not repaired yet.
+    pub damage: Option<Fault>,
 }
 
 /// The copy of one partition. After an error of any method, the caller must open it again.
@@ -69,8 +76,10 @@ pub struct Follower {
     state: ArchivedState,
     lag: Lag,
     disk_space: DiskSpace,
-    disk_free_min: u64,
     is_trim_due: bool,
+    scrub: Scrub,
+    service: Arc<dyn Service>,
+    replica: ReplicaConfig,
 }
 
 impl Follower {
@@ -119,14 +128,24 @@ impl Follower {
     ) -> Result<Follower, Fault> {
         let options = LogOptions { segment_bytes: replica.segment_bytes, node: replica.node };
         let rebuild = RebuildOptions { members: Some(sole_voter(options)), ..replica.into() };
-        let last = log::open_offline(&disk, options)?.map(|log| log.reader.last());
+        let (first, last) = log::open_offline(&disk, options)?
+            .map(|log| (log.reader.first(), log.reader.last()))
+            .unzip();
+        // A crash in a restart of the log leaves only the history, which the archive may lack.
+        let has_entries = last.is_some() || History::open(Arc::clone(&disk))?.end().0 > LogIndex(0);
         let has_rows = Staging::new(&disk).list("")?.iter().any(|name| name == CHECKPOINT_FILE);
-        let state = if last.is_some() && has_rows {
+        let mut state = if has_entries && has_rows {
             ArchivedState::resume(unopened(&config), &disk, service, rebuild)?
         } else {
             let archive = open_archive(&config)?;
             ArchivedState::open(archive, &disk, service, rebuild, Moment::End, progress)?
         };
+        if let Some(first) = first.filter(|first| state.position().index.next() < *first) {
+            // The rows are being rebuilt, and the entries after them have left the disk.
+            state.archive = open_archive(&config)?;
+            state.advance(Moment::Entry(LogIndex(first.0 - 1)), progress)?;
+            state.flush()?;
+        }
         if last < Some(state.position().index) {
             disk.sync_folder("")?;
             restart_log(&disk, options, state.position())?;
@@ -143,8 +162,10 @@ impl Follower {
             state,
             lag: Lag::default(),
             disk_space: DiskSpace::default(),
-            disk_free_min: replica.limits.disk_free_min,
             is_trim_due: false,
+            scrub: Scrub::default(),
+            service: Arc::clone(service),
+            replica: replica.clone(),
         })
     }
 
@@ -156,15 +177,32 @@ impl Follower {
         Growth::read(self.state.executor.state())
     }
 
-    /// Fetches and applies the next entries. Returns true if more are waiting. [`Follower::lag`]
-    /// reports the failures of the primary and of the store.
+    /// Continues the scrub, and fetches and applies the next entries. Returns true if more are
+    /// waiting. [`Follower::lag`] reports damage, and the failures of the primary and of the store.
     ///
     /// # Errors
     /// The disk failed, or this build cannot apply an entry.
     pub fn step(&mut self, now: Time, primary: &mut dyn Primary) -> Result<bool, Fault> {
-        self.disk_space.update(self.disk.free_bytes()?, self.disk_free_min);
+        self.disk_space.update(self.disk.free_bytes()?, self.replica.limits.disk_free_min);
         self.lag.is_disk_low = self.disk_space.is_low();
-        if self.lag.is_disk_low { self.trim_history() } else { self.fetch(now, primary) }
+        if self.lag.is_disk_low {
+            return self.trim_history();
+        }
+        let mut scrub = std::mem::take(&mut self.scrub);
+        scrub.step(self, now, primary)?;
+        self.lag.damage = scrub.damage().cloned();
+        self.scrub = scrub;
+        match self.fetch(now, primary) {
+            Err(fault)
+                if fault.kind == FaultKind::Corruption
+                    && fault.file.ends_with(CHECKPOINT_FILE)
+                    && self.replace_rows()? =>
+            {
+                self.scrub.restart(fault);
+                Ok(true)
+            }
+            fetched => fetched,
+        }
     }
 
     /// Takes a step, and may use the space that `disk_free_min` reserves.
@@ -176,7 +214,15 @@ impl Follower {
         self.append(entries)?;
         self.apply_until_difference()?.map_or(Ok(()), Err)?;
         if !self.log.reader.sealed_below(self.position().index).is_empty() {
-            self.shorten_log()?;
+            if let Err(fault) = self.shorten_log() {
+                let is_damage =
+                    fault.kind == FaultKind::Corruption && fault.file.starts_with("log/");
+                if !(is_damage && self.replace_log(primary)?) {
+                    return Err(fault);
+                }
+                // The running scrub may refer to the old segments.
+                self.scrub.restart(fault);
+            }
             self.is_trim_due = true;
         }
         self.is_trim_due = self.is_trim_due && self.trim_history()?;
@@ -287,8 +333,15 @@ impl Follower {
     /// Returns true if the oldest history file was removed.
     fn trim_history(&mut self) -> Result<bool, Fault> {
         let (history, kept) = (self.log.reader.history(), self.config.history_bytes);
-        let Some(trim) = history.oldest_file(self.position().index, kept)? else {
-            return Ok(false);
+        let trim = match history.oldest_file(self.position().index, kept) {
+            Ok(Some(trim)) => trim,
+            Ok(None) => return Ok(false),
+            Err(fault) if HistoryName::of_path(&fault.file).is_some() => {
+                self.lag.damage = Some(fault);
+                self.scrub.end_pause();
+                return Ok(false);
+            }
+            Err(fault) => return Err(fault),
         };
         let is_archived = self.is_archived(trim);
         self.lag.trim_error = is_archived.as_ref().err().cloned();
@@ -311,6 +364,90 @@ impl Follower {
             Some(hash) if hash != trim.hash => Err(other_log(&archive, trim.last)),
             Some(_) => archive.check_chunks(trim.first, trim.last).map(|()| true),
         }
+    }
+
+    /// Returns some entries from `from` on, if the primary or the archive has them.
+    fn fetch_again(&mut self, from: LogIndex, primary: &mut dyn Primary) -> Option<Vec<LogEntry>> {
+        let are_requested = |entries: &[LogEntry]| {
+            !entries.is_empty()
+                && entries.iter().zip(from.0..).all(|(entry, at)| entry.index.0 == at)
+        };
+        if self.lag.primary_error.is_none()
+            && let Ok(entries) = primary.entries(self.partition(), from)
+            && are_requested(&entries)
+        {
+            return Some(entries);
+        }
+        let mut archive = self.archive.take().or_else(|| open_archive(&self.config).ok())?;
+        let entries = archive.entries(from, usize::MAX).ok()?;
+        self.archive = Some(archive);
+        are_requested(&entries).then_some(entries)
+    }
+
+    /// Moves all entries of a damaged log to the history, and begins an empty log. Returns false,
+    /// and keeps the log, if no source has the damaged entries.
+    fn replace_log(&mut self, primary: &mut dyn Primary) -> Result<bool, Fault> {
+        self.state.flush()?;
+        let last = self.position();
+        let history = self.log.reader.history();
+        if history.end().0 < last.index {
+            let mut file = HistoryWriter::continue_after(history, &*self.disk, &self.options)?;
+            let bytes = self.options.history_block_bytes();
+            while file.next() <= last.index {
+                let next = file.next();
+                // A reader forgets a missing segment, so each read uses a copy.
+                let own = self.log.reader.fork().read(next, last.index.next(), bytes);
+                let Some(entries) = own.ok().or_else(|| self.fetch_again(next, primary)) else {
+                    return Ok(false);
+                };
+                for entry in entries.iter().take_while(|entry| entry.index <= last.index) {
+                    file.push(entry)?;
+                }
+            }
+            if file.hash() != self.state.log_hash() {
+                return Ok(false);
+            }
+            self.log.reader.history_mut().add(file.finish(&*self.disk)?);
+        }
+        // The new log opens the history again, which must be repaired first.
+        if History::open(Arc::clone(&self.disk)).is_err() {
+            return Ok(false);
+        }
+        restart_log(&self.disk, self.options, last)?;
+        self.log = log::open(Arc::clone(&self.disk), self.options, last.index, last.term, None)?;
+        self.log.reader.continue_history(last.index, self.state.log_hash())?;
+        Ok(true)
+    }
+
+    /// Rebuilds damaged rows from the archive and the local entries, which all stay. Returns false,
+    /// and changes nothing, if these sources do not lead to the present rows.
+    fn replace_rows(&mut self) -> Result<bool, Fault> {
+        let first = self.log.reader.first();
+        let has_state = open_archive(&self.config).and_then(|mut archive| {
+            let has_start = archive.start().0 == LogIndex(0) || !archive.checkpoints()?.is_empty();
+            Ok(has_start && archive.end()?.index.next() >= first)
+        });
+        if has_state != Ok(true) || self.verify_entries().is_err() {
+            return Ok(false);
+        }
+        Staging::new(&self.disk).publish(CHECKPOINT_FILE, CORRUPT_CHECKPOINT)?;
+        let disk = Arc::clone(&self.disk);
+        let mut rebuilt =
+            Follower::open(self.config.clone(), disk, &self.service, &self.replica, &mut |_| {})?;
+        rebuilt.lag = Lag { newest: self.lag.newest.max(rebuilt.lag.newest), ..self.lag.clone() };
+        *self = rebuilt;
+        self.disk.remove(CORRUPT_CHECKPOINT).map(|()| true)
+    }
+
+    /// Returns a reader whose history counts the archived entries as present.
+    fn reader_with_archive(&self) -> Result<log::LogReader, Fault> {
+        let mut reader = self.log.reader.fork();
+        if reader.history().newest_gap().is_some() {
+            let end = open_archive(&self.config)?.end()?;
+            let archived = ArchivedRange { first: LogIndex(1), last: end.index, hash: end.hash };
+            reader.history_mut().set_archived(archived);
+        }
+        Ok(reader)
     }
 
     /// Reads all rows back from the disk.
@@ -369,7 +506,8 @@ impl Follower {
         &self.lag
     }
 
-    pub(super) fn partition(&self) -> u32 {
+    /// Returns the number of the partition.
+    pub fn partition(&self) -> u32 {
         self.config.descriptor.partition
     }
 

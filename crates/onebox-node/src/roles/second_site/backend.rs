@@ -37,7 +37,7 @@ use crate::partitions::redirects;
 /// A value of a partition, with its name and its description.
 type Gauge = (&'static str, &'static str, fn(&Published) -> f64);
 
-const GAUGES: [Gauge; 5] = [
+const GAUGES: [Gauge; 6] = [
     ("site_lag_entries", "Known entries that this site lacks", |copy| copy.lag_entries() as f64),
     ("site_lag_seconds", "Age of the oldest write that may be missing", Published::lag_seconds),
     ("site_live", "1 if the last read from the primary succeeded", |copy| {
@@ -45,6 +45,9 @@ const GAUGES: [Gauge; 5] = [
     }),
     ("site_archive_failed", "1 if the last read from the archive failed", |copy| {
         (copy.lag.archive_error.is_some() || copy.lag.trim_error.is_some()).into()
+    }),
+    ("site_damaged", "1 if a damaged file is not repaired yet", |copy| {
+        copy.lag.damage.is_some().into()
     }),
     ("site_primary_fenced", "1 if the primary is fenced", |copy| copy.is_fenced.into()),
 ];
@@ -63,6 +66,14 @@ impl Published {
         let (view, mut lag) = (follower.publish(), follower.lag().clone());
         if last.is_none() {
             lag.primary_error = Some("not connected yet".to_owned());
+        }
+        let partition = follower.partition();
+        match (last.and_then(|last| last.lag.damage.as_ref()), &lag.damage) {
+            (before, Some(fault)) if before != Some(fault) => {
+                tracing::error!(partition, %fault, "a file is damaged; check this machine's disk");
+            }
+            (Some(_), None) => tracing::info!(partition, "the damaged files are repaired"),
+            _ => {}
         }
         let (version, is_fenced) = (api_keys::version(&view)?, timelines::fenced(&view)?.is_some());
         let api_keys = match last.filter(|last| last.api_keys.0 == version) {
@@ -318,6 +329,13 @@ impl Backend for SiteBackend {
 
     fn health(&self) -> Health {
         let copies = self.reads.partitions.borrow().clone();
+        for (partition, copy) in copies.iter().enumerate() {
+            if let Some(fault) = &copy.borrow().lag.damage {
+                let reason =
+                    format!("partition {partition} of this second site is damaged: {fault}");
+                return Health { ready: false, reason };
+            }
+        }
         let partitions = copies.iter();
         let entries: u64 = partitions.clone().map(|copy| copy.borrow().lag_entries()).sum();
         let oldest = partitions.min_by_key(|copy| copy.borrow().lag.complete_until);

@@ -25,6 +25,8 @@ use crate::harness::{Harness, SECOND, assert_refused, call, set, was_repeated};
 use crate::service::{Cells, Replay, Request, SCHEDULE};
 
 const SEEDS: u64 = 100;
+/// A value that tests find in files, to damage it.
+const VALUE: &[u8] = b"Quick zephyrs blow, vexing daft Jim";
 const OLD: TimelineId = TimelineId(1);
 const NEW: TimelineId = TimelineId(2);
 const LOG: LogOptions = LogOptions { segment_bytes: 32 << 10, node: NodeId(8) };
@@ -470,4 +472,111 @@ fn a_site_passes_an_entry_with_other_rows_once_a_checkpoint_contains_it() {
     sites.primary.session = u64::MAX;
     while site.step(Time(0), &mut sites.primary).unwrap() {}
     assert_eq!(site.position().index, sites.primary.harness.replica.status().applied);
+}
+
+#[test]
+fn a_sole_voter_repairs_its_history_from_the_archive() {
+    let store = Sites::new(1).store;
+    store.access().unwrap().by_name.clear();
+    let limits = Limits { log_replay_bytes_max: 16 << 10, ..Limits::default() };
+    let mut harness = Harness::sized(limits, 64 << 10, 16 << 10);
+    harness.replica.set_archive(ArchiveConfig { history_bytes: u64::MAX, ..archive(&store, NEW) });
+    let session = harness.session();
+    for cell in 0..40 {
+        harness.set(session, &cell.to_string(), &[7; 4_000]);
+        pass(&mut harness, 2);
+    }
+    let path = harness.replica.entries().history().file_after(None).unwrap().path();
+    let intact = harness.disk.read_file(&path);
+    harness.disk.remove(&path).unwrap();
+    harness.replica.scrub_history();
+    pass(&mut harness, 100);
+    assert_eq!(harness.disk.read_file(&path), intact);
+    assert_eq!(harness.replica.status().events_missing, 0);
+}
+
+/// The archive has only the first entries, so the repairs must keep those of the site.
+#[test]
+fn a_site_reports_a_damaged_file_until_a_source_allows_its_repair() {
+    for damage in ["history", "deleted history", "log"] {
+        let mut sites = Sites::new(1);
+        sites.step().unwrap();
+        for _ in 0..30 {
+            sites.primary.write();
+            sites.step().unwrap();
+        }
+        let disk = sites.disk.clone();
+        let files = |suffix: &str| {
+            Vec::from_iter(disk.files().into_iter().filter(|file| file.ends_with(suffix)))
+        };
+        // The log gets an entry that the history lacks.
+        loop {
+            let history = files(".entries");
+            sites.primary.harness.set(sites.primary.session, "last", VALUE);
+            sites.step().unwrap();
+            if files(".entries") == history {
+                break;
+            }
+        }
+        let path = match damage {
+            "log" => files(".seg").pop().unwrap(),
+            _ => files(".entries").into_iter().nth_back(1).unwrap(),
+        };
+        sites.follower = None;
+        if damage == "deleted history" {
+            disk.remove(&path).unwrap();
+        }
+        let mut site = sites.take_follower().unwrap();
+        let bytes = disk.read_file(&path).unwrap_or_default();
+        let is_hit = |at: &usize| match damage {
+            "history" => at + 1 == bytes.len(),
+            _ => bytes[*at..].starts_with(VALUE),
+        };
+        (0..bytes.len()).filter(is_hit).for_each(|at| disk.flip_bit(&path, at as u64));
+
+        sites.set_failure_percents(0, 100);
+        for _ in 0..30 {
+            site.step(Time(0), &mut sites.primary).unwrap();
+        }
+        assert_eq!(site.lag().damage.as_ref().map(|fault| &fault.file), Some(&path), "{damage}");
+        sites.set_failure_percents(0, 0);
+        let is_repaired = (0..200).any(|_| {
+            site.step(Time(60 * SECOND), &mut sites.primary).unwrap();
+            site.lag().damage.is_none()
+        });
+        assert!(is_repaired, "{damage}: {:?}", site.lag());
+        assert!(site.position().index >= sites.published, "{damage}");
+        assert!(sites.take_over(&mut site, DataLoss::Refused).is_ready, "{damage}");
+    }
+}
+
+#[test]
+fn a_site_rebuilds_damaged_rows_with_the_entries_that_the_archive_lacks() {
+    let mut sites = Sites::new(1);
+    sites.primary.harness.set(sites.primary.session, "marked", VALUE);
+    for _ in 0..20 {
+        sites.primary.write();
+        sites.step().unwrap();
+    }
+    sites.follower = None;
+    // A cache would hide the damage.
+    let config = ReplicaConfig { cache_bytes: 0, ..config() };
+    let disk = Arc::new(sites.disk.clone());
+    let mut site =
+        Follower::open(archive(&sites.store, OLD), disk, &service(), &config, &mut |_| {}).unwrap();
+    let path = "archived.checkpoint.redb";
+    let bytes = sites.disk.read_file(path).unwrap();
+    let places = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(VALUE));
+    places.for_each(|at| sites.disk.flip_bit(path, at as u64));
+    sites.set_failure_percents(0, 100);
+    let mut reported = Vec::new();
+    for _ in 0..20 {
+        site.step(Time(0), &mut sites.primary).unwrap();
+        reported.extend(site.lag().damage.clone());
+    }
+    assert!(reported.iter().any(|fault| fault.file.ends_with("checkpoint.redb")), "{reported:?}");
+    assert_eq!(site.lag().damage, None);
+    assert_eq!(site.position().index, sites.published);
+    sites.set_failure_percents(0, 0);
+    assert!(sites.take_over(&mut site, DataLoss::Refused).is_ready);
 }
