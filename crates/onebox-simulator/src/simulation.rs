@@ -157,6 +157,8 @@ pub(crate) struct Simulation {
     pub(crate) broken: Vec<usize>,
     /// The time at which a machine last started with a clock that is months or years wrong.
     pub(crate) wrong_year_at: u64,
+    /// The history file that was damaged at the end of the run.
+    pub(crate) damaged_history: Option<injection::history::DamagedHistory>,
     /// The replicas of repaired machines, and the entries that they must apply.
     pub(crate) lagging: Vec<(ReplicaId, LogIndex)>,
     pub(crate) random: Random,

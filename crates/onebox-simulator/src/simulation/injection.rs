@@ -2,10 +2,11 @@
 //!
 //! This file selects the code for each fault. Its folder has the faults of the `disk`, of the
 //! network `links` and of the `leadership`, their `preconditions`, and the `degraded` phase after
-//! the random faults.
+//! the random faults. Damage of the `history` comes last.
 
 pub(crate) mod degraded;
 pub(crate) mod disk;
+pub(crate) mod history;
 pub(crate) mod leadership;
 pub(crate) mod links;
 pub(crate) mod preconditions;

@@ -47,7 +47,9 @@ pub(crate) const OPERATOR_INTERVAL: u64 = 250_000;
 impl Simulation {
     pub(crate) fn run_operator(&mut self, new_workload: &mut NewWorkload<'_>) {
         self.at(self.now + OPERATOR_INTERVAL, Event::Operator);
-        self.rehearse_recovery();
+        if self.is_history_intact() {
+            self.rehearse_recovery();
+        }
         self.operate_disaster(new_workload);
         self.skip_days();
         self.continue_upgrade();

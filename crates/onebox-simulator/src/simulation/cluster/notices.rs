@@ -70,6 +70,14 @@ impl Simulation {
             {
                 self.violated("corruption has a cause", fault.to_string());
             }
+            Notice::HistoryDamaged(fault)
+                if fault.kind == FaultKind::Corruption
+                    && fault.operation == "read"
+                    && !self.machines[machine].corrupted
+                    && self.damaged_history.is_none() =>
+            {
+                self.violated("corruption has a cause", fault.to_string());
+            }
             Notice::SnapshotCorrupt(fault) if !self.may_have_wrong_rows() => {
                 self.violated("corruption has a cause", fault.to_string());
             }
