@@ -24,10 +24,12 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use onebox_client::home_partition;
 use onebox_gateway::{Health, erased};
+use onebox_replica::Generation;
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::succession::Testimony;
 use onebox_service::attempt::{Reply, RequestId};
 use onebox_service::{Code, Format, Refusal, Service};
+use onebox_store::Term;
 use tokio::sync::watch;
 
 use crate::access::client_ids::partition_of_request_id;
@@ -340,6 +342,7 @@ impl PeerHandler for Partitions {
             is_paused: first.overview().is_paused,
             committed: self.all().map(|it| it.overview().applied.0).collect(),
             api_keys_version: first.newest_api_keys().0,
+            generations: self.all().map(|it| Generation::of(Term(it.overview().term)).0).collect(),
         }
     }
 

@@ -24,6 +24,7 @@ pub(crate) mod reader;
 pub(crate) mod samples;
 pub(crate) mod upload;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onebox_service::{Fault, FaultKind, Time};
@@ -145,6 +146,24 @@ impl Archive {
             Ok(Archive::open(store, timeline, partition)?.unwrap_or(Archive::alone(store, empty)))
         };
         (first.partitions + first.added..=last).map(open).collect()
+    }
+
+    /// Opens the partitions of a timeline that have uploaded anything.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn open_begun(
+        store: &Arc<dyn ObjectStore>,
+        timeline: TimelineId,
+    ) -> Result<BTreeMap<u32, Archive>, Fault> {
+        let mut archives = BTreeMap::new();
+        for partition in 0..PARTITIONS_MAX {
+            match Archive::open(store, timeline, partition)? {
+                Some(archive) => drop(archives.insert(partition, archive)),
+                None => check_descriptor(store, timeline, partition)?,
+            }
+        }
+        Ok(archives)
     }
 
     /// Opens an archive. Returns `None` if the timeline has not uploaded anything.

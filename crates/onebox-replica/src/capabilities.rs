@@ -20,6 +20,7 @@ pub mod migrations;
 pub mod moves;
 pub mod placement;
 pub(crate) mod quotas;
+pub mod recovery;
 pub(crate) mod seam;
 pub mod simulated;
 pub mod timelines;
@@ -88,6 +89,8 @@ pub enum PartitionCommand {
     CountTenants(growth::CountTenants),
     /// Removes the outboxes and inboxes for an erased tenant.
     ForgetErased(erasure::peers::ForgetErased),
+    /// Inspects a replica without a leader, or continues its log.
+    Recovery(recovery::RecoveryCommand),
 }
 
 /// A command on its way to another node.
@@ -117,6 +120,7 @@ impl PartitionCommand {
             Growth(command) => (7, command.encode_to_vec()),
             CountTenants(_) => (8, Vec::new()),
             ForgetErased(command) => (9, command.encode_to_vec()),
+            Recovery(command) => (10, command.encode_to_vec()),
             ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
             | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
             | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
@@ -137,6 +141,7 @@ impl PartitionCommand {
             (7, request) => Message::decode(request).ok().map(PartitionCommand::Growth),
             (8, []) => Some(PartitionCommand::CountTenants(growth::CountTenants)),
             (9, request) => Message::decode(request).ok().map(PartitionCommand::ForgetErased),
+            (10, request) => Message::decode(request).ok().map(PartitionCommand::Recovery),
             _ => None,
         }
     }
@@ -167,6 +172,7 @@ impl PartitionCommand {
             PartitionCommand::Growth(command) => admission.admit(command),
             PartitionCommand::CountTenants(command) => admission.admit(command),
             PartitionCommand::ForgetErased(command) => admission.admit(command),
+            PartitionCommand::Recovery(command) => admission.admit(command),
         }
     }
 }
@@ -181,6 +187,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         ResetTime => record.apply::<timelines::time_reset::ResetStep>(entry),
         Fence => record.apply::<timelines::Fence>(entry),
         BeginArchive => record.apply::<timelines::begun_archive::BegunArchive>(entry),
+        Recover => record.apply::<recovery::Recovered>(entry),
         PauseOutgoing => record.apply::<timelines::PauseOutgoing>(entry),
         ResumeOutgoing => record.apply::<timelines::ResumeOutgoing>(entry),
         SetApiKey => record.apply::<api_keys::ApiKey>(entry),
@@ -204,6 +211,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
 
 /// Runs the background work of a leader, before the requests of a turn.
 pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReason> {
+    recovery::step(leader)?;
     timelines::commands::step(leader)?;
     timelines::begun_archive::step(leader)?;
     indexes::step(leader)?;

@@ -14,6 +14,7 @@ mod convert;
 pub mod dialer;
 pub(crate) mod durability;
 pub mod formation;
+pub(crate) mod generations;
 mod leadership;
 pub(crate) mod leadership_transfer;
 mod membership_changes;
@@ -34,7 +35,8 @@ use onebox_store::{LogHash, LogIndex, Term};
 use raft::eraftpb::{self, EntryType};
 use raft::{Config, RawNode, ReadOnlyOption, ReadState, Ready, StateRole};
 
-pub(crate) use self::convert::membership_after;
+pub(crate) use self::convert::{membership_after, membership_entries};
+use self::generations::Generation;
 use self::leadership::{ElectionTimeout, PendingTransfer};
 use self::outbox::Outbox;
 use self::peer_activity::PeerActivity;
@@ -355,6 +357,9 @@ impl Consensus {
             && message.index > self.last_index().0
         {
             return Err(format!("the acknowledged entry {} is not in the log", message.index));
+        }
+        if self.is_left_behind(Generation::of(Term(message.term))) {
+            return Ok(());
         }
         self.continue_peer_rejoin(from, &message);
         if !self.continue_own_rejoin(&mut message) || !self.accepts(from, kind, &message) {

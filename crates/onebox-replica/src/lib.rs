@@ -44,6 +44,7 @@ pub use capabilities::timelines::{EndedTimeline, EndedTimelines, TimelineId};
 pub use capabilities::timers::firing::FiredTimer;
 pub use consensus::PersistBatch;
 pub use consensus::durability::Durability;
+pub use consensus::generations::Generation;
 pub use consensus::{dialer, formation, succession};
 pub use executor::Executor;
 pub use executor::prefetch;

@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_replica::copies::pipeline::{Purpose, Target};
 use onebox_replica::legacy::{self, BASE_FILE, OldPartition, OldReplica};
 use onebox_replica::{Bootstrap, PeerId};
 use onebox_service::{FaultKind, Service};
@@ -20,7 +21,7 @@ use crate::directory::partition_count::PartitionCount;
 use crate::directory::partition_count::folder_of;
 use crate::settings::{PARTITIONS_MAX, Settings};
 use crate::startup::opening::replica_config;
-use crate::tools::backup::NewData;
+use crate::tools::new_data::NewNode;
 
 /// The progress of a conversion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -191,17 +192,17 @@ impl Conversion {
                 "the data has {count} partitions; remove the setting of {setting}"
             ));
         }
-        let new = NewData::resume(
-            service.schema(),
-            to,
+        let new = NewNode {
+            service,
             settings,
-            PartitionCount::of_homes(count),
-            Some(&purpose),
-        )?;
+            data: to,
+            count: PartitionCount::of_homes(count),
+            purpose: Purpose::Export,
+        }
+        .create(Some(&purpose))?;
         for (partition, old) in (0..).zip(&self.partitions) {
-            let (disk, seed) = (new.disk(partition)?, u64::from_le_bytes(identity::entropy()?));
-            let node = new.log_options().node;
-            let config = replica_config(settings, node, Bootstrap::Single, seed, count)?;
+            let disk = new.folders.disk(partition).map_err(|fault| fault.to_string())?;
+            let config = new.folders.config()?;
             let (step, total) = ("converting entries", old.last().0.0);
             let converted = legacy::convert(old, service, (&disk, &config), &mut |entry| {
                 progress(Progress { step, partition, done: entry.0, total });
@@ -213,6 +214,6 @@ impl Conversion {
                 return Err(format!("partition {partition}: {fault}"));
             }
         }
-        new.finish()
+        Ok(new.finish(count)?)
     }
 }

@@ -7,10 +7,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onebox_gateway::erased;
-use onebox_replica::archive::Descriptor;
+use onebox_replica::archive::{Archive, Descriptor};
 use onebox_replica::capabilities::timelines::Fence;
+use onebox_replica::copies::survivor::LogEnd;
 use onebox_replica::succession::{self, Testimony};
-use onebox_replica::{Replica, TimelineId};
+use onebox_replica::{Generation, Replica, TimelineId};
 use onebox_store::NodeId;
 use onebox_store::objects::ObjectStore;
 
@@ -21,7 +22,7 @@ use crate::exit::StartError;
 use crate::peers::PeerRegistry;
 use crate::peers::survey::{SURVEY_TIME_MAX, Survey};
 use crate::peers::tls::Security;
-use crate::settings::Settings;
+use crate::settings::{PARTITIONS_MAX, Settings};
 use crate::startup::cluster;
 
 /// The file with the reason why the directory must not serve.
@@ -37,6 +38,8 @@ pub(crate) struct Evidence {
     peers: Vec<Testimony>,
     /// The fence of the first partition, which precedes those of the others.
     fence: Option<Fence>,
+    /// The last archived entry of each partition.
+    archived: Vec<LogEnd>,
 }
 
 impl Evidence {
@@ -55,9 +58,12 @@ impl Evidence {
             return Ok(Evidence::default());
         }
         let timeline = timeline_of(cluster::read(data)?.map_or(node, |it| it.creator));
-        let (peers, fence) =
-            tokio::join!(ask_peers(settings, service), read_fence(settings, timeline, store));
-        let evidence = Evidence { timeline: timeline.0, peers: peers?, fence };
+        let (archived, peers, fence) = tokio::join!(
+            read_ends(timeline, store),
+            ask_peers(settings, service),
+            read_fence(settings, timeline, store)
+        );
+        let evidence = Evidence { timeline: timeline.0, peers: peers?, fence, archived };
         if succession::replaced(&evidence.peers).contains(&timeline.0) {
             let mut successors = evidence.peers.iter().filter(|it| it.ended.contains(&timeline.0));
             if successors.all(|it| it.is_paused) {
@@ -84,6 +90,19 @@ impl Evidence {
                 "it is an old copy: its node would lead alone, and lacks entry {committed}"
             );
             return Err(retire(data, &reason).into());
+        }
+        let archived = self.archived.get(partition as usize).copied().unwrap_or_default();
+        let generation = succession::generation(&self.peers, self.timeline, partition);
+        if replica.is_left_behind(generation.max(Generation::of(archived.term))) {
+            return Err(retire(data, "a partition was recovered without this node").into());
+        }
+        // The operator may prefer this directory to the archive, so the node leaves no mark.
+        if replica.is_old_copy(archived.index)? {
+            return Err(format!(
+        "the data directory {} is an old copy, or its log/ has lost the end: the archive has entry \
+                 {}; restore from the archive, or give the node another archive to accept the loss",
+        data.display(), archived.index
+    ).into());
         }
         self.fence.into_iter().for_each(|fence| replica.request_fence(fence));
         Ok(())
@@ -113,6 +132,20 @@ async fn read_fence(
     let archive = archive_store::config(settings, store?, Descriptor::new("", timeline, 0, 1));
     let read = erased::spawn_blocking(move || archive.read_fence().ok().flatten());
     tokio::time::timeout(SURVEY_TIME_MAX, read).await.ok()?.ok()?
+}
+
+async fn read_ends(timeline: TimelineId, store: Option<&Arc<dyn ObjectStore>>) -> Vec<LogEnd> {
+    let Some(store) = store.cloned() else { return Vec::new() };
+    let (sender, ends) = std::sync::mpsc::channel();
+    let read = erased::spawn_blocking(move || {
+        (0..PARTITIONS_MAX).try_for_each(|partition| {
+            let mut archive = Archive::open(&store, timeline, partition).ok()??;
+            sender.send(LogEnd::of_archive(&mut archive).unwrap_or_default()).ok()
+        })
+    });
+    // A slow store yields the first partitions.
+    let _ = tokio::time::timeout(SURVEY_TIME_MAX, read).await;
+    ends.try_iter().collect()
 }
 
 fn retire(data: &Path, reason: &str) -> String {

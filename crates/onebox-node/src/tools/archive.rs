@@ -7,17 +7,19 @@ pub mod pruning;
 pub mod replay;
 mod restore;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onebox_replica::PeerId;
 pub use onebox_replica::TimelineId;
 use onebox_replica::archive::{self, Archive, Descriptor};
+use onebox_replica::copies::pipeline::Error;
 pub use onebox_replica::copies::{Progress, Verified};
-use onebox_service::{Schema, Time, Timestamp};
+use onebox_service::{Fault, FaultKind, Schema, Time, Timestamp};
+use onebox_store::LogIndex;
 use onebox_store::objects::ObjectStore;
-use onebox_store::{LogIndex, NodeId};
 
-pub use self::restore::{ArchiveRestore, RestoreOptions, restore, verify};
+pub use self::restore::{ArchiveRestore, RestoreOptions, rehearse, restore, verify};
 use crate::access::client_ids::{ClientIds, Position};
 use crate::archive_store::open_store;
 use crate::directory::partition_count::PartitionCount;
@@ -110,12 +112,6 @@ impl ClusterArchive {
         Ok(all.iter().map(|descriptor| ClusterArchive::of(&store, descriptor)).collect())
     }
 
-    /// Ends the writes of the cluster as soon as its leaders read the archive.
-    pub(crate) fn fence(&self, successor: NodeId) -> Result<(), String> {
-        let fenced = self.partitions.iter().try_for_each(|it| it.fence(PeerId::of(successor)));
-        fenced.map_err(|fault| format!("the store has refused the fence: {fault}"))
-    }
-
     pub(crate) fn count(&self) -> PartitionCount {
         PartitionCount {
             homes: self.partitions[0].descriptor().partitions,
@@ -136,6 +132,30 @@ impl ClusterArchive {
         partitions.extend(Archive::open_added(store, first).map_err(|fault| fault.to_string())?);
         Ok(ClusterArchive { timeline, partitions })
     }
+}
+
+/// Opens the partitions of a timeline that have begun an archive. An empty URL has none.
+pub(crate) fn open_begun(url: &str, timeline: TimelineId) -> Result<BTreeMap<u32, Archive>, Error> {
+    if url.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let unread =
+        |detail: String| Error::UnreadArchive(Fault::new(FaultKind::Archive, "read", url, detail));
+    let store = open_store(url).map_err(unread)?;
+    let archives = Archive::open_begun(&store, timeline).map_err(Error::UnreadArchive)?;
+    if archives.is_empty() {
+        return Err(unread(format!("it lacks the timeline {timeline}; check the URL")));
+    }
+    Ok(archives)
+}
+
+/// Ends the writes of a cluster as soon as its leaders read the archive.
+pub(crate) fn fence<'a>(
+    archives: impl IntoIterator<Item = &'a Archive>,
+    successor: PeerId,
+) -> Result<(), Error> {
+    let fenced = archives.into_iter().try_for_each(|it| it.fence(successor));
+    Ok(fenced.map_err(|fault| format!("the store has refused the fence: {fault}"))?)
 }
 
 /// Returns the descriptor of partition 0 for each timeline of a service.

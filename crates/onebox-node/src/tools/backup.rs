@@ -11,15 +11,18 @@
 mod content;
 mod fetch;
 mod file;
+mod in_place;
 mod recover;
 mod restore;
 mod rows;
 mod session;
 
 pub use fetch::{Backup, BackupProgress, MissingEvents, PartitionProgress};
-pub use recover::{PartitionPlan, RecoveryPlan, RecoveryReason};
-pub(crate) use restore::NewData;
+pub use in_place::InPlacePlan;
+pub use onebox_replica::copies::in_place::Recovery;
+pub use onebox_replica::copies::pipeline::{Damage, Error as RecoveryError, Inconsistency};
+pub use recover::{PartitionPlan, RecoveryOptions, RecoveryPlan, RecoveryReason};
 pub use restore::{BackupSummary, FileRestore, PartitionSummary, RestoreProgress, restore, verify};
 pub use rows::copy_rows;
 
-pub use crate::tools::consistent_cut::{Inconsistency, RestoredService};
+pub use crate::tools::new_data::RestoredService;

@@ -17,6 +17,7 @@ mod replies;
 pub(crate) mod subscriptions;
 mod value_leases;
 
+use onebox_service::timer::{AnyRequest, TimerId};
 use onebox_service::{TenantId, Time};
 
 use crate::limits::DELIVERY_ERROR_BYTES_MAX;
@@ -40,4 +41,9 @@ impl Scope<'_> {
 /// Returns the beginning of an error, for a row.
 pub(crate) fn shortened(error: &str) -> String {
     error[..error.floor_char_boundary(DELIVERY_ERROR_BYTES_MAX)].to_owned()
+}
+
+/// Returns the [`request_hash`](onebox_service::message::Receipt::request_hash) of a message.
+pub(crate) fn request_hash(request: &AnyRequest, sent_at: u64) -> u64 {
+    TimerId::of(request).0 as u64 ^ sent_at
 }

@@ -12,6 +12,7 @@ use onebox_store::LogIndex;
 use onebox_store::state::View;
 
 pub use self::cursor::{EventCursor, EventPosition};
+use super::recovery::Recovered;
 use crate::capabilities::moves::{Location, Residence};
 pub use crate::tenants::bounds::empty_until;
 
@@ -124,7 +125,10 @@ impl PageSearch {
     /// # Errors
     /// The fault of reading a row.
     pub fn skip(mut self, view: &View) -> Result<PageSearch, Fault> {
-        let empty = empty_until(view, self.request.tenant, self.next.number)?;
+        // After a recovery in place, the number of a lost event belongs to a later one.
+        let may_be_lost = self.next.entry.0 <= Recovered::read(view)?.until;
+        let number = if may_be_lost { 0 } else { self.next.number };
+        let empty = empty_until(view, self.request.tenant, number)?;
         let start = self.next.max(EventPosition::after(empty));
         // Skipped entries count like events, because the next reader may have to search them.
         (self.passed, self.next) = (start.entry.0 - self.next.entry.0, start);

@@ -16,6 +16,7 @@ use onebox_store::state::View;
 use prost::Message;
 
 use super::Memory;
+use crate::consensus::Consensus;
 use crate::log::entry::{EntryHeader, NewRecord, Record, RecordKind, Retention};
 use crate::log::row_changes::RowChanges;
 use crate::protocol::clock::Clock;
@@ -323,6 +324,9 @@ pub(crate) trait LeaderContext {
     fn stable_members(&self) -> Option<(LogIndex, &Membership)>;
     /// Begins a change of the members. Instead of removing itself, the leader resigns.
     fn change_members(&mut self, change: MembershipChange) -> Result<(), String>;
+
+    /// Returns the consensus. Only a recovery may change it.
+    fn consensus(&mut self) -> &mut Consensus;
 
     /// Reports an event to the operator.
     fn notify(&mut self, notice: Notice);

@@ -94,6 +94,28 @@ pub(super) fn conf_change(change: MembershipChange) -> ConfChangeV2 {
     change
 }
 
+/// Returns the kinds and the data of the entries that complete the change in progress, and then these.
+pub(crate) fn membership_entries(
+    members: &Membership,
+    changes: &[MembershipChange],
+) -> Vec<(u8, Vec<u8>)> {
+    let begin_and_end = |change: &MembershipChange| {
+        let change = conf_change(*change);
+        let changes = change.changes.iter().map(|it| StoredConfChangeSingle {
+            kind: it.get_change_type() as i32,
+            peer: it.node_id,
+        });
+        let stored = StoredConfChange {
+            transition: change.get_transition() as i32,
+            changes: changes.collect(),
+        };
+        [stored.encode_to_vec(), Vec::new()]
+    };
+    let data =
+        members.is_joint().then(Vec::new).into_iter().chain(changes.iter().flat_map(begin_and_end));
+    data.map(|data| (KIND_CONF_CHANGE_V2, data)).collect()
+}
+
 /// The data of a membership change entry. raft-rs encodes it at the leader.
 #[derive(Clone, PartialEq, prost::Message)]
 struct StoredConfChange {

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use onebox_store::LogIndex;
 use prost::Message;
 
+use super::generations::Generation;
+
 /// The facts that a running node states about its cluster. Empty from a node of release 0.2.0.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Testimony {
@@ -26,6 +28,9 @@ pub struct Testimony {
     /// The number of changes of the API keys.
     #[prost(uint64, tag = "5")]
     pub api_keys_version: u64,
+    /// The [`Generation`] of each partition.
+    #[prost(uint32, repeated, tag = "6")]
+    pub generations: Vec<u32>,
 }
 
 /// Returns the timelines that the clusters of some peers have replaced.
@@ -48,6 +53,15 @@ pub fn committed(peers: &[Testimony], timeline: u32, partition: u32) -> LogIndex
     LogIndex(own.filter_map(|it| it.committed.get(partition as usize).copied()).max().unwrap_or(0))
 }
 
+/// Returns the latest generation of a partition that the peers on a timeline know.
+#[must_use]
+pub fn generation(peers: &[Testimony], timeline: u32, partition: u32) -> Generation {
+    let own = peers.iter().filter(|it| it.timeline == timeline);
+    Generation(
+        own.filter_map(|it| it.generations.get(partition as usize).copied()).max().unwrap_or(0),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,7 +74,7 @@ mod tests {
             ended: vec![1],
             is_paused,
             committed: vec![9],
-            api_keys_version: 0,
+            ..Testimony::default()
         };
         assert_eq!(replaced(&[new(true)]), [1].into());
         assert_eq!(replaced(&[new(false), old.clone()]), [1].into());

@@ -18,6 +18,7 @@
 
 pub(crate) mod archive_copy;
 mod causes;
+mod identities;
 mod log_scan;
 mod ties;
 
@@ -69,6 +70,10 @@ pub trait PartitionCopy {
     /// # Errors
     /// The entries cannot be read.
     fn entries(&mut self, from: LogIndex) -> Result<Vec<LogEntry>, Fault>;
+    /// Returns the last entry that is known to be committed. A leader may have replaced later ones.
+    fn last_committed(&self) -> LogIndex {
+        LogIndex(u64::MAX)
+    }
 }
 
 /// The result of [`find`]. Its text is a report for the operator, and empty if nothing is wrong.

@@ -1,11 +1,12 @@
 //! Drives an executor over the committed entries of another node, without Raft and without a job
 //! thread. Mirrors, second sites, restores, replays and compactions all follow a log in this way.
 
-use onebox_service::{Fault, Time};
+use onebox_service::{Fault, FaultKind, Time};
 use onebox_store::log::LogEntry;
 use onebox_store::state::State;
 use onebox_store::{Disk, LogIndex};
 
+use crate::consensus::generations::Generation;
 use crate::executor::Executor;
 use crate::log::entry::KIND_DATA;
 use crate::protocol::stop_reason::StopReason;
@@ -18,6 +19,12 @@ pub(super) fn commit<T: Default>(
     apply: impl FnOnce(&mut Executor, LogIndex, &[u8]) -> Result<(Time, T), StopReason>,
 ) -> Result<T, StopReason> {
     let LogEntry { index, term, kind, ref data } = *entry;
+    if !Generation::continues(executor.state().applied().term, term) {
+        let detail = "this copy has entries that a recovery in place has lost; start it with an empty --data";
+        return Err(
+            Fault::new(FaultKind::Corruption, "apply", format!("entry {index}"), detail).into()
+        );
+    }
     if kind != KIND_DATA || data.is_empty() {
         let time = executor.state().applied().time;
         executor.state_mut().advance(index, term, time);

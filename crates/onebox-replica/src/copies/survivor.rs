@@ -22,7 +22,7 @@ use super::archived_state::{Moment, Progress};
 use super::consistent_cut::archive_copy::ArchivedCopy;
 use super::consistent_cut::{PartitionCopy, Ties};
 use super::restore::RestoredPartition;
-use crate::archive::{Archive, ArchiveEnd, Cut};
+use crate::archive::{Archive, Cut};
 use crate::capabilities::erasure::erased_key;
 use crate::capabilities::placement::vacancy;
 use crate::capabilities::timelines::fence_key;
@@ -33,6 +33,7 @@ use crate::log::entry::{Entry, KIND_DATA};
 use crate::log::record_kind::RecordKind;
 use crate::protocol::membership::{Membership, PeerId};
 use crate::protocol::peer::SnapshotChunk;
+use crate::transfer::rows_check::RowsCheck;
 use crate::transfer::snapshot_transfer::read_chunk;
 
 /// Bytes of rows or entries that are copied at once. A larger row or entry is copied alone.
@@ -45,6 +46,18 @@ pub struct LogEnd {
     pub term: Term,
     /// The last entry.
     pub index: LogIndex,
+}
+
+impl LogEnd {
+    /// Returns the last archived entry. Its term is 0 if the archive does not contain it.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub fn of_archive(archive: &mut Archive) -> Result<LogEnd, Fault> {
+        let index = archive.end()?.index;
+        let last = if index > archive.given_up() { archive.entries(index, 0)?.pop() } else { None };
+        Ok(LogEnd { term: last.map(|it| it.term).unwrap_or_default(), index })
+    }
 }
 
 /// Returns the position of the most complete log, or `None` if there is none.
@@ -80,6 +93,21 @@ pub struct Survivor {
     archive: Option<ArchivedCopy>,
     /// Has the entries after the checkpoint, if it is more complete than the log.
     tail: Option<Archive>,
+    /// The end of the log, or of the tail.
+    end: LogEnd,
+    /// The log time of the rows, or of the end of the tail.
+    time: Time,
+    omitted: Omitted,
+}
+
+/// The damaged part of a survivor that a copy does not read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Omitted {
+    Nothing,
+    /// An older state and the entries replace the checkpoint.
+    Rows,
+    /// The entries up to the checkpoint.
+    History,
 }
 
 impl Survivor {
@@ -113,7 +141,22 @@ impl Survivor {
     pub(crate) fn of(rows: SnapshotSource, log: LogReader) -> Survivor {
         let (last, members, archive) = (log.last(), Membership::default(), None);
         let (committed, is_unclean, is_fenced) = (last, false, false);
-        Survivor { rows, log, committed, last, members, is_unclean, is_fenced, archive, tail: None }
+        let applied = rows.metadata().applied;
+        let end = LogEnd { term: log.term(last).unwrap_or(applied.term), index: last };
+        Survivor {
+            rows,
+            log,
+            committed,
+            last,
+            members,
+            is_unclean,
+            is_fenced,
+            archive,
+            tail: None,
+            end,
+            time: applied.time,
+            omitted: Omitted::Nothing,
+        }
     }
 
     /// Lets a cut go back to the checkpoints in the archive of the survivor's timeline. An archive
@@ -132,26 +175,64 @@ impl Survivor {
     }
 
     /// Continues the checkpoint with the entries of the archive, if they are more complete than the log.
-    /// Returns the end of the archive in this case.
     ///
     /// # Errors
     /// The store failed, or its later entries do not continue the checkpoint.
-    pub fn use_later_entries(&mut self, mut archive: Archive) -> Result<Option<ArchiveEnd>, Fault> {
-        let end = archive.end()?;
-        if end.index <= self.checkpoint() {
-            return Ok(None);
-        }
-        let term = archive.entries(end.index, 0)?.first().map(|it| it.term).unwrap_or_default();
-        if (LogEnd { term, index: end.index }) <= self.log_end() {
-            return Ok(None);
+    pub fn use_later_entries(&mut self, mut archive: Archive) -> Result<(), Fault> {
+        let end = LogEnd::of_archive(&mut archive)?;
+        if end <= self.log_end() || !(archive.start().0..end.index).contains(&self.checkpoint()) {
+            return Ok(());
         }
         if archive.hash_at(self.checkpoint())? != Some(self.rows.metadata().log_hash) {
             let detail =
                 "the archive is ahead of the survivor, and does not continue it; use `restore`";
             return Err(archive.fault("recover with", detail));
         }
+        (self.end, self.time) = (end, archive.end()?.time);
         (self.tail, self.last, self.committed) = (Some(archive), end.index, end.index);
-        Ok(Some(end))
+        Ok(())
+    }
+
+    /// Reads all rows and entries that a copy needs.
+    pub(super) fn verify(&mut self) -> Result<(), Fault> {
+        if self.omitted != Omitted::Rows {
+            self.verify_rows()?;
+        }
+        let mut next = self.first_entry();
+        while let Some(last) = self.entries(next)?.pop() {
+            next = last.index.next();
+        }
+        Ok(())
+    }
+
+    fn verify_rows(&self) -> Result<(), Fault> {
+        let mut check = RowsCheck::default();
+        self.read_rows(&mut |chunk| check.add(&chunk))
+    }
+
+    /// Returns true if the checkpoint is damaged, and another state replaces it from now on.
+    pub(super) fn replace_damaged_rows(&mut self) -> bool {
+        let has_other_state = self.archive.is_some() || self.first_entry() == LogIndex(1);
+        if has_other_state && self.verify_rows().is_err() {
+            self.omitted = Omitted::Rows;
+        }
+        self.omitted == Omitted::Rows
+    }
+
+    /// Gives up the entries that the checkpoint contains, and verifies the rest.
+    pub(super) fn omit_history(&mut self) -> Result<(), Fault> {
+        (self.omitted, self.archive) = (Omitted::History, None);
+        self.verify()
+    }
+
+    /// Returns the last entry that a copy can have.
+    pub(super) fn end(&self) -> LogEnd {
+        self.end
+    }
+
+    /// Returns true if the rows of a state are those of the checkpoint.
+    fn is_own(&self, state: LogIndex) -> bool {
+        state == self.checkpoint() && self.omitted != Omitted::Rows
     }
 
     /// Applies the membership changes and fences after the checkpoint. Some may not be committed.
@@ -197,6 +278,9 @@ impl Survivor {
 
     /// Returns the oldest entry that a recovery copies. The log may begin in a gap of the history.
     pub fn first_entry(&self) -> LogIndex {
+        if self.omitted == Omitted::History {
+            return self.checkpoint().next();
+        }
         self.log.history().newest_gap().map_or(self.log.first(), |gap| gap.last.next())
     }
 
@@ -215,9 +299,9 @@ impl Survivor {
         self.committed
     }
 
-    /// Returns the log time of the rows. Later entries may exist.
+    /// Returns a log time up to which the survivor has all entries.
     pub fn time(&self) -> Time {
-        self.rows.metadata().applied.time
+        self.time
     }
 
     /// Returns the members, as last recorded.
@@ -242,21 +326,25 @@ impl Survivor {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<LogIndex, Fault> {
         let state = self.states().into_iter().find(|state| *state <= self.last);
-        let mut next = state.expect("a cut is not before the oldest state").next();
-        if self.last >= self.checkpoint() {
-            self.copy_rows(&mut partition, progress)?;
-            // Entries before a gap of the history stay in the old data directory.
-            if let Some(gap) = self.log.history().newest_gap() {
+        let state = state.expect("a cut is not before the oldest state");
+        let mut next = state.next();
+        let mut copied = 0;
+        let mut add = |chunk: SnapshotChunk| {
+            copied += chunk.rows.len() as u64;
+            progress(copied, chunk.rows_total);
+            partition.add_rows(chunk)
+        };
+        if self.is_own(state) {
+            self.read_rows(&mut add)?;
+            if self.omitted == Omitted::History {
+                partition.skip_all_entries()?;
+            } else if let Some(gap) = self.log.history().newest_gap() {
+                // Entries before a gap of the history stay in the old data directory.
                 partition.skip_lost_entries(gap.last, gap.hash)?;
             }
             next = self.first_entry();
-        } else if let (Some(archive), 2..) = (&self.archive, next.0) {
-            let mut copied = 0;
-            archive.read_rows(LogIndex(next.0 - 1), &mut |chunk| {
-                copied += chunk.rows.len() as u64;
-                progress(copied, chunk.rows_total);
-                partition.add_rows(chunk)
-            })?;
+        } else if let (Some(archive), 1..) = (&self.archive, state.0) {
+            archive.read_rows(state, &mut add)?;
             partition.skip_all_entries()?;
         } else {
             partition.skip_rows()?;
@@ -269,13 +357,12 @@ impl Survivor {
         partition.finish()
     }
 
-    fn copy_rows(
+    fn read_rows(
         &self,
-        partition: &mut RestoredPartition,
-        progress: &mut dyn FnMut(u64, u64),
+        each: &mut dyn FnMut(SnapshotChunk) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let readable = self.readable_rows()?;
-        let (mut after, mut copied, mut is_last) = (Bytes::new(), 0, false);
+        let (mut after, mut is_last) = (Bytes::new(), false);
         while !is_last {
             let chunk = SnapshotChunk {
                 digest: Bytes::copy_from_slice(&readable.digest.0.to_le_bytes()),
@@ -283,10 +370,8 @@ impl Survivor {
                 ..read_chunk(&self.rows, after, COPY_BYTES)?
             };
             after = chunk.rows.last().map_or_else(Bytes::new, |row| row.key.clone());
-            copied += chunk.rows.len() as u64;
             is_last = chunk.is_last;
-            progress(copied, chunk.rows_total);
-            partition.add_rows(chunk)?;
+            each(chunk)?;
         }
         Ok(())
     }
@@ -309,7 +394,7 @@ impl PartitionCopy for Survivor {
     }
 
     fn states(&self) -> Vec<LogIndex> {
-        let mut states = vec![self.checkpoint()];
+        let mut states = Vec::from_iter(Some(self.checkpoint()).filter(|it| self.is_own(*it)));
         states.extend(self.archive.iter().flat_map(ArchivedCopy::states));
         states.extend((self.first_entry() == LogIndex(1)).then_some(LogIndex(0)));
         states.dedup();
@@ -317,7 +402,7 @@ impl PartitionCopy for Survivor {
     }
 
     fn ties(&mut self, state: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
-        let is_archived = state < self.checkpoint();
+        let is_archived = !self.is_own(state);
         if let Some(archive) = self.archive.as_mut().filter(|_| is_archived) {
             return archive.ties(state, progress);
         }
@@ -340,11 +425,21 @@ impl PartitionCopy for Survivor {
             _ if from > self.last => Vec::new(),
             (_, Some(tail)) if from > checkpoint => tail.entries(from, COPY_BYTES)?,
             (Some(archive), _) if from < first => archive.entries(from)?,
-            (_, Some(_)) => self.log.read(from, checkpoint.next(), COPY_BYTES as u64)?,
-            (_, None) => self.log.read(from, self.last.next(), COPY_BYTES as u64)?,
+            (archive, tail) => {
+                let last = if tail.is_some() { checkpoint } else { self.last };
+                // The archive may have the entries of a damaged file.
+                self.log.read(from, last.next(), COPY_BYTES as u64).or_else(|fault| {
+                    let archived = archive.as_mut().and_then(|it| it.entries(from).ok());
+                    archived.filter(|entries| !entries.is_empty()).ok_or(fault)
+                })?
+            }
         };
         entries.retain(|entry| entry.index <= self.last);
         Ok(entries)
+    }
+
+    fn last_committed(&self) -> LogIndex {
+        self.committed
     }
 }
 

@@ -80,6 +80,8 @@ pub enum RecordKind {
     ForgetErased = 29,
     /// States that the timeline has an archive. `request` is an encoded `BegunArchive`.
     BeginArchive = 30,
+    /// Begins the requests after a recovery in place. `request` is an encoded `Recovered`.
+    Recover = 31,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -138,7 +140,7 @@ impl RecordKind {
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
             ForgetErased => Properties { format: Format::V4, has_ties: true, ..plain },
             PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
-            BeginArchive => Properties { format: Format::V5, ..plain },
+            Recover | BeginArchive => Properties { format: Format::V5, ..plain },
         }
     }
 

@@ -58,6 +58,9 @@ pub struct PeerMessage {
     /// The floor of the recipient to which `known_write_position` belongs.
     #[prost(uint64, tag = "23")]
     pub known_floor: u64,
+    /// The [generation](crate::Generation) of the sender's last entry.
+    #[prost(uint32, tag = "26")]
+    pub generation: u32,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -80,6 +83,7 @@ impl PeerMessage {
             format_max: 0,
             floor: 0,
             known_floor: 0,
+            generation: 0,
             body: Some(body),
         })
     }

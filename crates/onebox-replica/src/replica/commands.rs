@@ -16,6 +16,7 @@ use crate::capabilities::seam::{
 };
 use crate::capabilities::timelines::begun_archive::BegunArchive;
 use crate::capabilities::timelines::{FENCED, Fence};
+use crate::consensus::Consensus;
 use crate::health::log_clock::LogClock;
 use crate::protocol::caller::Token;
 use crate::protocol::clock::Clock;
@@ -221,6 +222,10 @@ impl LeaderContext for Turn<'_> {
             return self.replica.consensus.transfer_leadership(successor);
         }
         self.replica.consensus.propose_membership_change(change).map(drop)
+    }
+
+    fn consensus(&mut self) -> &mut Consensus {
+        &mut self.replica.consensus
     }
 
     fn notify(&mut self, notice: Notice) {

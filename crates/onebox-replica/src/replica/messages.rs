@@ -7,6 +7,7 @@ use onebox_store::LogIndex;
 
 use super::job::Job;
 use super::{Replica, Role};
+use crate::consensus::generations::Generation;
 use crate::protocol::clock::Clock;
 use crate::protocol::membership::PeerId;
 use crate::protocol::notice::Notice;
@@ -37,6 +38,9 @@ impl Replica {
             // The message may be a late one from before the sender's upgrade. Otherwise the node
             // reports the build when it ends the connection.
             return;
+        }
+        if self.is_left_behind(Generation(message.generation)) {
+            return self.stop_as_left_behind();
         }
         if self.lacks_writes(&message) && !mutant("old copy of the data accepted") {
             let detail = "the log lacks durable writes: the data directory is an old copy, or the \
@@ -100,6 +104,17 @@ impl Replica {
         }
     }
 
+    /// Returns true if a recovery in place has begun this generation without this replica.
+    pub fn is_left_behind(&self, generation: Generation) -> bool {
+        self.consensus.is_left_behind(generation)
+    }
+
+    pub(super) fn stop_as_left_behind(&mut self) {
+        let detail = "the partition was recovered without this node; start it with an empty --data \
+                      (see docs/operate/recovery.md#when-old-machines-return)";
+        self.stop(StopReason::Fault(Fault::new(FaultKind::Corruption, "continue", "log/", detail)));
+    }
+
     /// Returns false if a message is meant for a replica that this node has deleted.
     fn screen_for_deleted_replicas(&self, message: &mut PeerMessage) -> bool {
         if self.floor == LogIndex(0) || !self.membership().is_empty() {
@@ -143,6 +158,11 @@ impl Replica {
     }
 
     fn describe_sender(&self, clock: Clock, messages: &mut [Box<PeerMessage>]) {
+        // The first generation needs no read of the log.
+        let generation = match Generation::of(self.consensus.term()) {
+            Generation(0) => 0,
+            Generation(_) => Generation::of(self.consensus.last_term()).0,
+        };
         let newest_version = self.newest_version();
         let applied = self.consensus.applied_index().0;
         let unfit_to_lead = self.must_resign()
@@ -159,6 +179,7 @@ impl Replica {
             message.declines_leadership = unfit_to_lead;
             message.write_position = self.write_position.0;
             message.floor = self.floor.0;
+            message.generation = generation;
             let (floor, position) = self.peers.write_position(PeerId(message.to));
             (message.known_floor, message.known_write_position) = (floor.0, position.0);
         }

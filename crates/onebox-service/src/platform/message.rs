@@ -151,6 +151,9 @@ pub struct Receipt {
     /// The text of the refusal.
     #[prost(string, tag = "5")]
     pub reason: String,
+    /// Identifies the entry that has executed the message. 0 before format 5.
+    #[prost(fixed64, tag = "6")]
+    pub execution: u64,
 }
 
 impl Receipt {
@@ -192,6 +195,9 @@ pub struct Outbox {
     /// The destination refuses the messages up to this number, unless it has executed them.
     #[prost(uint64, tag = "7")]
     pub skipped: u64,
+    /// The [`Receipt::execution`] of the message `delivered`. 0 before format 5.
+    #[prost(fixed64, tag = "9")]
+    pub execution: u64,
 }
 
 impl Outbox {

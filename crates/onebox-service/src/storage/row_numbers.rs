@@ -163,4 +163,6 @@ row_numbers! {
     UNSTORED_DATA = 75;
     /// The timeline whose archive has begun.
     BEGUN_ARCHIVE = 76;
+    /// The last recovery in place.
+    RECOVERED = 77;
 }

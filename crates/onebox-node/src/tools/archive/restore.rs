@@ -3,23 +3,20 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use onebox_replica::copies::consistent_cut::Ties;
-use onebox_replica::copies::{
-    ArchivedCopy, ArchivedState, Moment, Progress, RebuildOptions, Verified,
-};
-use onebox_replica::{Bootstrap, EndedTimeline, Membership, PeerId};
+use onebox_replica::Bootstrap;
+use onebox_replica::copies::pipeline::{Error, Inconsistency, Plan, Purpose, Source};
+use onebox_replica::copies::{ArchivedCopy, Moment, Progress, RebuildOptions, Verified};
 use onebox_service::{Fault, Service, Time};
 use onebox_store::NodeId;
 use onebox_store::state::StatePosition;
 
-use super::{ClusterArchive, Target};
+use super::{ClusterArchive, Target, fence};
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
 use crate::settings::Settings;
 use crate::startup::opening::replica_config;
-use crate::tools::backup::NewData;
-use crate::tools::consistent_cut::{CutPlan, Inconsistency, RestoredService, cluster_of};
+use crate::tools::new_data::{self, NewNode, RestoredService, cluster_of};
 
 /// The choices of a restore.
 #[derive(Debug, Clone, Copy)]
@@ -50,120 +47,61 @@ pub fn restore(
     options: RestoreOptions,
     progress: &mut dyn FnMut(usize, u32, Progress),
 ) -> Result<(Vec<StatePosition>, String), String> {
-    let has_several = services.iter().map(|it| it.from.partitions.len()).sum::<usize>() > 1;
-    restore_with(services, options, has_several, progress)
+    let planned = plan(services, options)?;
+    let mut directories = Vec::new();
+    for RestoredService { service, settings, from, data } in services {
+        let purpose =
+            if options.is_for_reading { Purpose::Export } else { Purpose::Continue(from.timeline) };
+        let new = NewNode { service, settings, data, count: from.count(), purpose };
+        directories.push(new.create(Some(&format!("{} {options:?}", from.timeline)))?);
+    }
+    let mut copied = new_data::copy(planned.cut_if_several(progress)?, &directories, progress)?;
+    if copied.needs_cut() {
+        copied = new_data::copy(plan(services, options)?.cut(progress)?, &directories, progress)?;
+    }
+    let positions = Vec::from_iter(copied.written.iter().map(|it| it.last));
+    if positions.iter().all(|it| it.time == Time(0)) {
+        return Err("the archive has no write up to this moment; choose a later one".to_owned());
+    }
+    let warnings = new_data::complete(&copied, directories, &mut |number, successor| {
+        if options.fences { fence(&services[number].from.partitions, successor) } else { Ok(()) }
+    })?;
+    Ok((positions, copied.losses() + &warnings))
 }
 
-/// A single partition needs a cut only if a tenant has moved to one that has uploaded nothing.
-fn restore_with(
+/// The dry run of [`restore`]: reads all objects that it needs, and returns the report of the cut.
+///
+/// # Errors
+/// See there.
+pub fn rehearse(
     services: &[ArchiveRestore<'_>],
     options: RestoreOptions,
-    needs_cut: bool,
     progress: &mut dyn FnMut(usize, u32, Progress),
-) -> Result<(Vec<StatePosition>, String), String> {
-    let may_cut = options.inconsistency != Inconsistency::Allowed;
-    let (mut directories, mut partitions) = (Vec::new(), Vec::new());
-    for (number, RestoredService { service, settings, from, data }) in services.iter().enumerate() {
-        let moments = moments(from, options.target)?;
-        let (count, purpose) = (from.count(), format!("{} {options:?}", from.timeline));
-        directories.push(NewData::resume(service.schema(), data, settings, count, Some(&purpose))?);
-        partitions.extend((0..).zip(moments).map(|(partition, until)| (number, partition, until)));
-    }
-    let archive = |number: usize, partition: u32| {
-        services[number].from.partitions[partition as usize].clone()
+) -> Result<String, Error> {
+    let inconsistency = match options.inconsistency {
+        Inconsistency::Avoided => Inconsistency::Avoided,
+        // Only the search reads the objects.
+        Inconsistency::Reduced | Inconsistency::Allowed => Inconsistency::Reduced,
     };
-    let mut copies = Vec::new();
-    if may_cut && needs_cut {
-        for &(number, partition, until) in &partitions {
-            let keys = directories[number].disk(partition)?.keys();
-            let copy =
-                ArchivedCopy::open(archive(number, partition), keys, until, options.events_only);
-            copies.push(copy.map_err(|fault| fault.to_string())?);
+    Ok(plan(services, RestoreOptions { inconsistency, ..options })?.cut(progress)?.report())
+}
+
+fn plan(services: &[ArchiveRestore<'_>], options: RestoreOptions) -> Result<Plan<'static>, Error> {
+    let mut sources: Vec<Box<dyn Source>> = Vec::new();
+    for RestoredService { service, settings, from, .. } in services {
+        let keyring = Keyring::open(service.schema(), settings)?;
+        for (archive, until) in from.partitions.iter().zip(moments(from, options.target)?) {
+            let keys = keyring.keys(archive.descriptor().partition);
+            sources.push(Box::new(ArchivedCopy::open(
+                archive.clone(),
+                keys,
+                until,
+                options.events_only,
+            )?));
         }
     }
     let clusters = services.iter().map(|it| cluster_of(&**it.service, it.from.count()));
-    let plan = CutPlan::find(clusters.collect(), options.inconsistency, &mut copies, progress)?;
-    let (mut states, mut ties) = (Vec::new(), Vec::new());
-    for &(number, partition, until) in &partitions {
-        let until = plan.last(ties.len()).map_or(until, Moment::Entry);
-        let progress = &mut |step| progress(number, partition, step);
-        let restored = (&services[number], &directories[number]);
-        let (state, its_ties) =
-            rebuild(restored, partition, (until, options.events_only), progress)?;
-        states.push(state);
-        ties.push(its_ties);
-    }
-    if states.iter().all(|state| state.position().time == Time(0)) {
-        return Err("the archive has no write up to this moment; choose a later one".to_owned());
-    }
-    if may_cut && !needs_cut && plan.has_misfits(&ties) {
-        directories.iter().try_for_each(NewData::forbid_resuming)?;
-        drop((states, directories));
-        return restore_with(services, options, true, progress);
-    }
-    let mut report = plan.check(&ties)?;
-    directories.iter().try_for_each(NewData::forbid_resuming)?;
-    let mut positions = Vec::new();
-    for (state, (number, partition, _)) in states.into_iter().zip(partitions) {
-        if partition >= services[number].from.count().homes && state.position().time == Time(0) {
-            positions.push(state.position());
-            drop(state);
-            directories[number].discard(partition)?;
-            continue;
-        }
-        let id = state.archive.timeline_of(state.position().index);
-        let position = state.into_snapshot().map_err(|fault| fault.to_string())?;
-        if options.is_for_reading {
-            directories[number].keep_list();
-        } else {
-            let ended = EndedTimeline { id, last: position.index };
-            directories[number]
-                .begin_timeline(services[number].service, partition, ended)?
-                .finish()?;
-        }
-        positions.push(position);
-    }
-    for (new, restored) in directories.iter().zip(services) {
-        report += &new.reconcile(restored.service)?;
-    }
-    let successors = Vec::from_iter(directories.iter().map(|it| it.log_options().node));
-    directories.into_iter().try_for_each(NewData::finish)?;
-    for (restored, successor) in services.iter().zip(successors).filter(|_| options.fences) {
-        restored
-            .from
-            .fence(successor)
-            .map_err(|error| format!("the restore is complete, but {error}"))?;
-    }
-    Ok((positions, report))
-}
-
-/// Builds the state of one partition.
-fn rebuild(
-    (restored, new): (&ArchiveRestore<'_>, &NewData<'_>),
-    partition: u32,
-    (until, events_only): (Moment, bool),
-    progress: &mut dyn FnMut(Progress),
-) -> Result<(ArchivedState, Ties), String> {
-    let (RestoredService { service, settings, from, .. }, node) =
-        (restored, new.log_options().node);
-    let options = RebuildOptions {
-        members: Some(Membership::of_voters([PeerId::of(node)])),
-        events_only,
-        ..rebuild_options(settings, node, from.partitions.len() as u32)?
-    };
-    let (archive, disk) = (from.partitions[partition as usize].clone(), new.disk(partition)?);
-    let failed = |fault: Fault| format!("{fault}; the same command continues the restore");
-    let state = ArchivedState::open(archive, &disk, service, options, until, progress);
-    let mut state = state.map_err(failed)?;
-    state.advance(until, progress).and_then(|()| state.flush()).map_err(failed)?;
-    let (last, name) = (state.position().index, service.schema().name);
-    if last.0 == 0 && partition < from.count().homes {
-        return Err(format!(
-            "partition {partition} of {name} has no archived entry up to this moment"
-        ));
-    }
-    let ties = Ties::read(&disk.keys(), state.executor.state(), last).map_err(failed)?;
-    Ok((state, ties))
+    Ok(Plan::new(clusters.collect(), sources, options.inconsistency))
 }
 
 /// Returns the moment of each partition. If the target is an entry, the other partitions have the

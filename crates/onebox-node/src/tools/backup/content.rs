@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use onebox_replica::copies::consistent_cut::{PartitionCopy, Ties};
-use onebox_replica::copies::restore::{EntriesCheck, RestoredPartition};
+use onebox_replica::copies::pipeline::{Chosen, Error, Source, Target, Written};
+use onebox_replica::copies::restore::EntriesCheck;
+use onebox_replica::copies::survivor::LogEnd;
 use onebox_replica::copies::{Progress, RowsCheck};
 use onebox_replica::encryption::decrypt_rows;
 use onebox_replica::peer::EntriesChunk;
-use onebox_service::{Fault, FaultKind, Schema};
+use onebox_service::{Fault, FaultKind, Schema, Time};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
@@ -138,17 +140,36 @@ impl BackupCopy {
         !chunk.entries.is_empty() && indexes.eq((self.last + 1..).take(chunk.entries.len()))
     }
 
-    /// Writes the partition up to an entry, or up to its end. Returns the last entry.
-    pub(super) fn write_to(
-        mut self,
-        mut restored: RestoredPartition,
+    /// Describes the partition as a source of a recovery.
+    pub(super) fn into_candidate(mut self, name: String) -> Result<Chosen, Fault> {
+        let index = LogIndex(self.last);
+        let term = self.entries(index)?.first().map(|it| it.term).unwrap_or_default();
+        Ok(Chosen {
+            name,
+            end: LogEnd { term, index },
+            ends_in_archive: false,
+            complete_until: Time(self.reader.header.created_at),
+            events_from: LogIndex(self.summary.events_from),
+            source: Box::new(self),
+        })
+    }
+}
+
+impl Source for BackupCopy {
+    /// The progress counts the bytes of the file instead of rows.
+    fn write(
+        mut self: Box<Self>,
         last: Option<LogIndex>,
-        progress: &mut dyn FnMut(u64, u64),
-    ) -> Result<LogIndex, String> {
+        target: &dyn Target,
+        partition: u32,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Written, Error> {
+        let mut restored = target.begin(partition)?;
+        let progress = &mut |bytes, total| progress(Progress::Rows(bytes, total));
         let (rows, last) = (LogIndex(self.summary.entry), last.unwrap_or(LogIndex(self.last)));
-        let text = |fault: Fault| fault.to_string();
+
         let mut next = if last < rows {
-            restored.skip_rows().map_err(text)?;
+            restored.skip_rows()?;
             LogIndex(1)
         } else {
             self.reader.seek(self.offset)?;
@@ -161,13 +182,17 @@ impl BackupCopy {
             rows.next()
         };
         while next <= last {
-            let mut entries = self.entries(next).map_err(text)?;
+            let mut entries = self.entries(next)?;
             entries.retain(|entry| entry.index <= last);
-            next = entries.last().ok_or("the backup has changed during the restore")?.index.next();
-            restored.add_entries(entries).map_err(text)?;
+            next = entries
+                .last()
+                .ok_or_else(|| "the backup has changed during the restore".to_owned())?
+                .index
+                .next();
+            restored.add_entries(entries)?;
             progress(self.reader.bytes(), self.reader.bytes_total());
         }
-        restored.finish().map_err(text)
+        Ok(Written::until(restored.finish()?))
     }
 }
 

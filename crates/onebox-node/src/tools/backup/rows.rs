@@ -7,28 +7,46 @@ use std::sync::Arc;
 use onebox_replica::copies::Progress;
 use onebox_replica::copies::backup::{BackupFetch, OldEntries, Part};
 use onebox_replica::copies::consistent_cut::{PartitionCopy, Ties};
+use onebox_replica::copies::in_place::RunningCopy;
+use onebox_replica::copies::pipeline::{
+    Error, Inconsistency, Plan, Purpose, Source, Target, Written,
+};
 use onebox_replica::copies::restore::RestoredPartition;
-use onebox_service::{Fault, FaultKind, Service};
+use onebox_service::{Fault, Service};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 
 use super::fetch::{PartitionProgress, text};
-use super::restore::NewData;
 use super::session::Session;
 use crate::admin::Address;
 use crate::settings::Settings;
-use crate::tools::consistent_cut::{CutPlan, Inconsistency, cluster_of, if_several};
+use crate::tools::new_data::{self, NewNode, cluster_of};
 
 /// The copied rows of a partition, and its later entries, which stay on the node.
-struct LiveCopy<'s, 'a> {
-    session: &'s RefCell<Session<'a>>,
+struct LiveCopy<'s> {
+    copy: RunningCopy<'s>,
+    restored: RestoredPartition,
+}
+
+/// Returns a partition that has no rows yet, and whose entries a session reads.
+pub(super) fn running_copy<'s>(
+    session: &'s RefCell<Session<'_>>,
     partition: u32,
     keys: Keys,
-    restored: RestoredPartition,
-    ties: Ties,
-    rows: LogIndex,
-    last: LogIndex,
+) -> RunningCopy<'s> {
+    let read = Box::new(move |from: LogIndex, last: LogIndex| {
+        let entries = session.borrow_mut().entries(partition, from, last)?.entries;
+        Ok(entries.into_iter().map(LogEntry::try_from).collect::<Result<Vec<_>, _>>()?)
+    });
+    RunningCopy {
+        ties: Ties::new(&keys),
+        keys,
+        rows: LogIndex(0),
+        last: LogIndex(0),
+        is_lost: false,
+        read,
+    }
 }
 
 /// Creates a data directory with the rows of all partitions, and without events. The rows contain
@@ -47,82 +65,68 @@ pub fn copy_rows(
     let session = &RefCell::new(Session::open(service.schema(), settings, at, "export")?);
     let confirmed = session.borrow().confirm()?;
     let count = session.borrow().count;
-    let new = NewData::create(service.schema(), data, settings, count)?;
+    let new = NewNode { service, settings, data, count, purpose: Purpose::Export }.create(None)?;
     let mut copies = Vec::new();
-    for (partition, &rows) in (0..).zip(&confirmed) {
-        let disk = new.disk(partition)?;
-        let (keys, ties) = (disk.keys(), Ties::new(&disk.keys()));
-        let restored = RestoredPartition::new(disk, new.log_options());
-        copies.push(LiveCopy { session, partition, keys, restored, ties, rows, last: rows });
+    for partition in 0..count.all {
+        let copy = running_copy(session, partition, new.folders.keyring.keys(partition));
+        copies.push(LiveCopy { copy, restored: new.folders.begin(partition)? });
     }
     let mut fetch = BackupFetch::new(&confirmed, OldEntries::Omitted);
     while let Some((partition, Part::Rows(chunk))) = session.borrow_mut().next(&mut fetch)? {
-        let copy = &mut copies[partition as usize];
-        copy.ties.add_rows(&chunk);
-        copy.rows = LogIndex(chunk.snapshot_index);
-        copy.restored.add_rows(*chunk).map_err(text)?;
+        let LiveCopy { copy, restored } = &mut copies[partition as usize];
+        copy.add_rows(&chunk);
+        restored.add_rows(*chunk).map_err(text)?;
         progress(PartitionProgress::of(&fetch, partition, 0));
     }
     if copies.len() > 1 {
         let confirmed = session.borrow().confirm()?;
-        copies.iter_mut().zip(confirmed).for_each(|(copy, last)| copy.last = last);
+        copies.iter_mut().zip(confirmed).for_each(|(it, last)| it.copy.last = last);
     }
-    let clusters = vec![cluster_of(&**service, count)];
-    let plan = CutPlan::find(
-        clusters,
-        Inconsistency::Reduced,
-        if_several(&mut copies),
-        &mut |_, _, _| {},
-    )?;
-    let mut ends = Vec::new();
-    for copy in copies {
-        let (partition, rows) = (copy.partition, copy.rows);
-        let last = copy.finish(plan.last(ends.len()).unwrap_or(rows)).map_err(text)?;
-        if last > rows {
-            new.open(service, partition)?.finish()?;
-        }
-        ends.push(last);
-    }
-    new.finish().map(|()| ends)
+    let sources = copies.into_iter().map(|it| Box::new(it) as Box<dyn Source>).collect();
+    let plan = Plan::new(vec![cluster_of(&**service, count)], sources, Inconsistency::Reduced);
+    let directories = vec![new];
+    let copied =
+        new_data::copy(plan.cut_if_several(&mut |_, _, _| {})?, &directories, &mut |_, _, _| {})?;
+    new_data::complete(&copied, directories, &mut |_, _| Ok(()))?;
+    Ok(copied.written.iter().map(|it| it.last.index).collect())
 }
 
-impl LiveCopy<'_, '_> {
-    fn finish(mut self, last: LogIndex) -> Result<LogIndex, Fault> {
-        self.restored.skip_all_entries()?;
-        self.last = last;
-        let mut next = self.rows.next();
-        while next <= last {
-            let entries = self.entries(next)?;
+impl Source for LiveCopy<'_> {
+    fn write(
+        self: Box<Self>,
+        last: Option<LogIndex>,
+        _: &dyn Target,
+        _: u32,
+        _: &mut dyn FnMut(Progress),
+    ) -> Result<Written, Error> {
+        let LiveCopy { mut copy, mut restored } = *self;
+        restored.skip_all_entries()?;
+        copy.last = last.unwrap_or(copy.rows);
+        let mut next = copy.rows.next();
+        while next <= copy.last {
+            let entries = copy.entries(next)?;
             next.0 += entries.len() as u64;
-            self.restored.add_entries(entries)?;
+            restored.add_entries(entries)?;
         }
-        self.restored.finish()
+        let ties = (copy.last == copy.rows).then_some(copy.ties);
+        Ok(Written { ties, ..Written::until(restored.finish()?) })
     }
 }
 
-impl PartitionCopy for LiveCopy<'_, '_> {
+impl PartitionCopy for LiveCopy<'_> {
     fn keys(&self) -> Keys {
-        self.keys.clone()
+        self.copy.keys()
     }
 
     fn states(&self) -> Vec<LogIndex> {
-        vec![self.rows]
+        self.copy.states()
     }
 
-    fn ties(&mut self, _: LogIndex, _: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
-        Ok(self.ties.clone())
+    fn ties(&mut self, state: LogIndex, progress: &mut dyn FnMut(Progress)) -> Result<Ties, Fault> {
+        self.copy.ties(state, progress)
     }
 
     fn entries(&mut self, from: LogIndex) -> Result<Vec<LogEntry>, Fault> {
-        if from > self.last {
-            return Ok(Vec::new());
-        }
-        let fault = |what| Fault::new(FaultKind::Io, "read", format!("entry {from}"), what);
-        let chunk =
-            self.session.borrow_mut().entries(self.partition, from, self.last).map_err(fault)?;
-        if chunk.entries.first().is_none_or(|entry| entry.index != from.0) {
-            return Err(fault("the node does not have it; use another node".to_owned()));
-        }
-        chunk.entries.into_iter().map(LogEntry::try_from).collect()
+        self.copy.entries(from)
     }
 }

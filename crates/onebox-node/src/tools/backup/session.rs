@@ -44,12 +44,31 @@ impl<'a> Session<'a> {
         at: &Address,
         purpose: &'static str,
     ) -> Result<Session<'a>, String> {
+        Session::with_holders(schema, settings, at, purpose, &BTreeMap::new())
+    }
+
+    /// Reads some partitions from the given nodes.
+    pub(super) fn with_holders(
+        schema: &'a Schema,
+        settings: &'a Settings,
+        at: &Address,
+        purpose: &'static str,
+        given: &BTreeMap<u32, Address>,
+    ) -> Result<Session<'a>, String> {
         let runtime = network_runtime(&Settings { network_threads: 1, ..settings.clone() })?;
         let (mut holders, mut connections) = (Vec::new(), BTreeMap::new());
         let count = admin::status(schema, settings, at, 0)?.count();
         for partition in 0..count.all {
-            let (holder, _) =
-                erased::block_on(&runtime, AdminClient { settings, schema, partition }.holder(at))?;
+            let holder = match given.get(&partition) {
+                Some(holder) => holder.clone(),
+                None => {
+                    erased::block_on(
+                        &runtime,
+                        AdminClient { settings, schema, partition }.holder(at),
+                    )?
+                    .0
+                }
+            };
             if let Entry::Vacant(new) = connections.entry(holder.clone()) {
                 new.insert(erased::block_on(
                     &runtime,
@@ -106,7 +125,7 @@ impl<'a> Session<'a> {
         Ok(confirmed)
     }
 
-    fn confirm_partition(&self, partition: u32) -> Result<LogIndex, String> {
+    pub(super) fn confirm_partition(&self, partition: u32) -> Result<LogIndex, String> {
         let no_leader = || {
             format!("partition {partition} has no leader; wait until `cluster status` shows one")
         };

@@ -18,7 +18,7 @@ use onebox_service::message::{
 };
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::with_active;
-use onebox_service::timer::TimerId;
+
 use onebox_service::workflow::Wake;
 use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
 use prost::Message;
@@ -210,7 +210,7 @@ fn receive(
     let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, entry.writer.rows_used);
     let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;
     for (number, message) in numbers.zip(&batch.messages).take(BATCH_MAX) {
-        let request_hash = TimerId::of(&message.request).0 as u64 ^ message.sent_at;
+        let request_hash = super::request_hash(&message.request, message.sent_at);
         let row =
             is_own.then(|| MessageSent::get(&entry.writer.state, tenant, &(&outbox_name, number)));
         let row = row.transpose()?.flatten().unwrap_or_default();
@@ -226,9 +226,10 @@ fn receive(
             skip: (number <= batch.outbox.skipped).then(|| skipped(&batch.outbox, message.sent_at)),
         };
         let earlier = inbox.earlier_receipt(&entry.writer.state, number, request_hash).transpose();
-        let receipt = match earlier
-            .unwrap_or_else(|| execute_or_park(entry, &incoming, &row, &mut parking))
-        {
+        let receipt = match earlier.unwrap_or_else(|| {
+            execute_or_park(entry, &incoming, &row, &mut parking)
+                .map(|receipt| Receipt { execution, ..receipt })
+        }) {
             Err(CommandError::Refused(_)) if !receipts.is_empty() => break,
             receipt => receipt?,
         };

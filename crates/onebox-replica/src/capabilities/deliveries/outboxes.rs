@@ -8,7 +8,7 @@ use onebox_service::delivery::{DeliveryResponse, is_parked};
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
 use onebox_service::message::{MessageSent, Origin, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal};
+use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Refusal, format};
 
 use super::inboxes::reports_restore;
 use super::replies::Replies;
@@ -45,6 +45,7 @@ fn complete(
     mut outbox: Outbox,
     receipts: &[Receipt],
 ) -> Result<Outbox, Fault> {
+    let has_executions = format::active(space)? >= Format::V5;
     let mut results = Vec::new();
     for receipt in receipts {
         let key = (name, outbox.delivered + 1);
@@ -52,6 +53,7 @@ fn complete(
         let Some(message) = message.filter(|_| receipt.number == key.1) else { break };
         MessageSent::delete(space, tenant, &key)?;
         outbox.delivered += 1;
+        outbox.execution = if has_executions { receipt.execution } else { 0 };
         results.extend(message.into_reply(service, receipt));
     }
     if outbox.delivered == outbox.sent || mutant("outbox with messages deactivated") {

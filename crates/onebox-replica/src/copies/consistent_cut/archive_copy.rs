@@ -14,9 +14,10 @@ use crate::protocol::peer::SnapshotChunk;
 
 /// The archive of one partition up to a moment.
 pub struct ArchivedCopy {
-    archive: Archive,
+    pub(crate) archive: Archive,
     keys: Keys,
-    until: Moment,
+    pub(crate) until: Moment,
+    pub(crate) events_only: bool,
     /// The newest first. `None` is the empty state.
     states: Vec<Option<CheckpointName>>,
     /// The end of the archive when it was opened. The cluster may still upload.
@@ -39,7 +40,7 @@ impl ArchivedCopy {
         checkpoints.retain(|name| until.includes(name.index, name.time) && Some(*name) != oldest);
         let states = checkpoints.into_iter().map(Some).chain([oldest]).collect();
         let last = archive.end()?.index;
-        Ok(ArchivedCopy { archive, keys, until, states, last })
+        Ok(ArchivedCopy { archive, keys, until, events_only, states, last })
     }
 
     /// Passes the rows of one of the states to `each`.

@@ -17,12 +17,12 @@
 use std::collections::BTreeSet;
 
 use onebox_service::delivery::Inbox;
-use onebox_service::message::Outbox;
+use onebox_service::message::{Outbox, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::{Address, TenantId};
 
-use super::Cluster;
 use super::ties::{Change, InboxName, Ties};
+use super::{Cluster, identities};
 use crate::capabilities::events::EventCursor;
 use crate::capabilities::moves::{Move, Phase};
 
@@ -105,9 +105,16 @@ impl<'c> Causes<'c> {
             let outboxes = ties.outboxes.iter().filter(|((id, _), _)| is_current(*id));
             let inboxes = ties.inboxes.iter().filter(|((id, _), _)| is_current(*id));
             let sources = ties.sources.iter().filter(|((id, _), _)| is_current(*id));
+            let receipts = ties.receipts.iter().filter(|((id, ..), _)| is_current(*id));
+            let receipts = receipts.map(|((id, name, number), hash)| {
+                let receipt =
+                    Receipt { number: *number, request_hash: *hash, ..Receipt::default() };
+                Change::Receipt(*id, name.clone(), receipt)
+            });
             let rows = served
                 .chain([Change::Departure(Box::new(ties.departure.clone()))])
                 .chain(arrivals)
+                .chain(receipts)
                 .chain(
                     ties.forgotten.iter().map(|(name, all)| Change::Forgotten(name.clone(), *all)),
                 )
@@ -117,6 +124,13 @@ impl<'c> Causes<'c> {
             let missing = rows.filter_map(|row| self.missing(place, &Ties::default(), &row));
             let name = place.name(self.clusters);
             misfits.extend(missing.map(|cause| format!("in {name}, {cause}")));
+            let lost = ties.placements.iter().filter(|(tenant, partition)| {
+                **partition as usize >= own.len()
+                    && !own
+                        .iter()
+                        .any(|it| it.ids.contains_key(*tenant) || it.erased.contains(*tenant))
+            });
+            misfits.extend(lost.map(|(tenant, partition)| format!("{name} has placed the tenant {tenant:?} in partition {partition}, which has no copy")));
         }
         misfits
     }
@@ -141,8 +155,14 @@ impl<'c> Causes<'c> {
                 })?;
                 Some(format!("partition {partition} lacks a push or a rollback"))
             }
-            Change::Departure(row) => missing_arrival(self.of_place(place), row),
-            Change::Arrival(row) => missing_departure(self.of_place(place), row),
+            Change::Departure(row) => missing_arrival(self.of_place(place), row)
+                .or_else(|| identities::other_arrival(self.of_place(place), row)),
+            Change::Arrival(row) => missing_departure(self.of_place(place), row)
+                .or_else(|| identities::other_departure(self.of_place(place), row)),
+            Change::Receipt(_, name, receipt) => {
+                let senders = self.of_service(&Address::parse(&name.0).service)?;
+                identities::other_message(senders, name, receipt.number, receipt.request_hash)
+            }
             Change::Outbox(tenant, row) => {
                 let stored = before.outboxes.get(&(*tenant, row.to.to_string()));
                 let known = stored.map_or(0, |stored| stored.delivered).max(row.before_epoch);
@@ -151,8 +171,10 @@ impl<'c> Causes<'c> {
                 let destination = self.of_service(&row.to.service)?;
                 // A tenant that sends to itself executes a message in the entry of its receipt.
                 let is_own = row.to.service == from.service && row.to.receiver(sender) == sender;
-                (row.delivered > known && !is_own)
-                    .then(|| missing_execution(destination, &from, row))?
+                (row.delivered > known && !is_own).then(|| {
+                    missing_execution(destination, &from, row)
+                        .or_else(|| identities::other_execution(destination, &from, row))
+                })?
             }
             Change::Inbox(tenant, name, row) => {
                 let stored = before.inboxes.get(&(*tenant, name.clone()));
@@ -169,7 +191,8 @@ impl<'c> Causes<'c> {
             }
             Change::Named(..)
             | Change::Served(_, None)
-            | Change::Placed(_)
+            | Change::Placed(..)
+            | Change::ReceiptRemoved(..)
             | Change::Erased(_)
             | Change::OutboxRemoved(..)
             | Change::Sent(..)
@@ -184,7 +207,9 @@ impl<'c> Causes<'c> {
             self.of_place(place).get(number as usize).filter(|_| number != place.partition)?;
         let is_known =
             home.placed.contains(name) || home.ids.contains_key(name) || home.erased.contains(name);
-        (!is_known).then(|| format!("partition {number} lacks the placement of {name:?}"))
+        (!is_known
+            || identities::is_placed_elsewhere(self.of_place(place), home, name, place.partition))
+        .then(|| format!("partition {number} lacks the placement of {name:?}"))
     }
 
     fn missing_send(self, (from, to): &InboxName, inbox: Inbox) -> Option<String> {
@@ -394,7 +419,7 @@ mod tests {
         let mut all = [Ties::default(), Ties::default()];
         let has_sent = |all: &[Ties]| has_reached(all, "sender", |_, _| false);
         assert!(!has_sent(&all));
-        all[1].extend([Change::Placed(name()), Change::Erased(name())]);
+        all[1].extend([Change::Placed(name(), Some(0)), Change::Erased(name())]);
         assert!(has_sent(&all));
         all[0].extend([Change::Named(id, name()), Change::Served(name(), Some(id))]);
         assert!(has_sent(&all));

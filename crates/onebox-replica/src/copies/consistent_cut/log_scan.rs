@@ -67,6 +67,8 @@ impl<'c> LogScan<'c> {
             let Some(entry) = self.waiting.pop_front_if(|_| !is_blocked) else {
                 return Ok(self.last > before);
             };
+            all[self.place.position].is_doubtful =
+                entry.position.index > self.copy.last_committed();
             all[self.place.position].extend(entry.changes);
             self.last = entry.position.index;
             all[self.place.position].last = self.last;

@@ -11,12 +11,13 @@ use onebox_service::delivery::{Inbox, Source};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
-use onebox_service::message::{MessageSent, Outbox};
-use onebox_service::{Address, Event, Fault, Keyspace, TenantId, Time, row_numbers};
+use onebox_service::message::{MessageSent, Outbox, Receipt};
+use onebox_service::{Event, Fault, Keyspace, TenantId, Time, row_numbers};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use prost::Message;
 
+use crate::capabilities::deliveries::request_hash;
 use crate::capabilities::erasure::removal::RemovalChange;
 use crate::capabilities::erasure::{ErasureStatus, peers};
 use crate::capabilities::events::EventCursor;
@@ -38,6 +39,8 @@ pub struct Ties {
     pub(super) served: BTreeMap<String, TenantId>,
     /// The names that this partition has redirected at any time.
     pub(super) placed: BTreeSet<String>,
+    /// The partitions to which it redirects them now.
+    pub(super) placements: BTreeMap<String, u32>,
     pub(super) erased: BTreeSet<String>,
     /// The erased names whose outboxes and inboxes may be gone, each with the number of partitions
     /// that had erased it by then.
@@ -53,6 +56,14 @@ pub struct Ties {
     pub(super) inboxes: BTreeMap<(TenantId, InboxName), Inbox>,
     /// The position in each followed service. `None` for its beginning.
     pub(super) sources: BTreeMap<(TenantId, String), Option<EventCursor>>,
+    /// The hashes of the requests in the stored receipts.
+    pub(super) receipts: BTreeMap<(TenantId, InboxName, u64), u64>,
+    /// The last entry is not known to be committed.
+    pub(super) is_doubtful: bool,
+    /// The hashes of the messages that such entries send, by sender, outbox and number.
+    pub(super) doubtful_sends: BTreeMap<(String, String, u64), u64>,
+    /// The [`Receipt::execution`] of the messages that such entries execute.
+    pub(super) doubtful_executions: BTreeMap<(InboxName, u64), u64>,
 }
 
 /// The address of a sender, and the name of its outbox.
@@ -63,7 +74,7 @@ pub(super) type InboxName = (String, String);
 pub(super) enum Change {
     Named(TenantId, String),
     Served(String, Option<TenantId>),
-    Placed(String),
+    Placed(String, Option<u32>),
     Erased(String),
     Forgotten(String, u32),
     /// A revision of the modules, with those of other partitions that precede it.
@@ -74,7 +85,10 @@ pub(super) enum Change {
     OutboxRemoved(TenantId, String),
     Inbox(TenantId, InboxName, Inbox),
     Source(TenantId, String, Option<EventCursor>),
-    Sent(TenantId, Address, Time),
+    /// A message with the time of its entry.
+    Sent(TenantId, Box<MessageSent>),
+    Receipt(TenantId, InboxName, Receipt),
+    ReceiptRemoved(TenantId, InboxName, u64),
     /// A row that a move has copied. Its cause is the switch.
     Imported(Box<Change>),
 }
@@ -139,7 +153,11 @@ impl Ties {
             }
             Change::Served(name, Some(tenant)) => drop(self.served.insert(name, tenant)),
             Change::Served(name, None) => drop(self.served.remove(&name)),
-            Change::Placed(name) => drop(self.placed.insert(name)),
+            Change::Placed(name, Some(partition)) => {
+                self.placed.insert(name.clone());
+                self.placements.insert(name, partition);
+            }
+            Change::Placed(name, None) => drop(self.placements.remove(&name)),
             Change::Erased(name) => {
                 self.served.remove(&name);
                 self.erased.insert(name);
@@ -157,9 +175,25 @@ impl Ties {
             Change::OutboxRemoved(tenant, name) => drop(self.outboxes.remove(&(tenant, name))),
             Change::Inbox(tenant, name, row) => drop(self.inboxes.insert((tenant, name), row)),
             Change::Source(tenant, name, at) => drop(self.sources.insert((tenant, name), at)),
-            Change::Sent(tenant, to, Time(epoch)) => {
+            Change::Sent(tenant, message) => {
+                let MessageSent { to, request, sent_at: epoch, .. } = *message;
                 let outbox = self.outboxes.entry((tenant, to.to_string()));
-                outbox.or_insert_with(|| Outbox { to, epoch, ..Outbox::default() }).sent += 1;
+                let outbox = outbox.or_insert_with(|| Outbox { to, epoch, ..Outbox::default() });
+                outbox.sent += 1;
+                if self.is_doubtful {
+                    let (to, number) = (outbox.to.to_string(), outbox.sent);
+                    let message = (self.name(tenant).to_owned(), to, number);
+                    self.doubtful_sends.insert(message, request_hash(&request, epoch));
+                }
+            }
+            Change::Receipt(tenant, name, Receipt { number, request_hash, execution, .. }) => {
+                if self.is_doubtful {
+                    self.doubtful_executions.insert((name.clone(), number), execution);
+                }
+                self.receipts.insert((tenant, name, number), request_hash);
+            }
+            Change::ReceiptRemoved(tenant, name, number) => {
+                drop(self.receipts.remove(&(tenant, name, number)))
             }
             Change::Imported(change) => self.apply(*change),
         }
@@ -184,7 +218,8 @@ impl Change {
             Call | Timer | Received => {
                 for event in private.events().filter(|event| event.id == MessageSent::ID) {
                     let message = MessageSent::decode(event.data).map_err(invalid)?;
-                    out.push(Change::Sent(record.tenant, message.to, time));
+                    let message = MessageSent { sent_at: time.0, ..message };
+                    out.push(Change::Sent(record.tenant, Box::new(message)));
                 }
             }
             Delivery | MoveTenant => {
@@ -210,7 +245,7 @@ impl Change {
                     out.push(Change::Revision(command.revision + 1, command.after));
                 }
             }
-            PlaceTenant => out.push(Change::Placed(name())),
+            PlaceTenant => out.push(Change::Placed(name(), partition(private.response))),
             Removal => {
                 let change = RemovalChange::decode(private.request).map_err(invalid)?;
                 out.extend(change.name.map(Change::Erased));
@@ -241,7 +276,7 @@ impl Change {
             (true, row_numbers::MODULE_REGISTRY) => {
                 Change::Revision(Registry::decode(value?).ok()?.revision, BTreeMap::new())
             }
-            (true, row_numbers::PLACEMENT) => Change::Placed(value.and(name())?),
+            (true, row_numbers::PLACEMENT) => Change::Placed(name()?, value.and_then(partition)),
             (true, row_numbers::ERASED_NAME) => {
                 match ErasureStatus::decode(value?).ok()?.partitions {
                     0 => Change::Erased(name()?),
@@ -257,6 +292,13 @@ impl Change {
             (false, Inbox::INDEX) => {
                 Change::Inbox(tenant, unpack(fields).ok()?, Inbox::decode(value?).ok()?)
             }
+            (false, Receipt::INDEX) => {
+                let (from, to, number) = unpack(fields).ok()?;
+                match value {
+                    Some(row) => Change::Receipt(tenant, (from, to), Receipt::decode(row).ok()?),
+                    None => Change::ReceiptRemoved(tenant, (from, to), number),
+                }
+            }
             (false, Source::INDEX) => {
                 let Source { position, .. } = Source::decode(value?).ok()?;
                 Change::Source(tenant, name()?, EventCursor::parse(&position))
@@ -268,4 +310,8 @@ impl Change {
 
 fn tenant_id(bytes: &[u8]) -> Option<TenantId> {
     bytes.try_into().ok().map(u64::from_be_bytes).map(TenantId)
+}
+
+fn partition(bytes: &[u8]) -> Option<u32> {
+    u64::from_be_bytes(bytes.try_into().ok()?).try_into().ok()
 }

@@ -44,6 +44,27 @@ pub fn take_over(
     primary: &mut dyn Primary,
     loss: DataLoss,
 ) -> Result<Takeover, Fault> {
+    prepare(followers, primary, loss)?.fence(followers, primary)
+}
+
+/// A site that is verified, and has fetched the available entries.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The whole primary responds, and no other site has fenced it. Otherwise the site needs a cut.
+    pub may_fence: bool,
+    pauses: u32,
+    loss: DataLoss,
+}
+
+/// The part of [`take_over`] that leaves the primary as it is.
+///
+/// # Errors
+/// See there.
+pub fn prepare(
+    followers: &mut [Follower],
+    primary: &mut dyn Primary,
+    loss: DataLoss,
+) -> Result<Prepared, Fault> {
     followers.iter_mut().try_for_each(|it| verify(it, loss)).map_err(|mut fault| {
         fault.detail += "; let a site with an empty --data follow, and promote that one";
         fault
@@ -57,35 +78,51 @@ pub fn take_over(
     // The caller must first open the partitions that the primary has added.
     let listed = followers.first().map(Follower::growth).transpose()?.unwrap_or_default();
     may_fence &= listed.partitions() as usize <= followers.len();
-    let mut takeover = Takeover { is_ready: true, is_complete: true, report: String::new() };
-    for follower in &mut *followers {
-        // Of two concurrent promotions, only the winner of the first partition continues.
-        let condition = match (may_fence && takeover.is_ready) || loss == DataLoss::Allowed {
-            true => fence(follower, primary, &mut pauses, loss)?,
-            false => "this command has not fenced the primary".to_owned(),
-        };
-        let (partition, last) = (follower.partition(), follower.position().index);
-        takeover.report += &format!("partition {partition}: entries up to {last}; ");
-        let is_complete = follower.fenced_by()?.is_some() || mutant("promotion without the fence");
-        takeover.is_complete &= is_complete;
-        let other = follower.other_site()?;
-        if is_complete && other.is_none() {
-            takeover.report += "the primary is fenced, and nothing is lost\n";
-            continue;
-        }
-        takeover.is_ready &= loss == DataLoss::Allowed;
-        takeover.report += &format!("{}\n", describe_loss(follower));
-        if !is_complete {
-            takeover.report += &format!("  {condition}\n");
-        }
-        if let Some(site) = other {
-            takeover.report += &format!(
-                "  WARNING: another site (node {site}) has fenced the primary and may accept \
+    Ok(Prepared { may_fence, pauses, loss })
+}
+
+impl Prepared {
+    /// The rest of [`take_over`].
+    ///
+    /// # Errors
+    /// See there.
+    pub fn fence(
+        self,
+        followers: &mut [Follower],
+        primary: &mut dyn Primary,
+    ) -> Result<Takeover, Fault> {
+        let Prepared { may_fence, mut pauses, loss } = self;
+        let mut takeover = Takeover { is_ready: true, is_complete: true, report: String::new() };
+        for follower in &mut *followers {
+            // Of two concurrent promotions, only the winner of the first partition continues.
+            let condition = match (may_fence && takeover.is_ready) || loss == DataLoss::Allowed {
+                true => fence(follower, primary, &mut pauses, loss)?,
+                false => "this command has not fenced the primary".to_owned(),
+            };
+            let (partition, last) = (follower.partition(), follower.position().index);
+            takeover.report += &format!("partition {partition}: entries up to {last}; ");
+            let is_complete =
+                follower.fenced_by()?.is_some() || mutant("promotion without the fence");
+            takeover.is_complete &= is_complete;
+            let other = follower.other_site()?;
+            if is_complete && other.is_none() {
+                takeover.report += "the primary is fenced, and nothing is lost\n";
+                continue;
+            }
+            takeover.is_ready &= loss == DataLoss::Allowed;
+            takeover.report += &format!("{}\n", describe_loss(follower));
+            if !is_complete {
+                takeover.report += &format!("  {condition}\n");
+            }
+            if let Some(site) = other {
+                takeover.report += &format!(
+                    "  WARNING: another site (node {site}) has fenced the primary and may accept \
                  writes, which this site lacks; stop that site permanently before this one serves\n"
-            );
+                );
+            }
         }
+        Ok(takeover)
     }
-    Ok(takeover)
 }
 
 /// Damaged old events prevent only a promotion whose primary can still go on.

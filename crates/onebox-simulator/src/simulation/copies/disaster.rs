@@ -5,23 +5,20 @@
 
 mod copies;
 mod rewind;
+mod target;
 
-use onebox_replica::capabilities::growth::{FORMAT_MIN, Growth, GrowthCommand};
-use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut};
+use onebox_replica::copies::consistent_cut::{Cluster, ConsistentCut};
+use onebox_replica::copies::pipeline::{Error, Inconsistency, Plan, Purpose, Target};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_replica::{
-    AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Membership, PartitionCommand,
-    TimelineId,
-};
-use onebox_service::{Fault, buggify};
+use onebox_replica::{Bootstrap, Membership, TimelineId};
+use onebox_service::buggify;
 use onebox_store::LogIndex;
 
-use self::copies::Copy;
+use self::copies::{Copy, compare};
 use self::rewind::Kept;
+use self::target::{NewMachine, Turn};
 use crate::invariants::partition::Partition;
 use crate::invariants::tenants::NewWorkload;
-use crate::plan::Plan;
 use crate::plan::capabilities::Capability;
 use crate::report::tally::WRONG_HASHES;
 use crate::report::trace::{Location, TraceEventKind};
@@ -32,7 +29,6 @@ use crate::simulation::copies::cuts::IS_CONSISTENT;
 use crate::simulation::copies::second_site::SecondSite;
 use crate::simulation::event::Event;
 use crate::world::keyring::Keyring;
-use crate::world::lone_replica::LoneReplica;
 use crate::world::machine::Machine;
 
 const CONTINUES: &str = "a lost cluster continues from its copies";
@@ -49,8 +45,10 @@ pub(crate) enum Way {
     Promotion,
 }
 
-fn failed(fault: Fault) -> Violation {
-    (CONTINUES, fault.to_string())
+fn failed(error: impl Into<Error>) -> Violation {
+    let error = error.into();
+    let is_misfit = matches!(error, Error::Misfits(_) | Error::Unpredicted(_));
+    (if is_misfit { IS_CONSISTENT } else { CONTINUES }, error.to_string())
 }
 
 impl Simulation {
@@ -94,18 +92,21 @@ impl Simulation {
             return Ok(false);
         };
         let logs = copies.iter_mut().zip(&self.partitions);
-        let compared = logs.map(|(copy, partition)| copy.compare(&partition.checker.log));
+        let compared = logs.map(|(copy, partition)| compare(copy, &partition.checker.log));
         let compared = compared.collect::<Result<Vec<_>, _>>().map_err(failed)?;
         let is_replaced = |((last, later), partition): (&(LogIndex, Vec<_>), &Partition)| {
             !later.is_empty() && *last < partition.checker.entries.last()
         };
-        if compared.iter().zip(&self.partitions).any(is_replaced)
-            && (self.partitions.len() > 1 || self.second_service.is_some())
-        {
-            self.tally.skip(CHECK, "a survivor has entries that a later leader has replaced");
-            return Ok(false);
+        if compared.iter().zip(&self.partitions).any(is_replaced) {
+            if self.second_service.is_some() {
+                // Only restores cut several services, and their copies have only committed entries.
+                self.tally.skip(CHECK, "no command recovers two services from replaced entries");
+                return Ok(false);
+            }
+            self.tally.reach("disasters: with replaced entries");
         }
-        let cut = self.find_cut(&mut copies)?;
+        let plan = self.find_cut(copies).map_err(failed)?;
+        let cut = plan.found().expect("the plan has a cut").clone();
         self.check_latest(&cut, &Vec::from_iter(compared.iter().map(|(last, _)| *last)))?;
         let note = TraceEventKind::Note(format!(
             "the cluster is lost, and continues from {way:?}: {cut:?}"
@@ -118,9 +119,9 @@ impl Simulation {
             },
         ));
         self.replace_cluster(keyring);
-        self.write_copies(copies, &cut).map_err(failed)?;
+        let turns = self.write_copies(plan, &cut).map_err(failed)?;
         self.rewind(&kept, &Membership::of_voters([self.machines[0].id()]), new_workload)?;
-        self.begin_timeline(&cut)?;
+        self.begin_timeline(turns)?;
         self.second_service.iter().try_for_each(|second| second.check(&self.tenants))?;
         self.tally.meet(Capability::Disaster);
         let name =
@@ -133,12 +134,12 @@ impl Simulation {
     }
 
     /// Adds the copy of the second service, and cuts both services.
-    fn find_cut(&self, copies: &mut Vec<Copy>) -> Result<ConsistentCut, Violation> {
+    fn find_cut(&self, mut copies: Vec<Copy>) -> Result<Plan<'static>, Error> {
         let mut clusters = vec![self.cluster()];
         if let Some(second) = &self.second_service {
             let Machine { disk, node, keyring, .. } = &second.replica.machine;
-            let copy = second.plan.open_survivor((disk, *node), keyring, 0).map_err(failed)?;
-            copies.push(Copy::OnDisk(Box::new(copy)));
+            let copy = second.plan.open_survivor((disk, *node), keyring, 0)?;
+            copies.push(Box::new(copy));
             let (service, oldest_version) =
                 (second.service.schema().name, *second.service.versions().start());
             clusters.push(Cluster {
@@ -149,11 +150,7 @@ impl Simulation {
                 ..self.cluster()
             });
         }
-        let cut = consistent_cut::find(&clusters, copies, &mut |_, _, _| {}).map_err(failed)?;
-        match cut.misfits.is_empty() {
-            true => Ok(cut),
-            false => Err((IS_CONSISTENT, format!("{cut:?}"))),
-        }
+        Plan::new(clusters, copies, Inconsistency::Avoided).cut(&mut |_, _, _| {})
     }
 
     /// Replaces all machines by empty ones with the newest build, and ends all work in progress.
@@ -199,75 +196,54 @@ impl Simulation {
         });
     }
 
-    fn write_copies(&mut self, copies: Vec<Copy>, cut: &ConsistentCut) -> Result<(), Fault> {
-        let mut copies = copies.into_iter().zip(cut.ends.iter().map(|end| end.last));
-        let mut machine = self.machines.remove(0);
-        let written =
-            (0..self.plan.partitions).zip(&mut copies).try_for_each(|(partition, copy)| {
-                self.write_copy(copy, (&mut machine, &self.plan), partition)
-            });
-        self.machines.insert(0, machine);
-        if let Some((mut second, copy)) = self.second_service.take().zip(copies.next()) {
-            second.give_up_after(copy.1);
-            second.replica.machine.replace();
-            second.replica.machine.bootstrap = Bootstrap::Single;
-            self.write_copy(copy, (&mut second.replica.machine, &second.plan), 0)?;
-            self.second_service = Some(second);
+    /// Runs the pipeline. Returns the turns of the new replicas.
+    fn write_copies(&mut self, plan: Plan<'_>, cut: &ConsistentCut) -> Result<Vec<Turn>, Error> {
+        let purpose = Purpose::Continue(self.timeline);
+        let mut machines = vec![NewMachine::new(
+            &mut self.machines[0],
+            &self.plan,
+            &self.service,
+            purpose,
+            self.now,
+        )];
+        if let Some(second) = &mut self.second_service {
+            second.give_up_after(cut.ends[self.plan.partitions].last);
+            let machine = &mut second.replica.machine;
+            machine.replace();
+            machine.bootstrap = Bootstrap::Single;
+            // This service has no operator who could resume a new timeline.
+            machines.push(NewMachine::new(
+                machine,
+                &second.plan,
+                &second.service,
+                Purpose::Export,
+                self.now,
+            ));
         }
-        written
+        let targets = Vec::from_iter(machines.iter().map(|it| it as &dyn Target));
+        plan.copy(&targets, &mut |_, _, _| {})?.complete(&targets)?;
+        Ok(machines[0].turns.take())
     }
 
-    /// Begins the timeline on the restored node, as the commands do before the first start.
-    fn begin_timeline(&mut self, cut: &ConsistentCut) -> Result<(), Violation> {
-        let (durability, ack_policy) = (Durability::Disk, AckPolicy::Committed);
-        let plan = Plan { durability, ack_policy, ..self.plan.clone() };
-        let mut node = LoneReplica::new(self.machines.remove(0), 0, self.now);
-        let started =
-            node.machine.start(self.now, &self.service, &plan).map_err(|(_, it)| failed(it));
-        let mut listed = 0;
-        let begun = started.and_then(|()| {
-            (0..plan.partitions).try_for_each(|partition| {
-                let ended = EndedTimeline { id: self.timeline, last: cut.ends[partition].last };
-                node.partition = partition;
-                node.take_turns().map_err(|what| (CONTINUES, what))?;
-                node.send(|token| Input::command(token, PartitionCommand::BeginTimeline(ended)))
-                    .map_err(|what| (CONTINUES, what))?;
-                if partition == 0 {
-                    listed = reconcile(&mut node, &plan).map_err(|what| (CONTINUES, what))?;
-                }
-                let checker = &mut self.partitions[partition].checker;
-                checker.entries_logged(&std::mem::take(&mut node.logged))?;
-                let mut applied = node.applied.drain(..);
-                applied.try_for_each(|entry| {
-                    checker.entry_applied((0, self.now), entry, &mut self.tenants)
-                })
-            })
-        });
-        node.machine.kill();
-        self.machines.insert(0, node.machine);
-        self.additions = Additions::new(self.now, plan.homes);
-        (plan.partitions..listed).for_each(|_| self.add_partition(&[self.machines[0].id().0]));
+    /// Passes the first entries of the new timeline to the checkers, and starts the machines.
+    fn begin_timeline(&mut self, turns: Vec<Turn>) -> Result<(), Violation> {
+        self.additions = Additions::new(self.now, self.plan.homes);
+        for Turn { partition, logged, applied } in turns {
+            if partition == self.partitions.len() {
+                self.add_partition(&[self.machines[0].id().0]);
+            }
+            let checker = &mut self.partitions[partition].checker;
+            checker.entries_logged(&logged)?;
+            applied.into_iter().try_for_each(|entry| {
+                checker.entry_applied((0, self.now), entry, &mut self.tenants)
+            })?;
+        }
         self.timeline = TimelineId(self.timeline.0 + 1);
         self.archive.iter_mut().for_each(|archive| archive.timeline = self.timeline);
         for machine in 0..self.machines.len() {
             self.machines[machine].archive = self.archive.clone();
             self.at(self.now + 1_000 * (1 + machine as u64), Event::Start(machine));
         }
-        begun
+        Ok(())
     }
-}
-
-/// Adds the copied partitions to the list of the first one. Returns the length that the list had.
-fn reconcile(first: &mut LoneReplica, plan: &Plan) -> Result<usize, String> {
-    let view = first.machine.running(0).expect("the node runs").replica.view();
-    let listed = Growth::read(view).map_err(|fault| fault.to_string())?.partitions() as usize;
-    if plan.partitions > listed.max(plan.homes) {
-        for command in [
-            PartitionCommand::ActivateFormat(ActivateFormat(FORMAT_MIN)),
-            PartitionCommand::Growth(GrowthCommand::add(plan.homes as u32, plan.partitions as u32)),
-        ] {
-            first.send(|token| Input::command(token, command))?;
-        }
-    }
-    Ok(listed)
 }

@@ -5,6 +5,8 @@
 //! The invariant is weaker than for a cluster with a majority: only entries that no survivor has
 //! may be lost.
 
+mod in_place;
+
 use std::sync::Arc;
 
 use onebox_replica::capabilities::timelines::{self, ResetTime};
@@ -94,6 +96,9 @@ impl Simulation {
                 checker: &partition.checker,
                 rebuilds: random.one_in(2),
             };
+            if Random::stream(self.options.seed, "in place", self.now).one_in(2) {
+                self.rehearse_in_place(&lost, &images)?;
+            }
             if let Some(mut recovered) = lost.recover(&images, &self.service, self.now)? {
                 if self.archive.is_some() && random.one_in(ARCHIVED_ONE_IN) {
                     self.check_new_timeline(&mut recovered)?;

@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::ArgAction;
-use onebox_node::archive::{ClusterArchive, RestoreOptions, Target, TimelineId, is_url};
+use onebox_node::archive::{
+    ArchiveRestore, ClusterArchive, RestoreOptions, Target, TimelineId, is_url, rehearse,
+};
 use onebox_node::backup::{self, FileRestore, Inconsistency, RestoreProgress, RestoredService};
 
 use super::archive;
@@ -75,39 +77,49 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             arguments,
         );
     }
-    let (data, options) = archive_options(arguments)?;
+    let options = archive_options(arguments);
     let timeline = arguments.timeline.first().copied().or(options.target.timeline());
     let from = ClusterArchive::open(service.schema(), url, timeline)?;
-    archive::restore_all(
-        &[RestoredService { service, settings, from, data: data.clone() }],
-        options,
-    )?;
-    print_next_steps(name, data, &describe_archive(url))
+    let data = arguments.data.clone().unwrap_or_default();
+    restore_archives(name, &[RestoredService { service, settings, from, data }], arguments)
 }
 
-/// Returns the directory and the options of a restore from an archive.
-pub(crate) fn archive_options(arguments: &Args) -> Result<(&PathBuf, RestoreOptions), String> {
-    let data = arguments.data.as_ref();
-    let data = data.ok_or("--verify-only reads backup files; use `archive verify`")?;
-    let target = arguments.until.unwrap_or(Target::End);
-    let (events_only, inconsistency) = (arguments.events_only, arguments.consistency.choice());
-    Ok((
-        data,
-        RestoreOptions {
-            target,
-            events_only,
-            is_for_reading: false,
-            fences: arguments.fence,
-            inconsistency,
-        },
-    ))
+/// Returns the options of a restore from an archive.
+pub(crate) fn archive_options(arguments: &Args) -> RestoreOptions {
+    RestoreOptions {
+        target: arguments.until.unwrap_or(Target::End),
+        events_only: arguments.events_only,
+        is_for_reading: false,
+        fences: arguments.fence,
+        inconsistency: arguments.consistency.choice(),
+    }
 }
 
-pub(crate) fn describe_archive(url: &str) -> String {
-    format!(
+/// Restores the archives of the services in a program, or only plans that.
+pub(crate) fn restore_archives(
+    program: &str,
+    services: &[ArchiveRestore<'_>],
+    arguments: &Args,
+) -> Result<ExitCode, String> {
+    let (url, options) = (&arguments.from, archive_options(arguments));
+    let Some(data) = &arguments.data else {
+        let steps = Vec::from_iter(services.iter().map(|it| archive::steps(&it.from)));
+        let mut bar = ProgressBar::begin();
+        let cut = rehearse(services, options, &mut |service, partition, progress| {
+            bar.show(|| steps[service](partition, progress))
+        })?;
+        drop(bar);
+        print(&format!(
+            "{url} has all objects for this restore; `archive verify` also applies them\n{cut}"
+        ))?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    archive::restore_all(services, options)?;
+    let source = format!(
         "{url}\nThe node needs this archive to read older events; for a test, omit the settings \
          archive and peers\n"
-    )
+    );
+    print_next_steps(program, data, &source)
 }
 
 /// Restores or verifies the files of the services in a program.
@@ -153,11 +165,7 @@ fn step(progress: RestoreProgress) -> Step {
     }
 }
 
-pub(crate) fn print_next_steps(
-    program: &str,
-    data: &Path,
-    source: &str,
-) -> Result<ExitCode, String> {
+fn print_next_steps(program: &str, data: &Path, source: &str) -> Result<ExitCode, String> {
     let data = data.display();
     print(&format!(
         "restored {data} from {source}Start the node with its usual command line and --data \

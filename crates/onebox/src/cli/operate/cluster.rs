@@ -6,6 +6,7 @@ mod health;
 mod local;
 mod plan;
 mod recover;
+mod recover_in_place;
 mod shrink;
 mod status;
 mod wait;
@@ -80,6 +81,7 @@ enum Action {
         #[command(flatten)]
         consistency: Consistency,
     },
+    RecoverInPlace(recover_in_place::Args),
     /// Creates a new cluster with all data of a stopped one, and sets its log time back to this
     /// machine's clock
     ResetTime(recover::Args),
@@ -168,6 +170,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
                 consistency.choice(),
             );
         }
+        Action::RecoverInPlace(arguments) => return recover_in_place::run(context, arguments),
         Action::ResetTime(arguments) => {
             // A majority has all causes.
             return recover::run(

@@ -12,7 +12,7 @@ use onebox_node::backup::RestoredService;
 use onebox_service::Service;
 
 use crate::cli::context::{of_service, shift_port};
-use crate::cli::data::{archive, backup, restore};
+use crate::cli::data::{backup, restore};
 use crate::cli::operate::pause;
 use crate::cli::target;
 use crate::cli::terminal::print;
@@ -135,8 +135,7 @@ fn restore(
         });
         return restore::restore_files(program, &Vec::from_iter(files), arguments);
     }
-    let (directory, options) = restore::archive_options(arguments)?;
-    if let Target::Entry(..) = options.target {
+    if let Target::Entry(..) = restore::archive_options(arguments).target {
         return Err("a position belongs to one service; name a time with --until".to_owned());
     }
     let mut timelines = Vec::from_iter(&arguments.timeline);
@@ -153,6 +152,5 @@ fn restore(
             "no further service has the timeline {unused}; name at most one of each"
         ));
     }
-    archive::restore_all(&archives, options)?;
-    restore::print_next_steps(program, directory, &restore::describe_archive(from))
+    restore::restore_archives(program, &archives, arguments)
 }

@@ -7,21 +7,28 @@ use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
 use onebox_node::admin::Address;
-use onebox_node::backup::{Inconsistency, PartitionPlan, RecoveryPlan, RecoveryReason};
+use onebox_node::archive::Progress;
+use onebox_node::backup::{
+    Damage, Inconsistency, PartitionPlan, RecoveryOptions, RecoveryPlan, RecoveryReason,
+};
 
 use super::print;
 use crate::cli::context::{Context, command_name};
 use crate::cli::target::url_access;
+use crate::cli::terminal::{ProgressBar, Step};
 use crate::cli::values;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Data directory of a stopped surviving node; can be repeated
+    /// Data directory of a stopped surviving node or second site; can be repeated
     #[arg(long, value_name = "DIR", required = true, value_parser = values::path())]
     data: Vec<PathBuf>,
     /// Peer address or URL of another surviving node, which runs; can be repeated
     #[arg(long, value_name = "ADDR|URL", value_delimiter = ',', value_parser = values::item())]
     survivor: Vec<String>,
+    /// A backup file, which counts if it is more complete than the survivors; can be repeated
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    backup: Vec<PathBuf>,
     /// API key or JWT, for a URL
     #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true)]
     token: Option<String>,
@@ -31,6 +38,9 @@ pub(super) struct Args {
     /// Ignores the setting archive: neither reads its writes, nor fences the old cluster there
     #[arg(long)]
     without_archive: bool,
+    /// Continues without the writes and events that only damaged copies have
+    #[arg(long)]
+    allow_damaged: bool,
     /// Does not ask for a confirmation
     #[arg(long)]
     yes: bool,
@@ -50,7 +60,16 @@ pub(super) fn run(
     let access = url_access(context, token.as_deref())?;
     let running = survivor.iter().map(|at| Address::parse(at, &access));
     let running = &running.collect::<Result<Vec<_>, _>>()?;
-    let plan = RecoveryPlan::new(service, settings, stopped, running, (reason, inconsistency))?;
+    let damage = if arguments.allow_damaged { Damage::Accepted } else { Damage::Refused };
+    let options = RecoveryOptions {
+        reason,
+        stopped,
+        running,
+        backups: &arguments.backup,
+        inconsistency,
+        damage,
+    };
+    let plan = RecoveryPlan::new(service, settings, options, &mut progress_bar())?;
     print(&match reason {
         RecoveryReason::MajorityLost => describe(&plan.partitions) + &plan.report(),
         RecoveryReason::LogTimeAhead => describe_time_reset(&plan.partitions),
@@ -69,20 +88,32 @@ pub(super) fn run(
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
     }
-    let fence = plan.run(service, settings, to, &mut |_, _| {})?;
+    let report = plan.run(service, settings, to, &mut progress_bar())?;
     let (name, to) = (command_name(service.as_ref()), to.display());
     print(&format!(
-        "recovered {to}\n{fence}Start the new node with --data {to}, then the others with an empty --data \
+        "recovered {to}\n{report}Start the new node with --data {to}, then the others with an empty --data \
          and its address in --peers. Never start the old data directories again.\nOutgoing work is \
          paused until: {name} resume --at {to}\n"
     ));
     Ok(ExitCode::SUCCESS)
 }
 
+fn progress_bar() -> impl FnMut(usize, u32, Progress) {
+    let mut bar = ProgressBar::begin();
+    move |_, partition, progress| {
+        bar.show(|| match progress {
+            Progress::Rows(done, total) => Step::of(done, total, format!("partition {partition}")),
+            Progress::Entries(at) => {
+                Step::without_total(format!("partition {partition}: entry {}", at.index))
+            }
+        })
+    }
+}
+
 fn describe(partitions: &[PartitionPlan]) -> String {
     let mut text = String::new();
     for (number, plan) in partitions.iter().enumerate() {
-        let PartitionPlan { data, last, committed, complete_until, events_from, lost, .. } = plan;
+        let PartitionPlan { source, last, committed, complete_until, events_from, lost, .. } = plan;
         let age = UNIX_EPOCH
             .checked_add(Duration::from_micros(*complete_until))
             .and_then(|time| time.elapsed().ok())
@@ -92,9 +123,9 @@ fn describe(partitions: &[PartitionPlan]) -> String {
             "partition {number}: the most complete log is in {}\n  it ends at entry {last}; \
              everything up to entry {committed} is certainly complete\n  nothing is lost that \
              was written more than {age} seconds ago\n  it has the events from entry {events_from} on\n  lost voters: {}\n",
-            data.display(),
-            lost.join(" ")
+            source, lost.join(" ")
         ));
+        text.extend(plan.damaged.iter().map(|fault| format!("  DAMAGED: {fault}\n")));
         if plan.ends_in_archive {
             text += "  its last entries come from the archive\n";
         }

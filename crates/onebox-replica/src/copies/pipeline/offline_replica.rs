@@ -4,18 +4,20 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use onebox_replica::copies::consistent_cut::Ties;
-use onebox_replica::replica::Opened;
-use onebox_replica::turn::{Host, take_turn};
-use onebox_replica::{
-    Input, Job, Notice, PeerMessage, PersistBatch, Query, Replica, StopReason, Token,
-};
+use onebox_service::Fault;
 use onebox_service::attempt::{Reply, RequestStatus};
 use onebox_store::log::LogWriter;
 use onebox_store::state::{Retired, View};
 use onebox_store::{Disk, LogIndex};
 
-use crate::machine::clocks::Clocks;
+use super::{Error, Target};
+use crate::copies::consistent_cut::Ties;
+use crate::replica::Opened;
+use crate::turn::{Host, take_turn};
+use crate::{
+    AppliedEntry, Input, Job, Notice, Origin, PartitionCommand, PeerMessage, PersistBatch, Query,
+    Replica, ReplicaConfig, StopReason, Token,
+};
 
 /// Ticks after which a replica that does nothing counts as stuck.
 const IDLE_TICKS_MAX: u32 = 10_000;
@@ -24,6 +26,7 @@ const IDLE_TICKS_MAX: u32 = 10_000;
 #[derive(Default)]
 struct Effects {
     frame: Option<PersistBatch>,
+    applied: Vec<AppliedEntry>,
     jobs: VecDeque<Job>,
     reply: Option<Reply>,
     has_drained: bool,
@@ -35,6 +38,9 @@ impl Host for Effects {
         self.frame = Some(batch);
     }
     fn send(&mut self, _message: Box<PeerMessage>) {}
+    fn applied(&mut self, entry: AppliedEntry) {
+        self.applied.push(entry);
+    }
     fn publish(&mut self, _view: View) {}
     fn reply(&mut self, _to: Token, reply: Reply, _at: LogIndex) {
         self.reply = Some(reply);
@@ -55,64 +61,68 @@ impl Host for Effects {
 }
 
 /// A replica that is the only member of its partition.
-pub(crate) struct OfflineReplica {
+pub(super) struct OfflineReplica<'t> {
+    target: &'t dyn Target,
+    partition: u32,
     replica: Replica,
     writer: LogWriter,
     disk: Arc<dyn Disk>,
-    clocks: Clocks,
     effects: Effects,
 }
 
-impl OfflineReplica {
+impl<'t> OfflineReplica<'t> {
     /// Applies the whole log. Fires no timers.
-    pub(crate) fn start(opened: Opened, disk: Arc<dyn Disk>) -> Result<OfflineReplica, String> {
-        let Opened { mut replica, writer, .. } = opened;
+    pub(super) fn start(target: &'t dyn Target, partition: u32, homes: u32) -> Result<Self, Error> {
+        let disk = target.disk(partition)?;
+        let config = ReplicaConfig { origin: Origin::of(partition, homes), ..target.config()? };
+        let Opened { mut replica, writer, .. } =
+            Replica::open(&disk, Arc::clone(target.service()), config)?;
         replica.start_paused();
-        let (clocks, effects) = (Clocks::start(), Effects::default());
-        let mut offline = OfflineReplica { replica, writer, disk, clocks, effects };
+        let effects = Effects::default();
+        let mut offline = OfflineReplica { target, partition, replica, writer, disk, effects };
         offline.run_until(Vec::new(), |offline| offline.replica.status().accepts_writes)?;
         Ok(offline)
     }
 
     /// Executes a command. Fails if the replica rejects the command.
-    pub(crate) fn execute(
-        &mut self,
-        command: impl FnOnce(Token) -> Input,
-    ) -> Result<Reply, String> {
-        self.run_until(vec![command(Token(1))], |offline| offline.effects.reply.is_some())?;
+    pub(super) fn execute(&mut self, command: PartitionCommand) -> Result<Reply, Error> {
+        let inputs = vec![Input::command(Token(1), command)];
+        self.run_until(inputs, |offline| offline.effects.reply.is_some())?;
         match self.effects.reply.take() {
             Some(done @ Reply::Done { .. }) => Ok(done),
-            other => Err(format!("the replica replied {other:?}")),
+            other => Err(self.failure(&format!("replied {other:?}"))),
         }
     }
 
-    pub(crate) fn view(&self) -> &View {
+    pub(super) fn view(&self) -> &View {
         self.replica.view()
     }
 
     /// Reads the rows that refer to other partitions.
-    pub(crate) fn ties(&self) -> Result<Ties, String> {
-        let view = self.replica.view();
-        Ties::read(&self.disk.keys(), view, view.position().index)
-            .map_err(|fault| fault.to_string())
+    pub(super) fn ties(&self) -> Result<Ties, Fault> {
+        Ties::read(&self.disk.keys(), self.view(), self.view().position().index)
     }
 
     /// Flushes everything to the checkpoint.
-    pub(crate) fn finish(mut self) -> Result<(), String> {
+    pub(super) fn finish(mut self) -> Result<(), Error> {
         self.run_until(vec![Input::Drain], |offline| offline.effects.has_drained)
+    }
+
+    fn failure(&self, what: &str) -> Error {
+        Error::Other(format!("cannot restore partition {}: the replica {what}", self.partition))
     }
 
     fn run_until(
         &mut self,
         mut inputs: Vec<Input>,
-        is_done: impl Fn(&OfflineReplica) -> bool,
-    ) -> Result<(), String> {
+        is_done: impl Fn(&Self) -> bool,
+    ) -> Result<(), Error> {
         let mut idle_ticks = 0;
         loop {
-            let clock = self.clocks.read();
+            let clock = self.target.clock();
             let needs_turn = take_turn(&mut self.replica, clock, inputs, &mut self.effects);
             if let Some(stop) = self.effects.stop.take() {
-                return Err(format!("the replica stopped: {stop}"));
+                return Err(self.failure(&format!("stopped: {stop}")));
             }
             inputs = self.perform();
             if is_done(self) && inputs.is_empty() {
@@ -121,7 +131,7 @@ impl OfflineReplica {
             if !needs_turn && inputs.is_empty() {
                 idle_ticks += 1;
                 if idle_ticks > IDLE_TICKS_MAX {
-                    return Err("the replica does not accept the command".to_owned());
+                    return Err(self.failure("does not accept the command"));
                 }
                 inputs.push(Input::Tick);
             }
@@ -130,6 +140,8 @@ impl OfflineReplica {
 
     /// Writes the log frame, runs the jobs, and returns their results.
     fn perform(&mut self) -> Vec<Input> {
+        let logged = self.effects.frame.as_ref().map_or(&[][..], |frame| &frame.batch.entries);
+        self.target.observe(self.partition, logged, &std::mem::take(&mut self.effects.applied));
         let mut results = Vec::new();
         if let Some(PersistBatch { number, batch, has_preallocated_segment }) =
             self.effects.frame.take()

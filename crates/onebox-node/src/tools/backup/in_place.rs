@@ -1,0 +1,204 @@
+//! Sends the requests of a [recovery in place](onebox_replica::copies::in_place) to the running nodes.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use onebox_replica::capabilities::recovery::{Inspection, RecoveryCommand};
+use onebox_replica::copies::backup::{BackupFetch, OldEntries, Part};
+use onebox_replica::copies::in_place::{Recovery, Replicas, lost_causes};
+use onebox_replica::copies::pipeline::Error;
+use onebox_replica::{PartitionCommand, PeerId};
+use onebox_service::Service;
+use prost::Message;
+
+use super::fetch::PartitionProgress;
+use super::rows::running_copy;
+use super::session::Session;
+use crate::access::client_ids::timeline_of;
+use crate::admin::client::{AdminClient, block_on};
+use crate::admin::{self, Address, ClusterStatus};
+use crate::directory::identity::parse_cluster_name;
+use crate::directory::keyring::Keyring;
+use crate::peers::wire::ReplyMessage;
+use crate::settings::Settings;
+use crate::tools::archive::open_begun;
+use crate::tools::new_data::cluster_of;
+
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// What a recovery in place would do.
+pub struct InPlacePlan<'a> {
+    service: &'a dyn Service,
+    settings: &'a Settings,
+    at: &'a Address,
+    nodes: BTreeMap<PeerId, Node>,
+    /// The partitions without a leader.
+    pub partitions: Vec<Recovery>,
+}
+
+/// A node that responds.
+struct Node {
+    address: Address,
+    statuses: Vec<ClusterStatus>,
+}
+
+/// The replicas of one partition.
+struct Remote<'p> {
+    plan: &'p InPlacePlan<'p>,
+    partition: u32,
+}
+
+impl<'a> InPlacePlan<'a> {
+    /// Asks all nodes that the one at an address knows. Changes nothing.
+    ///
+    /// # Errors
+    /// A partition without a leader cannot be recovered in place.
+    pub fn new(
+        service: &'a dyn Service,
+        settings: &'a Settings,
+        at: &'a Address,
+    ) -> Result<InPlacePlan<'a>, Error> {
+        let first = admin::status(service.schema(), settings, at, 0)?;
+        let nodes = find_nodes(service, settings, at, &first)?;
+        let leads = |node: &Node, partition: usize| {
+            node.statuses[partition].leader == Some(node.statuses[0].node)
+        };
+        let lost = (0..first.partitions)
+            .filter(|it| !nodes.values().any(|node| leads(node, *it as usize)));
+        let lost = Vec::from_iter(lost);
+        let mut plan = InPlacePlan { service, settings, at, nodes, partitions: Vec::new() };
+        if lost.is_empty() {
+            return Ok(plan);
+        }
+        let cluster = parse_cluster_name(&first.cluster)
+            .ok_or_else(|| format!("the node at {at} has no cluster"))?;
+        let mut archives = open_begun(&settings.archive, timeline_of(cluster))?;
+        for partition in lost {
+            let recovery =
+                Recovery::plan(partition, plan.inspect(partition)?, archives.remove(&partition))?;
+            plan.partitions.push(recovery);
+        }
+        Ok(plan)
+    }
+
+    /// Returns true if the nodes have the setting `archive`.
+    pub fn has_archive(&self) -> bool {
+        self.nodes.values().flat_map(|node| &node.statuses).any(|it| it.archived.is_some())
+    }
+
+    fn inspect(&self, partition: u32) -> Result<Vec<(PeerId, Inspection)>, Error> {
+        let mut survivors = Vec::new();
+        for (id, node) in &self.nodes {
+            match (Remote { plan: self, partition }).send(*id, RecoveryCommand::default()) {
+                Ok(seen) => survivors.push((*id, seen)),
+                Err(_) if node.statuses[partition as usize].is_remote => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(survivors)
+    }
+
+    /// Reads the rows of all partitions, and fails if they hold an effect of a lost entry.
+    ///
+    /// # Errors
+    /// [`Error::LostCauses`], or a node has failed.
+    pub fn check_causes(&self, progress: &mut dyn FnMut(PartitionProgress)) -> Result<(), Error> {
+        let schema = self.service.schema();
+        let holders =
+            self.partitions.iter().map(|it| (it.partition, self.nodes[&it.node].address.clone()));
+        let session = &RefCell::new(Session::with_holders(
+            schema,
+            self.settings,
+            self.at,
+            "recovery",
+            &holders.collect(),
+        )?);
+        let count = session.borrow().count;
+        if count.all == 1 {
+            return Ok(());
+        }
+        let lost = |partition: u32| self.partitions.iter().find(|it| it.partition == partition);
+        let confirm = |partition| session.borrow().confirm_partition(partition);
+        let goals =
+            (0..count.all).map(|it| lost(it).map_or_else(|| confirm(it), |lost| Ok(lost.applied)));
+        let mut fetch =
+            BackupFetch::new(&goals.collect::<Result<Vec<_>, _>>()?, OldEntries::Omitted);
+        let keyring = Keyring::open(schema, self.settings)?;
+        let mut copies =
+            Vec::from_iter((0..count.all).map(|it| running_copy(session, it, keyring.keys(it))));
+        while let Some((partition, Part::Rows(chunk))) = session.borrow_mut().next(&mut fetch)? {
+            copies[partition as usize].add_rows(&chunk);
+            progress(PartitionProgress::of(&fetch, partition, 0));
+        }
+        for (partition, copy) in (0..).zip(&mut copies) {
+            let Some(mut recovery) = lost(partition).cloned() else {
+                copy.last = confirm(partition)?;
+                continue;
+            };
+            (copy.last, copy.is_lost) = (recovery.last, true);
+            copy.read = Box::new(move |from, _| {
+                recovery.entries(&mut Remote { plan: self, partition }, from)
+            });
+        }
+        let effects = lost_causes(cluster_of(self.service, count), &mut copies)?;
+        if effects.is_empty() { Ok(()) } else { Err(Error::LostCauses(effects)) }
+    }
+
+    /// Recovers one of the partitions. `skipped` is the number of positions that stay unused.
+    ///
+    /// # Errors
+    /// A survivor has failed, or the lost nodes still run.
+    pub fn run(&self, recovery: &Recovery, skipped: u64) -> Result<(), Error> {
+        recovery.clone().run(&mut Remote { plan: self, partition: recovery.partition }, skipped)
+    }
+}
+
+fn find_nodes(
+    service: &dyn Service,
+    settings: &Settings,
+    at: &Address,
+    first: &ClusterStatus,
+) -> Result<BTreeMap<PeerId, Node>, Error> {
+    let mut nodes = BTreeMap::new();
+    for known in &first.known {
+        let address =
+            if known.node == first.node { at.pinned_to(first.node) } else { at.of_member(known) };
+        let statuses = match admin::statuses(service.schema(), settings, &address) {
+            Ok(statuses) if statuses[0].node == known.node => statuses,
+            Err(error) if known.is_connected || known.node == first.node => {
+                return Err(format!("node {:x} seems to run, but: {error}", known.node).into());
+            }
+            Ok(_) | Err(_) => continue,
+        };
+        if statuses.len() != first.partitions as usize {
+            let text =
+                "some nodes lack the last added partitions; stop all, and use `cluster recover`";
+            return Err(text.to_owned().into());
+        }
+        nodes.insert(PeerId(known.node), Node { address, statuses });
+    }
+    Ok(nodes)
+}
+
+impl Replicas for Remote<'_> {
+    fn send(&mut self, node: PeerId, command: RecoveryCommand) -> Result<Inspection, Error> {
+        let Remote { plan, partition } = *self;
+        let client =
+            AdminClient { settings: plan.settings, schema: plan.service.schema(), partition };
+        let request =
+            client.request(&plan.nodes[&node].address, PartitionCommand::Recovery(command).into());
+        let inspection = match block_on(request)?.response.reply {
+            Some(ReplyMessage::Done(done)) => {
+                Inspection::decode(&done.response[..]).map_err(|it| it.to_string())
+            }
+            Some(ReplyMessage::Refused(refusal)) => Err(refusal.message),
+            Some(_) | None => Err("the replica does not run; repeat the command".to_owned()),
+        };
+        Ok(inspection.map_err(|why| format!("partition {partition} on node {node}: {why}"))?)
+    }
+
+    fn pause(&mut self) {
+        std::thread::sleep(PAUSE);
+    }
+}

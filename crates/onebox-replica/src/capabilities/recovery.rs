@@ -1,0 +1,199 @@
+//! The replica's side of a [recovery in place](crate::copies::in_place): one command without a leader,
+//! and the record with which the next leader begins.
+//!
+//! Invariant: the record precedes all requests of its generation. No session, tenant or version of
+//! the API keys then gets a number that a lost entry has used.
+
+use onebox_service::attempt::Reply;
+use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
+use onebox_store::LogIndex;
+use prost::Message;
+
+use super::erasure::{lost_ids, removal};
+use super::seam::{
+    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
+    Policy, Response, Room, RunsOn, decode_message, refuse,
+};
+use super::{api_keys, timelines};
+use crate::consensus::generations::Generation;
+use crate::log::entry::RecordKind;
+use crate::log::rows;
+use crate::protocol::peer::RaftEntry;
+use crate::requests;
+
+/// More changes of the API keys than lost entries can contain.
+const API_KEY_VERSIONS_SKIPPED: u64 = 1 << 32;
+
+/// A command to one replica. The response is an [`Inspection`]; the default command changes nothing.
+#[derive(Clone, PartialEq, Message)]
+pub struct RecoveryCommand {
+    /// Unless 0, the response contains entries from this one on.
+    #[prost(uint64, tag = "1")]
+    pub(crate) read_from: u64,
+    /// Unless 0, the replica enters this generation.
+    #[prost(uint32, tag = "2")]
+    pub(crate) generation: u32,
+    /// The term of the entry with which the log must still end for that.
+    #[prost(uint64, tag = "3")]
+    pub(crate) last_term: u64,
+    /// The index of that entry.
+    #[prost(uint64, tag = "4")]
+    pub(crate) last: u64,
+    /// Entries to append and to commit.
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) entries: Vec<RaftEntry>,
+}
+
+/// The condition of a replica after a [`RecoveryCommand`].
+#[derive(Clone, PartialEq, Message)]
+pub struct Inspection {
+    #[prost(uint64, tag = "1")]
+    pub(crate) term: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) last_term: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) last: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) applied: u64,
+    /// The log time as of `applied`.
+    #[prost(fixed64, tag = "5")]
+    pub(crate) time: u64,
+    /// The low half of the log hash as of `applied`.
+    #[prost(fixed64, tag = "6")]
+    pub(crate) hash: u64,
+    #[prost(bytes = "vec", tag = "7")]
+    pub(crate) members: Vec<u8>,
+    /// All entries are synced, and all committed ones are applied.
+    #[prost(bool, tag = "8")]
+    pub(crate) is_settled: bool,
+    /// The replica has a state, and may vote.
+    #[prost(bool, tag = "9")]
+    pub(crate) can_lead: bool,
+    #[prost(bool, tag = "10")]
+    pub(crate) has_leader: bool,
+    /// The generation of the last committed recovery.
+    #[prost(uint32, tag = "11")]
+    pub(crate) recovered: u32,
+    #[prost(message, repeated, tag = "12")]
+    pub(crate) entries: Vec<RaftEntry>,
+    #[prost(uint32, tag = "13")]
+    pub(crate) format: u32,
+}
+
+impl Command for RecoveryCommand {
+    fn policy(&self) -> Policy {
+        Policy {
+            runs_on: RunsOn::AnyReplica,
+            is_refused_if_fenced: false,
+            needs_format: (!self.entries.is_empty()).then_some((Recovered::KIND.format(), NAME)),
+            needs_disk_space: !self.entries.is_empty(),
+            needs_room: Room::None,
+            after_fault: AfterFault::Report,
+        }
+    }
+
+    fn execute(self, replica: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        let recovered = Recovered::read(replica.published())?.generation;
+        let time = replica.published().position().time.0;
+        let Format(format) = replica.entry().writer.active_format()?;
+        let consensus = replica.consensus();
+        let has_leader = consensus.has_active_leader();
+        if has_leader && self != RecoveryCommand::default() {
+            return refuse(
+                Code::FailedPrecondition,
+                "the partition has a leader, and needs no recovery",
+            );
+        }
+        if self.generation > 0 {
+            if (consensus.last_term().0, consensus.last_index().0) != (self.last_term, self.last) {
+                return refuse(
+                    Code::Aborted,
+                    "the log has changed since the plan; repeat the command",
+                );
+            }
+            consensus
+                .force(Generation(self.generation), self.entries)
+                .or_else(|why| refuse(Code::Aborted, why))?;
+        }
+        let entries = consensus.read_log(LogIndex(self.read_from))?;
+        let inspection = Inspection {
+            term: consensus.term().0,
+            last_term: consensus.last_term().0,
+            last: consensus.last_index().0,
+            applied: consensus.applied_index().0,
+            time,
+            hash: consensus.log_hash() as u64,
+            members: consensus.membership().encode(),
+            is_settled: consensus.entries_unpersisted() == 0
+                && consensus.applied_index() == consensus.commit_index(),
+            can_lead: consensus.is_eligible(),
+            has_leader,
+            recovered,
+            entries: entries.into_iter().map(RaftEntry::from).collect(),
+            format,
+        };
+        Ok(Response::Immediate(Reply::Done {
+            response: inspection.encode_to_vec(),
+            repeated: false,
+        }))
+    }
+}
+
+/// The name of the verb in a refusal.
+pub(crate) const NAME: &str = "`cluster recover-in-place`";
+
+/// The last recovery in place, as a record and as a row.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Recovered {
+    #[prost(uint32, tag = "1")]
+    generation: u32,
+    /// A position up to this entry may name a lost one.
+    #[prost(uint64, tag = "2")]
+    pub(crate) until: u64,
+}
+
+impl Recovered {
+    pub(crate) fn read(space: &dyn Keyspace) -> Result<Recovered, Fault> {
+        let row = space.get(&rows::key(TenantId::PLATFORM, row_numbers::RECOVERED, &()))?;
+        Ok(Recovered::decode(&row.unwrap_or_default()[..]).expect("rows of the platform are valid"))
+    }
+}
+
+impl PlatformRecord for Recovered {
+    const KIND: RecordKind = RecordKind::Recover;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
+        decode_message(request, "a recovery")
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
+        let space = &mut entry.writer.state;
+        rows::put(space, TenantId::PLATFORM, row_numbers::RECOVERED, &(), &self.encode_to_vec())?;
+        let version = (api_keys::version(space)? + API_KEY_VERSIONS_SKIPPED).to_be_bytes();
+        rows::put(space, TenantId::PLATFORM, row_numbers::API_KEYS_VERSION, &(), &version)?;
+        requests::skip_sessions(space)?;
+        timelines::pause(space)
+    }
+}
+
+/// Logs the recovery that has begun the generation of this leader.
+pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
+    let Generation(generation) = Generation::of(leader.consensus().term());
+    if generation == 0
+        || !leader.accepts_writes()
+        || Recovered::read(&leader.entry().writer.state)?.generation >= generation
+    {
+        return Ok(());
+    }
+    let until = leader.consensus().last_index().0;
+    let mut entry = leader.begin_entry()?;
+    entry.log(TenantId::PLATFORM, &Recovered { generation, until })?;
+    removal::erase_unreadable_tenants(&mut entry)?;
+    lost_ids::skip_lost_ids(&mut entry)
+}
