@@ -160,8 +160,8 @@ func unmountStore(w *world) {
 	w.require(w.Start(m))
 }
 
-// stopPartition stops a majority of one partition for a while. If all homes keep their majorities,
-// the tenants of the other partitions must be served.
+// stopPartition stops a majority of one partition for a while. The tenants of the other partitions
+// must be served, also by gateway nodes that start meanwhile.
 func stopPartition(w *world) {
 	stopped := w.majority()
 	var ids, served []string
@@ -174,12 +174,18 @@ func stopPartition(w *world) {
 		isUp = append(isUp, len(left) > len(p.Voters)/2)
 	}
 	for _, tenant := range load.Tenants {
-		if isUp[w.partitionOf(tenant)] && !slices.Contains(isUp[:w.Topology.Partitions], false) {
+		if isUp[w.partitionOf(tenant)] {
 			served = append(served, tenant)
 		}
 	}
 	killEach(stopped)
 	w.linger()
-	w.expectService(served, cluster.Without(w.nodes(), stopped...))
+	for _, m := range w.Machines(cluster.Gateway) {
+		if w.flip() {
+			m.Kill()
+			w.require(w.Start(m))
+		}
+	}
+	w.expectService(served, cluster.Without(w.Machines(cluster.Node, cluster.Gateway), stopped...))
 	w.require(w.startEach(stopped))
 }
