@@ -195,6 +195,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         Migrate => record.apply::<onebox_service::migration::step::Action>(entry),
         Function => record.apply::<FunctionCommand>(entry),
         SetQuota => record.apply::<Quota>(entry),
+        SkipTenantIds => record.apply::<crate::tenants::ids::SkippedIds>(entry),
         Removal => record.apply::<erasure::removal::RemovalChange>(entry),
         RemoveRows => record.apply::<tenant_removal::RemovedRange>(entry),
         FillIndex => record.apply::<indexes::Fill>(entry),

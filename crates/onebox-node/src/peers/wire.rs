@@ -247,8 +247,11 @@ pub(crate) struct CreateClusterMessage {
     pub(crate) force: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, prost::Message)]
+#[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct RequestIdMessage {
+    /// The tenant of the request, in a query of its status.
+    #[prost(string, tag = "4")]
+    pub(crate) tenant: String,
     #[prost(uint64, tag = "1")]
     pub(crate) session: u64,
     #[prost(uint64, tag = "2")]
@@ -644,10 +647,11 @@ impl RequestIdMessage {
             session: id.session.0,
             sequence: id.sequence.0,
             not_after: id.not_after.0,
+            tenant: String::new(),
         }
     }
 
-    pub(crate) fn id(self) -> RequestId {
+    pub(crate) fn id(&self) -> RequestId {
         RequestId {
             session: SessionId(self.session),
             sequence: Sequence(self.sequence),

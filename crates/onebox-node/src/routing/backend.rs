@@ -214,7 +214,7 @@ impl Backend for NodeBackend {
             let refusal = Refusal::platform(Code::NotFound, message);
             return Box::pin(std::future::ready(Err(refusal)));
         };
-        Box::pin(request_outcome(Arc::clone(handle), id, Instant::now() + deadline))
+        Box::pin(request_outcome(Arc::clone(handle), id, tenant, Instant::now() + deadline))
     }
 
     fn events(&self, tenant: String, query: EventsQuery) -> Pending<Result<EventsPage, Refusal>> {

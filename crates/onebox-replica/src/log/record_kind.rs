@@ -80,6 +80,8 @@ pub enum RecordKind {
     ForgetErased = 29,
     /// States that the timeline has an archive. `request` is an encoded `BegunArchive`.
     BeginArchive = 30,
+    /// Replaces the row of the skipped ids of tenants. `request` is an encoded `SkippedIds`.
+    SkipTenantIds = 33,
     /// Begins the requests after a recovery in place. `request` is an encoded `Recovered`.
     Recover = 31,
 }
@@ -134,6 +136,7 @@ impl RecordKind {
             FillIndex => Properties { changes_tables: true, ..plain },
             SetApiKey => named("SetApiKey"),
             SetQuota => named("SetQuota"),
+            SkipTenantIds => Properties { format: Format::V5, ..plain },
             Function => Properties { has_ties: true, ..named("commands for functions") },
             OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
             ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },

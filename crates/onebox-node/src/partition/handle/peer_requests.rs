@@ -40,9 +40,9 @@ impl PartitionHandle {
             Some(RequestBody::Read(read)) => {
                 self.submit_for_peer(responder, |token| self.read_input(token, read))
             }
-            Some(RequestBody::RequestStatus(id)) => {
-                self.submit_for_peer(responder, |token| Ok(Input::RequestStatus(token, id.id())))
-            }
+            Some(RequestBody::RequestStatus(id)) => self.submit_for_peer(responder, |token| {
+                Ok(Input::RequestStatus(token, id.id(), id.tenant))
+            }),
             Some(RequestBody::AdminCommand(command))
                 if command.kind() == AdminCommandKind::Drain && command.node == self.local_node =>
             {
