@@ -25,6 +25,7 @@ pub(crate) mod seam;
 pub mod simulated;
 pub mod timelines;
 pub mod timers;
+pub(crate) mod unconfirmed;
 pub mod versions;
 pub mod workflows;
 
@@ -203,6 +204,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         AdoptRow => record.apply::<imports::AdoptedRow>(entry),
         Growth => record.apply::<growth::Growth>(entry),
         ForgetErased => record.apply::<erasure::peers::ForgetErased>(entry),
+        Unconfirmed => record.apply::<unconfirmed::Unconfirmed>(entry),
         Delivery | MoveTenant => record.copy_rows(entry),
         // The executor applies events, tenants and sessions.
         Call | Refuse | Timer | Received | CreateTenant | PlaceTenant | OpenSession

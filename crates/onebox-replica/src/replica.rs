@@ -283,6 +283,7 @@ impl Replica {
         self.prepare_heartbeats(clock);
         self.update_durability();
         self.commit()?;
+        self.fail_unconfirmed_entries(clock)?;
         if self.must_respond_first() {
             self.effects.needs_turn = true;
         } else if let Role::Leader(leader) = &mut self.role {
@@ -296,6 +297,7 @@ impl Replica {
             self.seal_if_possible()?;
             self.request_read_index();
             self.commit()?;
+            self.fail_unconfirmed_entries(clock)?;
         }
         self.persist();
         self.send_messages(clock);

@@ -84,6 +84,9 @@ pub enum RecordKind {
     SkipTenantIds = 33,
     /// Begins the requests after a recovery in place. `request` is an encoded `Recovered`.
     Recover = 31,
+    /// States that no majority has confirmed the results of calls. `request` is an encoded
+    /// `Unconfirmed`.
+    Unconfirmed = 32,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -143,6 +146,7 @@ impl RecordKind {
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
             ForgetErased => Properties { format: Format::V4, has_ties: true, ..plain },
             PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
+            Unconfirmed => Properties { format: Format::V5, ..plain },
             Recover | BeginArchive => Properties { format: Format::V5, ..plain },
         }
     }

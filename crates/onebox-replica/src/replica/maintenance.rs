@@ -16,7 +16,8 @@ impl Replica {
     /// Starts the jobs that are due.
     pub(super) fn start_jobs(&mut self) {
         let synced = self.consensus.synced_index();
-        self.effects.jobs.extend(self.jobs.release_flush(synced));
+        let flushable = self.peers.flush_gate.flushable(synced);
+        self.effects.jobs.extend(self.jobs.release_flush(flushable));
         let queue = match &self.role {
             Role::AwaitingSnapshot(Some(divergence)) if divergence.is_confirmed => {
                 let (state, limits, ticks) =
@@ -30,7 +31,7 @@ impl Replica {
         let is_disk_low = self.is_disk_low();
         let (jobs, due) = (&mut self.jobs, &mut self.effects.jobs);
         let (state, limits, ticks) = (&mut self.executor.writer.state, &self.limits, self.ticks);
-        due.extend(jobs.flush(state, synced, limits, ticks));
+        due.extend(jobs.flush(state, flushable, limits, ticks));
         due.extend(jobs.merge(state));
         due.extend(jobs.survey(state));
         let needed_after = self.snapshot_sender.log_needed_after().filter(|_| !is_disk_low);
@@ -201,10 +202,12 @@ impl Replica {
     /// Reports the end of a shutdown, once all accepted requests are finished and all rows are in
     /// the checkpoint.
     pub(super) fn finish_drain(&mut self) {
+        // The next start computes disputed rows again.
+        let omits_flush = self.peers.flush_gate.is_disputed() && self.jobs.is_flush_held();
         if !self.draining
             || !self.executor.is_empty()
             || self.leader().is_some_and(|leader| !leader.is_idle())
-            || self.jobs.is_flushing()
+            || (self.jobs.is_flushing() && !omits_flush)
             || self.has_successor()
             || (self.unclean_file != UncleanFile::Absent && !self.consensus.is_rejoining())
         {
@@ -212,6 +215,7 @@ impl Replica {
         }
         let state = &mut self.executor.writer.state;
         if matches!(self.role, Role::AwaitingSnapshot(_))
+            || omits_flush
             || state.checkpoint_applied() == state.applied()
         {
             let (last, is_leader) = (state.applied().index, self.is_leader());

@@ -113,6 +113,7 @@ impl Replica {
             return true;
         }
         self.peers.diverged.record(to, self.ticks);
+        self.peers.flush_gate.record_dispute(LogIndex(request.diverged_at), self.ticks);
         let own = (self.consensus.id(), self.consensus.applied_index());
         let confirmed = self.peers.applied.majority(own, self.consensus.membership());
         confirmed >= LogIndex(request.diverged_at)

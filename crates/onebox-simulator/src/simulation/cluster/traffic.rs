@@ -205,7 +205,7 @@ impl Simulation {
         let ReplicaId { machine, partition } = replica;
         let running =
             self.machines[machine].running_mut(partition).expect("only a running replica replies");
-        let time = running.replica.status().time;
+        let onebox_replica::Status { time, format, .. } = running.replica.status();
         let is_growing = self.restored_at > 0 && running.replica.membership().voters.len() < 3;
         let Some(caller) = running.callers.remove(&token) else {
             return self.violated(
@@ -213,13 +213,21 @@ impl Simulation {
                 format!("machine {machine} replies to {token:?}, which is not pending"),
             );
         };
+        // A restore can end between a request and the record of its failure.
+        let has_failed = if let PendingCaller::Attempt { id, .. } = caller
+            && self.restored_at == 0
+        {
+            self.partitions[partition].failed.add(id, &reply, format)
+        } else {
+            false
+        };
         let may_lack_dispute = || {
             let lived_here = |tenant: &usize| {
                 self.partitions[partition].checker.ids.values().any(|it| it == tenant)
             };
             let mut others = self.partitions.iter().filter(|it| it.checker.partition != partition);
             let has_moved_tenant = others.any(|it| it.checker.ids.values().any(lived_here));
-            self.machines[machine].incarnation > 1 || has_moved_tenant
+            !has_failed && (self.machines[machine].incarnation > 1 || has_moved_tenant)
         };
         if let Err((invariant, message)) =
             wrong_results_fail::check(&self.plan, (may_lack_dispute, is_growing), &reply)
