@@ -5,6 +5,7 @@ pub(crate) mod archive_s3;
 pub(crate) mod backup;
 pub(crate) mod compaction;
 pub(crate) mod consistent_cuts;
+pub(crate) mod damage;
 pub(crate) mod disasters;
 pub(crate) mod mirror;
 pub(crate) mod replay;

@@ -88,6 +88,9 @@ impl ClusterArchive {
     ) -> Result<ClusterArchive, String> {
         let store = open_store(url)?;
         let all = descriptors(schema, &store, url)?;
+        if timeline.is_none() {
+            archive::check_timelines(&store).map_err(|fault| fault.to_string())?;
+        }
         let is_selected = |found: &&Descriptor| timeline.is_none_or(|id| id.0 == found.timeline);
         if let [selected] = all.iter().filter(is_selected).collect::<Vec<_>>()[..] {
             return ClusterArchive::of(&store, selected);
@@ -124,7 +127,8 @@ impl ClusterArchive {
         let open = |partition| {
             let archive = Archive::open(store, timeline, partition);
             archive.map_err(|fault| fault.to_string())?.ok_or_else(|| {
-                format!("partition {partition} of timeline {timeline} has not uploaded anything")
+                format!("partition {partition} of timeline {timeline} has not uploaded anything, or its \
+                     object timelines/{timeline}-{partition} is missing")
             })
         };
         let mut partitions: Vec<_> =
@@ -167,7 +171,10 @@ fn descriptors(
     let mut all = archive::timelines(&**store, 0).map_err(|fault| fault.to_string())?;
     all.retain(|descriptor| descriptor.service == schema.service);
     if all.is_empty() {
-        return Err(format!("{url} has no archive of the service {}; check the URL", schema.name));
+        return Err(format!(
+            "{url} has no archive of the service {} below timelines/; check the URL",
+            schema.name
+        ));
     }
     Ok(all)
 }

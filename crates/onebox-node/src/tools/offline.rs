@@ -142,6 +142,7 @@ fn open_directory(
                 data.display()
             )));
         }
+        crate::directory::newest_segment::check(&folder)?;
         let opened = Replica::open(&disk, Arc::clone(service), config.clone())?;
         if opened.replica.view().position().index == LogIndex(0) {
             return Err(StartError::Other(format!(
