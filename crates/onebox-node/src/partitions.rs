@@ -65,6 +65,8 @@ pub(crate) struct Partitions {
     pub(crate) forwarded_requests: ForwardedRequests,
     /// The state of the compilation of each stored module.
     pub(crate) module_states: Mutex<BTreeMap<String, String>>,
+    /// Its only permit is taken while an action of the admin API drains or removes a member.
+    pub(crate) member_removal: Arc<tokio::sync::Semaphore>,
 }
 
 impl Partitions {
@@ -79,6 +81,7 @@ impl Partitions {
             placement: OnceLock::new(),
             forwarded_requests: ForwardedRequests::new(),
             module_states: Mutex::default(),
+            member_removal: Arc::new(tokio::sync::Semaphore::new(1)),
             is_stopping: watch::Sender::new(false),
         })
     }
@@ -303,6 +306,9 @@ impl PeerHandler for Partitions {
             }
             (Some(RequestBody::Report(())), Some(peers), _) => {
                 responder.reply(Report::of(self, peers).reply())
+            }
+            (Some(RequestBody::Status(())), ..) => {
+                handle.send_status(responder, self.voters_promised(handle.partition))
             }
             (Some(RequestBody::Plan(())), _, Some(placement)) => {
                 responder.reply(placement.plan_reply())

@@ -84,6 +84,8 @@ pub enum PartitionCommand {
     Workflows(workflows::WorkflowCommand),
     /// Adds, promotes or removes the replica of a node, or confirms its absence.
     Placement(placement::PlacementCommand),
+    /// Reads or changes the list of the nodes that have the keyring.
+    Roster(placement::roster::RosterChange),
     /// Adds or opens partitions.
     Growth(growth::GrowthCommand),
     /// Counts the tenants.
@@ -121,6 +123,7 @@ impl PartitionCommand {
             Growth(command) => (7, command.encode_to_vec()),
             CountTenants(_) => (8, Vec::new()),
             ForgetErased(command) => (9, command.encode_to_vec()),
+            Roster(command) => (14, command.encode_to_vec()),
             Recovery(command) => (10, command.encode_to_vec()),
             ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
             | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
@@ -142,6 +145,7 @@ impl PartitionCommand {
             (7, request) => Message::decode(request).ok().map(PartitionCommand::Growth),
             (8, []) => Some(PartitionCommand::CountTenants(growth::CountTenants)),
             (9, request) => Message::decode(request).ok().map(PartitionCommand::ForgetErased),
+            (14, request) => Message::decode(request).ok().map(PartitionCommand::Roster),
             (10, request) => Message::decode(request).ok().map(PartitionCommand::Recovery),
             _ => None,
         }
@@ -170,6 +174,7 @@ impl PartitionCommand {
             PartitionCommand::ForgetImport(command) => admission.admit(command),
             PartitionCommand::Workflows(command) => admission.admit(command),
             PartitionCommand::Placement(command) => admission.admit(command),
+            PartitionCommand::Roster(command) => admission.admit(command),
             PartitionCommand::Growth(command) => admission.admit(command),
             PartitionCommand::CountTenants(command) => admission.admit(command),
             PartitionCommand::ForgetErased(command) => admission.admit(command),
@@ -203,6 +208,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         ForgetImport => record.apply::<imports::ForgetImport>(entry),
         AdoptRow => record.apply::<imports::AdoptedRow>(entry),
         Growth => record.apply::<growth::Growth>(entry),
+        Roster => record.apply::<placement::roster::Roster>(entry),
         ForgetErased => record.apply::<erasure::peers::ForgetErased>(entry),
         Unconfirmed => record.apply::<unconfirmed::Unconfirmed>(entry),
         Delivery | MoveTenant => record.copy_rows(entry),

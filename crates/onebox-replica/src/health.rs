@@ -12,4 +12,5 @@ pub(crate) mod lost_checkpoint;
 pub(crate) mod peers;
 pub(crate) mod state_comparison;
 pub(crate) mod sync_stall;
+pub mod verdict;
 pub(crate) mod versions;

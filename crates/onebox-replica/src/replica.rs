@@ -210,6 +210,20 @@ pub struct Status {
     pub format: Format,
 }
 
+impl Status {
+    /// Returns true if the replica leads, and its uploads to the archive do not keep up.
+    #[must_use]
+    pub fn is_archive_behind(&self) -> bool {
+        self.is_leader && self.archive.is_some_and(|archive| !archive.is_current)
+    }
+
+    /// Returns the time up to which the archive is known to restore all writes.
+    #[must_use]
+    pub fn restorable_until(&self) -> Option<Time> {
+        self.archive?.restorable_until
+    }
+}
+
 impl Replica {
     /// Connects the replica to an archive. Call it before the first turn.
     pub fn set_archive(&mut self, config: ArchiveConfig) {
@@ -303,6 +317,9 @@ impl Replica {
         self.send_messages(clock);
         self.respond();
         self.run_reads(clock);
+        if let Some(archiver) = &mut self.archiver {
+            archiver.set_time(clock.wall);
+        }
         self.start_jobs();
         self.finish_drain();
         Ok(())

@@ -350,3 +350,21 @@ fn nodes_start_and_serve_a_tenant_while_its_home_partition_0_is_down() {
     let at = cluster.nodes[restarted].address();
     cluster.site.run("a", &format!("timers --tenant {tenant} --at http://{at}")).unwrap();
 }
+
+#[test]
+fn a_receipt_names_a_stopped_node_without_a_replica() {
+    let _turn = turn();
+    // The node b gets no replica, because its disk counts as full.
+    let mut cluster = Placed::new("placed-receipt", &[("ONEBOX_REPLICAS", "1")]);
+    cluster.create_tenants();
+    cluster.settings.push(("ONEBOX_DISK_FREE_MIN", "1000000GiB"));
+    cluster.start("b");
+    await_condition("the planner has the report", || cluster.plan().to_string().contains("unfit"));
+    let id = cluster.id("b");
+    cluster.nodes.remove("b").unwrap().kill();
+    await_condition("the plan omits the node", || items(&cluster.plan()["nodes"]).len() == 1);
+    let receipt = cluster.run("tenant erase t1 --yes");
+    assert!(receipt.contains(&format!("NOT CONFIRMED: node {id}")), "{receipt}");
+    cluster.run(&format!("cluster remove {id}"));
+    assert!(!cluster.run("tenant erase t1 --yes").contains("NOT CONFIRMED"));
+}

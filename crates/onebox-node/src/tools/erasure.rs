@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::erasure::peers::ForgetErased;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
+use onebox_replica::capabilities::placement::roster::RosterChange;
 use onebox_service::{Format, Schema, Time, Timestamp};
 use onebox_store::keys::KeyTree;
 use prost::Message;
@@ -206,6 +207,33 @@ impl Erasure<'_> {
                 return Err(format!("node {node:x} still has rows or keys of the tenant"));
             }
             lines += &format!("  confirmed by node {node:x} at {address}\n");
+        }
+        if cluster.is_placed && erased.keyring != 0 {
+            let confirmed =
+                BTreeSet::from_iter(cluster.known.iter().filter(belongs).map(|it| it.node));
+            lines += &self.list_unconfirmed(client, &confirmed).await?;
+        }
+        Ok(lines)
+    }
+
+    /// Returns the lines for stopped nodes without a replica. The erasure does not wait for them,
+    /// because a lost node may never return.
+    async fn list_unconfirmed(
+        self,
+        client: AdminClient<'_>,
+        confirmed: &BTreeSet<u64>,
+    ) -> Result<String, String> {
+        let Some(roster) = client.roster(self.at, RosterChange::default()).await? else {
+            let line = "  NOT CHECKED: stopped nodes without a replica; only format 5 lists them\n";
+            return Ok(line.to_owned());
+        };
+        let mut lines = String::new();
+        for (node, address) in &roster.nodes {
+            if !confirmed.contains(node) {
+                lines += &format!(
+                    "  NOT CONFIRMED: node {node:x} at {address} is stopped, and may have the keys\n"
+                );
+            }
         }
         Ok(lines)
     }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, Time};
 use onebox_store::LogIndex;
 use onebox_store::history::{ArchivedRange, HistoryTrim};
 use onebox_store::keys::Keys;
@@ -21,7 +21,9 @@ use super::upload::other_log;
 use super::{Archive, ArchiveEnd, CheckpointUpload, Descriptor, EntriesUpload};
 use crate::capabilities::timelines::Fence;
 use crate::capabilities::timelines::begun_archive::BegunArchive;
-use crate::limits::{ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX};
+use crate::limits::{
+    ARCHIVE_DELAY_TICKS_MAX, ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX,
+};
 use crate::protocol::notice::Notice;
 use crate::transfer::snapshot_transfer::{metadata_of, read_chunk};
 use crate::writer::samples::SampleBuffer;
@@ -89,6 +91,18 @@ pub struct ArchiveStatus {
     pub checkpoint: LogIndex,
     /// The number of steps that have failed since the last successful one.
     pub failures: u32,
+    /// Whether this leader has lately uploaded all entries that it had.
+    pub is_current: bool,
+    /// The archive is known to restore all writes up to this time.
+    pub restorable_until: Option<Time>,
+}
+
+/// The last committed entry at the beginning of a leader's step.
+#[derive(Clone, Copy)]
+struct Target {
+    last: LogIndex,
+    ticks: u64,
+    time: Time,
 }
 
 /// Schedules the steps.
@@ -108,6 +122,11 @@ pub(crate) struct Archiver {
     fence: Option<Fence>,
     /// The tick at which a shutdown began to wait for the last upload.
     draining_since: Option<u64>,
+    /// The wall clock of this turn.
+    now: Time,
+    /// The target of the running step, and the last target that a step has reached.
+    target: Option<Target>,
+    reached: Option<Target>,
 }
 
 impl Archiver {
@@ -125,11 +144,36 @@ impl Archiver {
             is_recorded: false,
             fence: None,
             draining_since: None,
+            now: Time(0),
+            target: None,
+            reached: None,
         }
     }
 
     pub(crate) fn status(&self) -> ArchiveStatus {
         self.status
+    }
+
+    pub(crate) fn set_time(&mut self, now: Time) {
+        self.now = now;
+    }
+
+    /// Returns true if a step has reached its target lately. A store that hangs returns no fault,
+    /// so only this time exposes it.
+    fn is_current(&self, ticks: u64) -> bool {
+        let age_max = self.config.interval_ticks.saturating_add(ARCHIVE_DELAY_TICKS_MAX);
+        self.reached.is_some_and(|reached| ticks - reached.ticks <= age_max)
+    }
+
+    /// Records whether a step has reached its target. Returns the last restorable moment, which is
+    /// later than the last entry of an idle partition.
+    fn record_progress(&mut self, worker: &Worker, has_uploaded: bool) -> Option<Time> {
+        let is_restorable = worker.is_restorable();
+        let is_reached = |target: &Target| is_restorable && target.last <= worker.end.index;
+        let target = self.target.take().filter(|_| has_uploaded);
+        self.reached = target.filter(is_reached).or(self.reached.filter(is_reached));
+        let time = self.reached.map_or(Time(0), |reached| reached.time).max(worker.end.time);
+        (is_restorable && time > Time(0)).then_some(time)
     }
 
     /// Returns the fence that a promotion has left in the archive.
@@ -159,9 +203,11 @@ impl Archiver {
         ticks: u64,
     ) -> Option<Box<ArchiveJob>> {
         let is_leader = upload_until.is_some();
+        self.status.is_current = self.is_current(ticks);
         let mut worker =
             self.worker.take_if(|_| ticks >= self.next_at || is_leader != self.was_leader)?;
         self.was_leader = is_leader;
+        self.target = upload_until.map(|last| Target { last, ticks, time: self.now });
         self.take_samples(&mut worker.batch, ticks);
         let flushed = state.checkpoint_applied().index;
         match worker.checkpoint {
@@ -237,7 +283,10 @@ impl Archiver {
         if let Some(range) = worker.archived_range() {
             reader.history_mut().set_archived(range);
         }
-        self.status = ArchiveStatus { end: worker.end, checkpoint, failures };
+        let restorable_until = self.record_progress(&worker, has_uploaded);
+        let is_current = self.is_current(ticks);
+        self.status =
+            ArchiveStatus { end: worker.end, checkpoint, failures, is_current, restorable_until };
         self.is_uploading_samples = !worker.batch.samples.is_empty();
         self.fence = self.fence.or(worker.fence);
         self.worker = Some(worker);
@@ -293,6 +342,12 @@ enum Checkpoint {
 impl Worker {
     fn newest_checkpoint(&self) -> LogIndex {
         self.manifest.as_ref().map_or(LogIndex(0), |manifest| manifest.name().index)
+    }
+
+    /// Returns true if a restore has a starting point: a checkpoint, or the first entry.
+    fn is_restorable(&self) -> bool {
+        self.manifest.is_some()
+            || self.archive.as_ref().is_some_and(|archive| archive.lost_until() == LogIndex(0))
     }
 
     fn archived_range(&self) -> Option<ArchivedRange> {

@@ -80,6 +80,9 @@ pub enum RecordKind {
     ForgetErased = 29,
     /// States that the timeline has an archive. `request` is an encoded `BegunArchive`.
     BeginArchive = 30,
+    /// Replaces the list of the nodes that have the keyring. `request` is an encoded
+    /// [`Roster`](crate::capabilities::placement::roster::Roster).
+    Roster = 34,
     /// Replaces the row of the skipped ids of tenants. `request` is an encoded `SkippedIds`.
     SkipTenantIds = 33,
     /// Begins the requests after a recovery in place. `request` is an encoded `Recovered`.
@@ -146,6 +149,7 @@ impl RecordKind {
             ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
             ForgetErased => Properties { format: Format::V4, has_ties: true, ..plain },
             PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
+            Roster => Properties { format: Format::V5, ..plain },
             Unconfirmed => Properties { format: Format::V5, ..plain },
             Recover | BeginArchive => Properties { format: Format::V5, ..plain },
         }

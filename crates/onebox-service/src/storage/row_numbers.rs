@@ -163,6 +163,8 @@ row_numbers! {
     UNSTORED_DATA = 75;
     /// The timeline whose archive has begun.
     BEGUN_ARCHIVE = 76;
+    /// The nodes that have the keyring of a cluster with the setting `replicas`.
+    ROSTER = 80;
     /// The requests of each session whose results no majority has confirmed.
     UNCONFIRMED = 78;
     /// The tenant ids that restores have skipped.
