@@ -17,6 +17,7 @@ mod divergence;
 pub mod effect;
 pub(crate) mod execution_observer;
 mod format;
+mod history_upkeep;
 pub mod input;
 pub(crate) mod job;
 mod keyring;
@@ -115,6 +116,8 @@ pub struct Replica {
     snapshot_sender: SnapshotSender,
     history_receiver: HistoryReceiver,
     history_sender: HistorySender,
+    history_upkeep: history_upkeep::HistoryUpkeep,
+
     entries_sender: EntriesSender,
     archiver: Option<Archiver>,
     archive_reader: ArchiveReader,
@@ -199,7 +202,7 @@ pub struct Status {
     pub local_from: LogIndex,
     /// The condition of the archive, if there is one.
     pub archive: Option<ArchiveStatus>,
-    /// The number of older entries that are missing.
+    /// The number of older entries that are missing, or are in a damaged history file.
     pub events_missing: u64,
     /// Whether the replica may have lost acknowledged entries in an unclean stop. It neither votes
     /// nor counts towards a commit until it has caught up.
@@ -346,6 +349,8 @@ impl Replica {
         self.consensus.tick();
         self.continue_snapshot_transfers();
         self.request_history_block();
+        self.continue_history_upkeep();
+
         self.resign_if_unfit();
         self.expire_reads(clock);
         self.continue_jobs();
@@ -454,6 +459,8 @@ impl Replica {
     /// Returns this replica's condition.
     pub fn status(&self) -> Status {
         let (events_from, local_from, events_missing) = self.consensus.events();
+        let damaged = self.history_upkeep.damaged_entries();
+
         Status {
             accepts_writes: self.accepts_writes(),
             applied: self.consensus.applied_index(),
@@ -462,7 +469,7 @@ impl Replica {
             queued: self.leader().map_or(0, |leader| leader.queue.len()),
             dirty_bytes: self.executor.writer.state.dirty_bytes(),
             disk_low: self.is_disk_low(),
-            has_damaged_entries: self.jobs.has_damaged_entries(),
+            has_damaged_entries: self.jobs.has_damaged_entries() || damaged > 0,
             sync_stall: self.sync_stall.duration(),
             is_leader: self.is_leader(),
             term: self.consensus.term(),
@@ -475,7 +482,7 @@ impl Replica {
             events_from,
             local_from,
             archive: self.archiver.as_ref().map(Archiver::status),
-            events_missing,
+            events_missing: events_missing + damaged,
             is_rejoining: self.consensus.is_rejoining(),
             is_joining: self.is_joining(),
             format: self.formats.reported(),

@@ -60,7 +60,7 @@ pub(crate) struct BackgroundJobs {
     shortening: LogShortening,
     scrub: CheckpointScrub,
     log_scrub: LogScrubs,
-    /// A read of old entries has found corruption. The scrub does not cover the history.
+    /// A read of old entries has found corruption in the log.
     has_unreadable_entries: bool,
 }
 

@@ -107,6 +107,7 @@ impl Host for RecordingHost {
             Job::Import(_) => "import",
             Job::ReadHistory(_) => "read history",
             Job::WriteHistory(_) => "write history",
+            Job::HistoryUpkeep(_) => "history upkeep",
             Job::ReadEntries(_) => "read entries",
         }));
         self.jobs.push_back(job);

@@ -105,7 +105,15 @@ impl Simulation {
             }
             Phase::CatchingUp { since } => {
                 let limit = self.recovery_limit() + self.plan.request_timeout + self.fetch_limit();
-                if self.has_caught_up() && self.check_background_work().is_ok() {
+                if self.has_caught_up()
+                    && self.check_background_work().is_ok()
+                    && self.is_history_intact()
+                {
+                    if self.damage_history() {
+                        self.phase = Phase::CatchingUp { since: self.now };
+                        return;
+                    }
+
                     self.phase = Phase::Done;
                     self.check_whole_run();
                 } else if self.now > since + limit {

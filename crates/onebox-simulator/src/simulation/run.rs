@@ -187,6 +187,8 @@ impl Simulation {
             ineffective: Ineffective::default(),
             broken: Vec::new(),
             wrong_year_at: 0,
+            damaged_history: None,
+
             lagging: Vec::new(),
             random,
         }
