@@ -4,7 +4,9 @@ package steps
 
 import (
 	"context"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"onebox/operator/cluster"
@@ -17,6 +19,8 @@ import (
 var disasterSteps = []kind{
 	{name: "lose-majority", run: loseMajority, weight: 6, needs: hasPeers, isDisaster: true,
 		verbs: "cluster recover"},
+	{name: "recover-in-place", run: recoverInPlace, weight: 6, needs: hasPeers, isDisaster: true,
+		verbs: "cluster recover-in-place"},
 	{name: "restore-archive", run: restoreArchive, weight: 5, needs: hasArchive, isDisaster: true},
 	{name: "restore-backup", run: restoreBackup, weight: 2, isDisaster: true},
 	{name: "force-promotion", run: forcePromotion, weight: 6, needs: hasSite, isDisaster: true},
@@ -64,7 +68,8 @@ func (w *world) majority() (nodes []*cluster.Machine) {
 	return nodes
 }
 
-func loseMajority(w *world) {
+// killMajority returns the survivors, of which one may be frozen and behind.
+func (w *world) killMajority() []*cluster.Machine {
 	w.decline(w.pick(cluster.Node))
 	lost := w.majority()
 	survivors := cluster.Without(w.nodes(), lost...)
@@ -74,6 +79,47 @@ func loseMajority(w *world) {
 	}
 	killEach(lost)
 	w.linger()
+	return survivors
+}
+
+func loseMajority(w *world) { w.recoverFrom(w.killMajority()) }
+
+// recoverInPlace recovers the whole cluster only if the command advises that.
+func recoverInPlace(w *world) {
+	survivors := w.killMajority()
+	w.load.Abort()
+	for _, m := range w.nodes() {
+		w.require(w.Mount(m, cluster.SharedStore))
+	}
+	for _, m := range survivors {
+		m.Thaw()
+	}
+	begun := time.Now()
+	var text string
+	isRefused := false
+	w.await(func() error {
+		at := plan.Pick(w.random, survivors...)
+		result := w.Run("cluster recover-in-place", "--yes", "--skip-entries", 5000, "--at", at.Peer)
+		text += result.Text
+		isRefused = result.Err != nil && strings.Contains(result.Text, "`cluster recover`")
+		return report.Expect(isRefused || strings.Contains(result.Text, "none needs a recovery") &&
+			strings.Contains(text, "recovered partition"), "%s", result.Text)
+	})
+	if isRefused {
+		w.recoverFrom(survivors)
+		return
+	}
+	w.load.AcceptLoss(model.NamedLoss(text, begun))
+	others := cluster.Without(w.Machines(cluster.Node, cluster.Site, cluster.Mirror), survivors...)
+	killEach(others)
+	for _, m := range others {
+		w.require(os.RemoveAll(m.Data()))
+	}
+	w.require(w.startEach(others))
+	w.resume()
+}
+
+func (w *world) recoverFrom(survivors []*cluster.Machine) {
 	w.strike()
 	heir := w.newMachine(cluster.Node)
 	w.require(w.Mount(w.Desk, plan.Pick(w.random, cluster.SharedStore, cluster.BrokenStore)))

@@ -59,6 +59,11 @@ func (w *world) succeed(heir *cluster.Machine) {
 	w.await(func() error { return w.Ready(first) })
 	w.require(w.startEach(followers))
 	w.grow()
+	w.resume()
+}
+
+// resume ends a recovery.
+func (w *world) resume() {
 	w.heal()
 	w.must("resume")
 	if w.Topology.IsTypeScript() {

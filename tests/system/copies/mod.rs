@@ -8,5 +8,6 @@ pub(crate) mod consistent_cuts;
 pub(crate) mod damage;
 pub(crate) mod disasters;
 pub(crate) mod mirror;
+mod procedures;
 pub(crate) mod replay;
 pub(crate) mod second_site;

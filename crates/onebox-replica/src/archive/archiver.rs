@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Time};
-use onebox_store::LogIndex;
 use onebox_store::history::{ArchivedRange, HistoryTrim};
 use onebox_store::keys::Keys;
 use onebox_store::log::LogReader;
 use onebox_store::objects::ObjectStore;
 use onebox_store::state::{SnapshotSource, State};
+use onebox_store::{LogIndex, Term};
 
 use super::objects::{self, Manifest};
 use super::samples::SampleBatch;
@@ -327,6 +327,8 @@ struct Worker {
     checkpoint: Checkpoint,
     batch: SampleBatch,
     fence: Option<Fence>,
+    /// The latest term that another uploader has archived.
+    foreign_term: Term,
 }
 
 /// The next checkpoint of a leader.
@@ -380,6 +382,10 @@ pub struct ArchiveStep {
 }
 
 impl ArchiveStep {
+    pub(crate) fn foreign_term(&self) -> Term {
+        self.worker.foreign_term
+    }
+
     /// Returns the fault if the entries for an upload are corrupt on this node.
     pub(crate) fn corrupt_entries(&self) -> Option<Fault> {
         let fault = self.result.as_ref().err()?;
@@ -447,6 +453,7 @@ impl ArchiveJob {
                 )?
             }
         };
+        self.worker.foreign_term = upload.foreign_term();
         self.upload_entries(&mut upload, last)?;
         self.worker.end = upload.end();
         let has_more = self.upload_rows(&mut upload)? || upload.end().index < last;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use onebox_service::Fault;
 use onebox_service::mutant::mutant;
-use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::objects::ObjectStore;
+use onebox_store::{LogIndex, Term};
 use prost::Message;
 
 use super::objects::{self, Chunk, Manifest, Part, end_after};
@@ -79,6 +79,11 @@ impl EntriesUpload {
     /// Returns the last entry that is known to be archived.
     pub fn end(&self) -> ArchiveEnd {
         self.end
+    }
+
+    /// Returns the term of the last archived entry, if another uploader has added it.
+    pub(super) fn foreign_term(&self) -> Term {
+        self.foreign.as_ref().map(|entry| entry.term).unwrap_or_default()
     }
 
     /// Returns the first entry for [`EntriesUpload::append`]. After another uploader, this is the

@@ -59,7 +59,7 @@ pub struct PeerMessage {
     #[prost(uint64, tag = "23")]
     pub known_floor: u64,
     /// The [generation](crate::Generation) of the sender's last entry.
-    #[prost(uint32, tag = "26")]
+    #[prost(uint32, tag = "24")]
     pub generation: u32,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]

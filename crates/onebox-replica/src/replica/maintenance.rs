@@ -7,6 +7,7 @@ use onebox_service::mutant::mutant;
 use super::job::{Job, JobDone};
 use super::{Replica, Role};
 use crate::consensus::durability::{Durability, UncleanFile};
+use crate::consensus::generations::Generation;
 use crate::limits::MEMORY_QUORUM_VOTERS_MIN;
 use crate::protocol::notice::Notice;
 use crate::protocol::peer::PeerBody;
@@ -176,8 +177,12 @@ impl Replica {
                     notices.push(self.jobs.log_scrub_failed(fault));
                 }
                 let archiver = self.archiver.as_mut().expect("the archiver has started the job");
+                let generation = Generation::of(step.foreign_term());
                 let trim = archiver.finish_job(*step, self.consensus.reader(), notices, ticks);
                 self.effects.jobs.extend(trim.map(Job::TrimHistory));
+                if self.is_left_behind(generation) {
+                    self.stop_as_left_behind();
+                }
             }
             JobDone::ReadArchive(read) => match self.archive_reader.finish_job(*read) {
                 Ok((to, chunk)) => self.send(to, PeerBody::EntriesChunk(chunk)),

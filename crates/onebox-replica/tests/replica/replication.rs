@@ -7,6 +7,7 @@ mod divergence;
 mod memory_quorum;
 mod pipeline;
 mod readiness;
+mod recovery;
 mod samples;
 mod snapshot_window;
 

@@ -196,7 +196,7 @@ pub struct Outbox {
     #[prost(uint64, tag = "7")]
     pub skipped: u64,
     /// The [`Receipt::execution`] of the message `delivered`. 0 before format 5.
-    #[prost(fixed64, tag = "9")]
+    #[prost(fixed64, tag = "8")]
     pub execution: u64,
 }
 

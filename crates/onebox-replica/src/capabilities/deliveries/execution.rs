@@ -4,6 +4,7 @@
 //! the rows of the command, such as the new position. All are in the same entry, so the effect of a
 //! message and the proof of its execution are committed together.
 
+use onebox_service::Format;
 use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
 use onebox_service::delivery::{
     BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, Delivered, DeliveryCommand, DeliveryResponse,
@@ -18,6 +19,7 @@ use onebox_service::message::{
 };
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::with_active;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use onebox_service::workflow::Wake;
 use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
@@ -206,6 +208,11 @@ fn receive(
     let mut parking = match is_own && outbox_name == service {
         true => Parking::open(&entry.writer.state, tenant, service)?,
         false => Parking::default(),
+    };
+    // The seed of the random numbers must not leave the partition.
+    let execution = match entry.writer.open.format >= Format::V5 && !is_own {
+        true => xxh3_64_with_seed(&now.0.to_le_bytes(), entry.writer.open.seed) >> 32,
+        false => 0,
     };
     let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, entry.writer.rows_used);
     let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;

@@ -23,6 +23,7 @@ use onebox_store::{Disk, LogIndex, NodeId};
 
 use crate::invariants::checker::Checker;
 use crate::plan::Plan;
+use crate::plan::capabilities::Capability;
 use crate::random::Random;
 use crate::report::panics::catch;
 use crate::report::tally::WRONG_HASHES;
@@ -96,7 +97,7 @@ impl Simulation {
                 checker: &partition.checker,
                 rebuilds: random.one_in(2),
             };
-            if Random::stream(self.options.seed, "in place", self.now).one_in(2) {
+            if self.plan.has(Capability::Disaster) {
                 self.rehearse_in_place(&lost, &images)?;
             }
             if let Some(mut recovered) = lost.recover(&images, &self.service, self.now)? {

@@ -44,6 +44,14 @@ impl Simulation {
         images: &[(MemoryDisk, NodeId)],
     ) -> Result<(), Violation> {
         let Some((disk, node)) = images.first() else { return Ok(()) };
+        if self
+            .machines
+            .iter()
+            .any(|it| it.node == *node && (it.keyring.is_outdated() || it.has_replaced_keyring))
+        {
+            self.tally.skip(CHECK, "the survivor has missed an erasure");
+            return Ok(());
+        }
         let keyring = lost.keyring.newest();
         let Ok(survivor) = self.plan.open_survivor((disk, *node), &keyring, lost.partition) else {
             return Ok(());
