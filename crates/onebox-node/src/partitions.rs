@@ -348,7 +348,17 @@ impl PeerHandler for Partitions {
             is_paused: first.overview().is_paused,
             committed: self.all().map(|it| it.overview().applied.0).collect(),
             api_keys_version: first.newest_api_keys().0,
-            generations: self.all().map(|it| Generation::of(Term(it.overview().term)).0).collect(),
+            generations: self
+                .all()
+                .map(|it| {
+                    Generation::of(
+                        it.status()
+                            .filter(|_| !it.is_remote())
+                            .map_or(Term(it.overview().term), |own| own.replica.last_term),
+                    )
+                    .0
+                })
+                .collect(),
         }
     }
 

@@ -7,9 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_replica::PeerId;
 use onebox_replica::copies::pipeline::{Purpose, Target};
 use onebox_replica::legacy::{self, BASE_FILE, OldPartition, OldReplica};
-use onebox_replica::{Bootstrap, PeerId};
 use onebox_service::{FaultKind, Service};
 use onebox_store::format_file::FORMAT_FILE;
 use onebox_store::names::NodeId;
@@ -20,7 +20,6 @@ use crate::directory::identity;
 use crate::directory::partition_count::PartitionCount;
 use crate::directory::partition_count::folder_of;
 use crate::settings::{PARTITIONS_MAX, Settings};
-use crate::startup::opening::replica_config;
 use crate::tools::new_data::NewNode;
 
 /// The progress of a conversion.

@@ -12,7 +12,7 @@ use onebox_store::LogIndex;
 use onebox_store::state::View;
 
 pub use self::cursor::{EventCursor, EventPosition};
-use super::recovery::Recovered;
+use super::recovery;
 use crate::capabilities::moves::{Location, Residence};
 pub use crate::tenants::bounds::empty_until;
 
@@ -93,6 +93,8 @@ pub struct PageSearch {
     bytes: usize,
     passed: u64,
     unready_since: Option<u64>,
+    /// The reader continues after an event that a recovery in place has lost.
+    is_lost: bool,
 }
 
 impl PageSearch {
@@ -111,6 +113,7 @@ impl PageSearch {
             bytes,
             passed,
             unready_since,
+            is_lost: false,
         }
     }
 
@@ -125,10 +128,8 @@ impl PageSearch {
     /// # Errors
     /// The fault of reading a row.
     pub fn skip(mut self, view: &View) -> Result<PageSearch, Fault> {
-        // After a recovery in place, the number of a lost event belongs to a later one.
-        let may_be_lost = self.next.entry.0 <= Recovered::read(view)?.until;
-        let number = if may_be_lost { 0 } else { self.next.number };
-        let empty = empty_until(view, self.request.tenant, number)?;
+        self.is_lost = self.next.number > 0 && recovery::is_lost(view, self.next.entry)?;
+        let empty = empty_until(view, self.request.tenant, self.next.number)?;
         let start = self.next.max(EventPosition::after(empty));
         // Skipped entries count like events, because the next reader may have to search them.
         (self.passed, self.next) = (start.entry.0 - self.next.entry.0, start);
@@ -140,6 +141,10 @@ impl PageSearch {
     /// # Errors
     /// The replica may lack the newest events.
     pub fn step(&mut self, now: u64, replica: &dyn SearchedReplica) -> Outcome<SearchStep> {
+        if self.is_lost {
+            let message = "a recovery has lost this event; continue after an earlier event or time";
+            return Err(Refusal::platform(Code::FailedPrecondition, message));
+        }
         let PageRequest { residence, wait_until, .. } = self.request;
         let is_empty = self.found == 0;
         // Under load, the log grows during each read. A page with events does not wait for more.

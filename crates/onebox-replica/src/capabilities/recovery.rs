@@ -7,9 +7,11 @@
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
 use onebox_store::LogIndex;
+use onebox_store::state::View;
 use prost::Message;
 
 use super::erasure::{lost_ids, removal};
+use super::growth::Growth;
 use super::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
     Policy, Response, Room, RunsOn, decode_message, refuse,
@@ -42,6 +44,16 @@ pub struct RecoveryCommand {
     /// Entries to append and to commit.
     #[prost(message, repeated, tag = "5")]
     pub(crate) entries: Vec<RaftEntry>,
+    #[prost(bool, tag = "6")]
+    pub(crate) accepts_misfits: bool,
+}
+
+impl RecoveryCommand {
+    /// Returns the command for a leader that logs that earlier entries may lack their causes. A later
+    /// restore would otherwise end before them.
+    pub fn accept_misfits() -> RecoveryCommand {
+        RecoveryCommand { accepts_misfits: true, ..RecoveryCommand::default() }
+    }
 }
 
 /// The condition of a replica after a [`RecoveryCommand`].
@@ -78,14 +90,18 @@ pub struct Inspection {
     pub(crate) entries: Vec<RaftEntry>,
     #[prost(uint32, tag = "13")]
     pub(crate) format: u32,
+    /// See [`Growth::partitions`].
+    #[prost(uint32, tag = "14")]
+    pub(crate) listed: u32,
 }
 
 impl Command for RecoveryCommand {
     fn policy(&self) -> Policy {
         Policy {
-            runs_on: RunsOn::AnyReplica,
+            runs_on: if self.accepts_misfits { RunsOn::Writer } else { RunsOn::AnyReplica },
             is_refused_if_fenced: false,
-            needs_format: (!self.entries.is_empty()).then_some((Recovered::KIND.format(), NAME)),
+            needs_format: (self.accepts_misfits || !self.entries.is_empty())
+                .then_some((Recovered::KIND.format(), NAME)),
             needs_disk_space: !self.entries.is_empty(),
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -93,6 +109,11 @@ impl Command for RecoveryCommand {
     }
 
     fn execute(self, replica: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        if self.accepts_misfits {
+            replica.begin_entry()?.log(TenantId::PLATFORM, &Recovered::default())?;
+            return Ok(Response::done(&()));
+        }
+        let listed = Growth::read(replica.published())?.partitions();
         let recovered = Recovered::read(replica.published())?.generation;
         let time = replica.published().position().time.0;
         let Format(format) = replica.entry().writer.active_format()?;
@@ -131,6 +152,7 @@ impl Command for RecoveryCommand {
             recovered,
             entries: entries.into_iter().map(RaftEntry::from).collect(),
             format,
+            listed,
         };
         Ok(Response::Immediate(Reply::Done {
             response: inspection.encode_to_vec(),
@@ -142,18 +164,21 @@ impl Command for RecoveryCommand {
 /// The name of the verb in a refusal.
 pub(crate) const NAME: &str = "`cluster recover-in-place`";
 
-/// The last recovery in place, as a record and as a row.
+/// The last recovery in place, as a record and as a row. An empty record only accepts misfits.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Recovered {
     #[prost(uint32, tag = "1")]
     generation: u32,
-    /// A position up to this entry may name a lost one.
+    /// The first entry in the place of a lost one.
     #[prost(uint64, tag = "2")]
-    pub(crate) until: u64,
+    from: u64,
+    /// The entry after the last such one.
+    #[prost(uint64, tag = "3")]
+    until: u64,
 }
 
 impl Recovered {
-    pub(crate) fn read(space: &dyn Keyspace) -> Result<Recovered, Fault> {
+    fn read(space: &dyn Keyspace) -> Result<Recovered, Fault> {
         let row = space.get(&rows::key(TenantId::PLATFORM, row_numbers::RECOVERED, &()))?;
         Ok(Recovered::decode(&row.unwrap_or_default()[..]).expect("rows of the platform are valid"))
     }
@@ -173,6 +198,9 @@ impl PlatformRecord for Recovered {
     }
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
+        if *self == Recovered::default() {
+            return Ok(());
+        }
         let space = &mut entry.writer.state;
         rows::put(space, TenantId::PLATFORM, row_numbers::RECOVERED, &(), &self.encode_to_vec())?;
         let version = (api_keys::version(space)? + API_KEY_VERSIONS_SKIPPED).to_be_bytes();
@@ -185,15 +213,31 @@ impl PlatformRecord for Recovered {
 /// Logs the recovery that has begun the generation of this leader.
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let Generation(generation) = Generation::of(leader.consensus().term());
-    if generation == 0
-        || !leader.accepts_writes()
-        || Recovered::read(&leader.entry().writer.state)?.generation >= generation
-    {
+    if generation == 0 || !leader.accepts_writes() {
         return Ok(());
     }
+    let previous = Recovered::read(&leader.entry().writer.state)?.generation;
+    if previous >= generation {
+        return Ok(());
+    }
+    let from = leader.consensus().first_entry_after(Generation(previous)).0;
     let until = leader.consensus().last_index().0;
     let mut entry = leader.begin_entry()?;
-    entry.log(TenantId::PLATFORM, &Recovered { generation, until })?;
+    entry.log(TenantId::PLATFORM, &Recovered { generation, from, until })?;
     removal::erase_unreadable_tenants(&mut entry)?;
     lost_ids::skip_lost_ids(&mut entry)
+}
+
+/// Returns true between a recovery and the commit of its record.
+pub(crate) fn is_unrecorded(view: &View) -> Result<bool, Fault> {
+    let Generation(generation) = Generation::of(view.position().term);
+    Ok(generation > 0 && generation > Recovered::read(view)?.generation)
+}
+
+/// Returns true if a position names an entry that the last recovery has lost.
+pub(crate) fn is_lost(view: &View, LogIndex(index): LogIndex) -> Result<bool, Fault> {
+    if Generation::of(view.position().term) == Generation(0) {
+        return Ok(false);
+    }
+    Recovered::read(view).map(|it| (it.from..it.until).contains(&index))
 }

@@ -29,9 +29,21 @@ impl Generation {
         Term(u64::from(self.0) << 32)
     }
 
-    /// Returns the term of the other entries that the recovery appends.
-    pub(crate) fn recovery_term(self) -> Term {
+    /// Returns the term of the further entries that the recovery appends.
+    pub(crate) fn middle_term(self) -> Term {
         Term(self.first_term().0 + 1)
+    }
+
+    /// Returns the term of the survivors, and of the recovery's last entry. A cluster that is restored
+    /// to the middle of a recovery must not reach it by elections.
+    pub(crate) fn recovery_term(self) -> Term {
+        Term(self.first_term().0 + (1 << 24))
+    }
+
+    /// Returns true if a replica with this term and this last entry waits for the rest of a recovery.
+    pub(crate) fn is_unfinished(term: Term, last: impl FnOnce() -> Term) -> bool {
+        let generation = Generation::of(term);
+        generation.0 > 0 && term == generation.recovery_term() && last() < term
     }
 
     /// Returns true if an entry of the term `next` can follow one of the term `last`.
@@ -58,6 +70,22 @@ impl Consensus {
     /// Returns the log hash as of the last applied entry.
     pub(crate) fn log_hash(&self) -> u128 {
         self.log_hash.0
+    }
+
+    /// Returns the first entry on the disk that has a later generation.
+    pub(crate) fn first_entry_after(&mut self, generation: Generation) -> LogIndex {
+        let reader = self.reader();
+        let mut range = reader.first().0..reader.last().0;
+        while !range.is_empty() {
+            let middle = LogIndex(range.start.midpoint(range.end));
+            // An old entry can be damaged, and must not keep the partition from serving.
+            let entries = reader.read(middle, middle.next(), 0).unwrap_or_default();
+            match entries.first().is_some_and(|entry| Generation::of(entry.term) > generation) {
+                true => range.end = middle.0,
+                false => range.start = middle.0 + 1,
+            }
+        }
+        LogIndex(range.start)
     }
 
     /// Reads some synced entries, which need not be committed.

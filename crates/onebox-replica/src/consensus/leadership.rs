@@ -10,6 +10,7 @@ use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
 use super::Consensus;
+use super::generations::Generation;
 use crate::protocol::membership::{Membership, PeerId};
 use crate::protocol::peer::{PeerBody, PeerMessage, RaftMessage, RaftMessageKind};
 
@@ -159,6 +160,7 @@ impl Consensus {
         self.applied() >= self.node.raft.raft_log.committed
             && !self.awaiting_snapshot
             && !self.is_rejoining()
+            && !Generation::is_unfinished(self.term(), || self.last_term())
     }
 
     /// Campaigns immediately if this replica is the only voter: no other replica can win.

@@ -4,7 +4,7 @@
 use onebox_service::{Fault, FaultKind, Time};
 use onebox_store::log::LogEntry;
 use onebox_store::state::State;
-use onebox_store::{Disk, LogIndex};
+use onebox_store::{Disk, LogIndex, Term};
 
 use crate::consensus::generations::Generation;
 use crate::executor::Executor;
@@ -19,12 +19,7 @@ pub(super) fn commit<T: Default>(
     apply: impl FnOnce(&mut Executor, LogIndex, &[u8]) -> Result<(Time, T), StopReason>,
 ) -> Result<T, StopReason> {
     let LogEntry { index, term, kind, ref data } = *entry;
-    if !Generation::continues(executor.state().applied().term, term) {
-        let detail = "this copy has entries that a recovery in place has lost; start it with an empty --data";
-        return Err(
-            Fault::new(FaultKind::Corruption, "apply", format!("entry {index}"), detail).into()
-        );
-    }
+    check_continues(executor.state().applied().term, entry)?;
     if kind != KIND_DATA || data.is_empty() {
         let time = executor.state().applied().time;
         executor.state_mut().advance(index, term, time);
@@ -33,6 +28,15 @@ pub(super) fn commit<T: Default>(
     let (time, result) = apply(executor, index, data)?;
     executor.state_mut().commit_entry(index, term, time);
     Ok(result)
+}
+
+/// Fails if a copy whose last entry has this term was ahead of a recovery in place.
+pub(super) fn check_continues(last: Term, next: &LogEntry) -> Result<(), Fault> {
+    if Generation::continues(last, next.term) {
+        return Ok(());
+    }
+    let detail = "this copy has entries that a recovery in place has lost; use an empty --data";
+    Err(Fault::new(FaultKind::Corruption, "apply", format!("entry {}", next.index), detail))
 }
 
 /// Runs the flushes that are due. Returns true if there was one.

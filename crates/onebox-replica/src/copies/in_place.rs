@@ -58,6 +58,8 @@ pub struct Recovery {
     pub complete_until: Time,
     /// The members that the recovery removes.
     pub lost: Vec<PeerId>,
+    /// The number of partitions that this one lists; 0 if it knows no added one.
+    pub listed: u32,
     survivors: Vec<(PeerId, Inspection)>,
     archive: Option<(Archive, LogEnd)>,
 }
@@ -80,7 +82,8 @@ impl Recovery {
             );
         };
         let voting = voting(&survivors);
-        if have_quorum(&members_of(&best), &voting) || survivors.iter().any(|it| it.1.has_leader) {
+        let can_elect = have_quorum(&members_of(&best), &voting) && !is_unfinished(&best);
+        if can_elect || survivors.iter().any(|it| it.1.has_leader) {
             return refuse("may still have a majority; repeat the command after a few seconds");
         }
         if Format(best.format) < RecordKind::Recover.format() {
@@ -98,10 +101,14 @@ impl Recovery {
             ends_in_archive: false,
             complete_until: Time(best.time),
             lost,
+            listed: best.listed,
             survivors,
             archive: None,
         };
         if let Some(archive) = archive {
+            if archive.is_fenced().map_err(Error::UnreadArchive)? {
+                return refuse("is fenced, because another cluster has replaced this one");
+            }
             recovery.add_archive(archive, &best).map_err(Error::UnreadArchive)?;
         }
         Ok(recovery)
@@ -148,9 +155,7 @@ impl Recovery {
     /// # Errors
     /// A survivor has failed, or the lost voters still run.
     pub fn run(mut self, replicas: &mut dyn Replicas, skipped: u64) -> Result<(), Error> {
-        if let Some((archive, end)) = &mut self.archive {
-            require_no_upload(archive, end.index)?;
-        }
+        self.require_no_upload()?;
         let terms = self.survivors.iter().map(|(_, it)| Term(it.term));
         let newest = terms.chain(self.archive.iter().map(|(_, end)| end.term)).max();
         let generation = Generation(Generation::of(newest.unwrap_or_default()).0 + 1);
@@ -164,7 +169,7 @@ impl Recovery {
             if seen.recovered >= generation.0 {
                 return Ok(());
             }
-            let entries = match seen.is_settled && Term(seen.term) == generation.recovery_term() {
+            let entries = match seen.is_settled && is_unfinished(&seen) {
                 true => self.next_entries(replicas, &seen, goal)?,
                 false => Vec::new(),
             };
@@ -196,12 +201,21 @@ impl Recovery {
             0 => membership_entries(&members_of(seen), &self.changes(&members_of(seen))),
             count => vec![(KIND_DATA, Vec::new()); count as usize],
         };
+        if contents.is_empty() {
+            self.require_no_upload()?;
+            let (index, term) = (LogIndex(seen.last + 1), generation.recovery_term());
+            return Ok(vec![LogEntry { index, term, kind: KIND_DATA, data: Vec::new() }]);
+        }
         let entry = |(index, (kind, data))| {
             let is_first = index == self.last.next();
-            let term = if is_first { generation.first_term() } else { generation.recovery_term() };
+            let term = if is_first { generation.first_term() } else { generation.middle_term() };
             LogEntry { index, term, kind, data }
         };
         Ok((seen.last + 1..).map(LogIndex).zip(contents).map(entry).collect())
+    }
+
+    fn require_no_upload(&mut self) -> Result<(), Error> {
+        self.archive.as_mut().map_or(Ok(()), |(archive, end)| require_no_upload(archive, end.index))
     }
 
     fn changes(&self, members: &Membership) -> Vec<MembershipChange> {
@@ -235,11 +249,16 @@ fn force(
     let entries = entries.into_iter().map(RaftEntry::from).collect();
     RecoveryCommand {
         read_from: 0,
+        accepts_misfits: false,
         generation,
         last_term: seen.last_term,
         last: seen.last,
         entries,
     }
+}
+
+fn is_unfinished(seen: &Inspection) -> bool {
+    Generation::is_unfinished(Term(seen.term), || Term(seen.last_term))
 }
 
 fn end_of(seen: &Inspection) -> LogEnd {

@@ -211,6 +211,9 @@ impl Follower {
         self.lag.primary_error = live.as_ref().err().cloned();
         let entries = live.unwrap_or_else(|_| self.read_archive().unwrap_or_default());
         let has_advanced = !entries.is_empty();
+        entries
+            .first()
+            .map_or(Ok(()), |next| follower::check_continues(self.position().term, next))?;
         self.append(entries)?;
         self.apply_until_difference()?.map_or(Ok(()), Err)?;
         if !self.log.reader.sealed_below(self.position().index).is_empty() {

@@ -27,6 +27,7 @@ use crate::capabilities::erasure::erased_key;
 use crate::capabilities::placement::vacancy;
 use crate::capabilities::timelines::fence_key;
 use crate::consensus::durability::UncleanFile;
+use crate::consensus::generations::Generation;
 use crate::consensus::membership_after;
 use crate::log::encryption::decrypt_entry;
 use crate::log::entry::{Entry, KIND_DATA};
@@ -180,7 +181,12 @@ impl Survivor {
     /// The store failed, or its later entries do not continue the checkpoint.
     pub fn use_later_entries(&mut self, mut archive: Archive) -> Result<(), Fault> {
         let end = LogEnd::of_archive(&mut archive)?;
-        if end <= self.log_end() || !(archive.start().0..end.index).contains(&self.checkpoint()) {
+        // A recovery in place has replaced a log of an earlier generation.
+        let is_replaced = Generation::of(end.term) > Generation::of(self.log_end().term);
+        if end <= self.log_end()
+            || is_replaced
+            || !(archive.start().0..end.index).contains(&self.checkpoint())
+        {
             return Ok(());
         }
         if archive.hash_at(self.checkpoint())? != Some(self.rows.metadata().log_hash) {

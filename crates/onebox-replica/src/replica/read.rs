@@ -11,6 +11,7 @@ use super::reads::HeldResponse;
 use super::{Replica, Role};
 use crate::capabilities::migrations::steps::compare_read;
 use crate::capabilities::quotas;
+use crate::capabilities::recovery;
 use crate::capabilities::timelines::FENCED;
 use crate::protocol::caller::{Consistency, Read, Token};
 use crate::protocol::clock::Clock;
@@ -58,7 +59,14 @@ impl Replica {
             return self.stop_at_request(read.token, fault);
         }
         match read.consistency {
-            Consistency::AtLeast(index) => self.queue_position_read(index, read),
+            Consistency::AtLeast(index) => match recovery::is_lost(&self.view, index) {
+                Ok(false) => self.queue_position_read(index, read),
+                Ok(true) => {
+                    let message = "a recovery has lost the write of this position; read without it";
+                    self.reply(read.token, Reply::refused(Code::FailedPrecondition, message))
+                }
+                Err(fault) => self.stop_at_request(read.token, fault),
+            },
             Consistency::Rerun => self.queue_position_read(LogIndex(0), read),
             Consistency::Linearizable => {
                 if let Role::Leader(leader) = &mut self.role {

@@ -26,6 +26,8 @@ use crate::tools::archive::open_begun;
 use crate::tools::new_data::cluster_of;
 
 const PAUSE: Duration = Duration::from_millis(50);
+const LOST_ADDITION: &str =
+    "some nodes lack the last added partitions; stop all, and use `cluster recover`";
 
 /// What a recovery in place would do.
 pub struct InPlacePlan<'a> {
@@ -77,6 +79,9 @@ impl<'a> InPlacePlan<'a> {
         for partition in lost {
             let recovery =
                 Recovery::plan(partition, plan.inspect(partition)?, archives.remove(&partition))?;
+            if partition == 0 && recovery.listed.max(first.homes) < first.partitions {
+                return Err(LOST_ADDITION.to_owned().into());
+            }
             plan.partitions.push(recovery);
         }
         Ok(plan)
@@ -145,6 +150,24 @@ impl<'a> InPlacePlan<'a> {
         if effects.is_empty() { Ok(()) } else { Err(Error::LostCauses(effects)) }
     }
 
+    /// Logs in some partitions that their entries may lack causes.
+    ///
+    /// # Errors
+    /// A partition has no leader.
+    pub fn accept_misfits(&self, is_selected: impl Fn(u32) -> bool) -> Result<(), Error> {
+        let command = PartitionCommand::Recovery(RecoveryCommand::accept_misfits()).into();
+        let count = self.nodes.values().next().map_or(0, |node| node.statuses.len() as u32);
+        for partition in (0..count).filter(|it| is_selected(*it)) {
+            let client =
+                AdminClient { settings: self.settings, schema: self.service.schema(), partition };
+            if let ReplyMessage::Refused(refusal) = block_on(client.ask_leader(self.at, &command))?
+            {
+                return Err(refusal.message.into());
+            }
+        }
+        Ok(())
+    }
+
     /// Recovers one of the partitions. `skipped` is the number of positions that stay unused.
     ///
     /// # Errors
@@ -172,9 +195,7 @@ fn find_nodes(
             Ok(_) | Err(_) => continue,
         };
         if statuses.len() != first.partitions as usize {
-            let text =
-                "some nodes lack the last added partitions; stop all, and use `cluster recover`";
-            return Err(text.to_owned().into());
+            return Err(LOST_ADDITION.to_owned().into());
         }
         nodes.insert(PeerId(known.node), Node { address, statuses });
     }

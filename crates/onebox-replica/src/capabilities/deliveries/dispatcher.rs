@@ -41,6 +41,7 @@ pub use self::producer::Produce;
 use self::slots::Slots;
 use super::shortened;
 use crate::capabilities::moves::Residence;
+use crate::capabilities::recovery;
 use crate::capabilities::timelines;
 use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX, PARALLEL_ACTIONS_MAX};
 use crate::log::rows;
@@ -351,7 +352,7 @@ impl Dispatcher {
         state: &View,
         perform: &mut dyn FnMut(TaskId, Action),
     ) -> Result<(), Fault> {
-        if timelines::is_paused(state)? {
+        if timelines::is_paused(state)? || recovery::is_unrecorded(state)? {
             return Ok(());
         }
         self.find_tenants(now, state)?;

@@ -4,7 +4,6 @@
 //! the rows of the command, such as the new position. All are in the same entry, so the effect of a
 //! message and the proof of its execution are committed together.
 
-use onebox_service::Format;
 use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
 use onebox_service::delivery::{
     BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, Delivered, DeliveryCommand, DeliveryResponse,
@@ -22,7 +21,7 @@ use onebox_service::pushed::with_active;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use onebox_service::workflow::Wake;
-use onebox_service::{Address, Caller, Code, Event, Fault, MethodId, Refusal, TenantId};
+use onebox_service::{Address, Caller, Code, Event, Fault, Format, MethodId, Refusal, TenantId};
 use prost::Message;
 
 use super::inboxes::OpenInbox;

@@ -37,7 +37,7 @@ struct ScannedEntry {
     changes: Vec<Change>,
     /// The tenant and the method of each acknowledged write.
     writes: BTreeMap<(TenantId, String), u64>,
-    begins_timeline: bool,
+    accepts_misfits: bool,
 }
 
 impl<'c> LogScan<'c> {
@@ -102,8 +102,8 @@ impl<'c> LogScan<'c> {
             if entries.is_empty() {
                 return Ok(Some(End { partition, last: self.last, given_up: Some(given_up) }));
             }
-            for ScannedEntry { position, changes, writes, begins_timeline } in entries {
-                if begins_timeline {
+            for ScannedEntry { position, changes, writes, accepts_misfits } in entries {
+                if accepts_misfits {
                     self.restored_at = position.index;
                     return Ok(None);
                 }
@@ -144,7 +144,8 @@ impl ScannedEntry {
         for record in entry.records() {
             let record = record?;
             Change::of_record(&record, entry.header.time, &mut scanned.changes)?;
-            scanned.begins_timeline |= record.kind == RecordKind::BeginTimeline;
+            scanned.accepts_misfits |= record.kind == RecordKind::BeginTimeline
+                || (record.kind == RecordKind::Recover && record.private()?.request.is_empty());
             if let Some(method) = acknowledged_write(&record) {
                 *writes.entry((record.tenant, method)).or_default() += 1;
             }

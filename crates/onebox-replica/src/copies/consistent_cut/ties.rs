@@ -193,7 +193,7 @@ impl Ties {
                 self.receipts.insert((tenant, name, number), request_hash);
             }
             Change::ReceiptRemoved(tenant, name, number) => {
-                drop(self.receipts.remove(&(tenant, name, number)))
+                self.receipts.remove(&(tenant, name, number));
             }
             Change::Imported(change) => self.apply(*change),
         }

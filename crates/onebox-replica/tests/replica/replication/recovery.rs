@@ -7,13 +7,14 @@ use onebox_replica::copies::in_place::{Recovery, Replicas};
 use onebox_replica::copies::pipeline::{Candidates, Damage, Error};
 use onebox_replica::copies::survivor::Survivor;
 use onebox_replica::{AckPolicy, Durability, Input, Limits, PartitionCommand, PeerId};
+use onebox_service::Code;
 use onebox_service::attempt::Reply;
 use onebox_store::log::LogOptions;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use prost::Message;
 
 use super::{Cluster, SEGMENT_BYTES, limits_of_a_short_log};
-use crate::harness::{set, was_repeated};
+use crate::harness::{assert_refused, set, was_repeated};
 
 /// A cluster whose survivors cannot reach the other nodes. These still run.
 struct Split {
@@ -83,6 +84,13 @@ fn two_of_five_voters_continue_in_place_and_the_others_cannot_return() {
             .request(new, |token| Input::Attempt(token, set(session, sequence, "kept", b"1")));
         assert_eq!(was_repeated(&reply), Ok(is_kept));
     }
+    let read = cluster.harnesses[new].read_at_least("lost", lost_at);
+    cluster.tick(&mut |_, _| true);
+    assert_refused(
+        cluster.harnesses[new].reply(read).unwrap(),
+        Code::FailedPrecondition,
+        "has lost the write",
+    );
     assert!(cluster.session(new) > session + 1_000);
     let [first, second] = survivors.map(|it| &cluster.harnesses[it].replica);
     assert_eq!((first.digests(), first.membership().voters.len()), (second.digests(), 2));

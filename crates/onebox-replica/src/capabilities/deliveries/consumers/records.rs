@@ -187,8 +187,8 @@ impl Progress<'_> {
 
 /// Returns true if an event is new in its partition, where events first appear in order.
 ///
-/// A restored producer writes old events again, and gives the numbers of its lost events to new
-/// ones. Both have a new timeline, but only the new events have a later time.
+/// A restored or recovered producer writes old events again, and gives the numbers of its lost
+/// events to new ones. Only the new events have a later time.
 fn follows(event: SeriesMark, last: SeriesMark) -> bool {
-    event.sequence > last.sequence || (event.timeline != last.timeline && event.time > last.time)
+    event.sequence > last.sequence || event.time > last.time
 }

@@ -52,6 +52,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         bar.show(|| Step::without_total(format!("partition {}: {} rows", it.partition, it.rows)))
     });
     drop(bar);
+    let has_misfits = checked.is_err();
     match checked {
         Err(RecoveryError::LostCauses(all)) if arguments.allow_misfits => {
             all.iter().for_each(|it| print(&format!("WARNING: {it}\n")))
@@ -66,8 +67,12 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         print("nothing was changed\n");
         return Ok(ExitCode::FAILURE);
     }
+    plan.accept_misfits(|number| {
+        has_misfits && plan.partitions.iter().all(|it| it.partition != number)
+    })?;
     for recovery in &plan.partitions {
         plan.run(recovery, arguments.skip_entries)?;
+        plan.accept_misfits(|number| has_misfits && number == recovery.partition)?;
         print(&format!("recovered partition {}\n", recovery.partition));
     }
     if plan.partitions[0].partition == 0 {
