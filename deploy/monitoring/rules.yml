@@ -94,7 +94,7 @@ groups:
       - alert: OneboxNotHealthy
         # The last lines find a node without the setting archive, which only a comparison shows.
         expr: |
-          min by (job) (onebox_healthy) == 0
+          min by (job) (onebox_healthy) == 0 or max by (job) (onebox_site_damaged) == 1
             or (group by (job) (onebox_leader unless onebox_archive_failures)
               and on (job) onebox_archive_failures)
         for: 15m

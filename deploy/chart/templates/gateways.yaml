@@ -53,8 +53,15 @@ spec:
             - |
               name={{ $outdated }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
               # The first pause lets a new Service reach the DNS.
-              while sleep 3; nslookup -type=a "$name" | grep -q '^Name:'; do
-                echo "waiting for the upgrade of the nodes"
+              # One failed query must not end the wait.
+              misses=0
+              while [ $misses -lt 3 ]; do
+                sleep 2
+                misses=`expr $misses + 1`
+                if nslookup -type=a "$name" | grep -q '^Name:'; then
+                  echo "waiting for the upgrade of the nodes"
+                  misses=0
+                fi
               done
           {{- include "onebox.containerSecurity" . | nindent 10 }}
           resources: {{ toJson .Values.gateways.resources }}

@@ -9,12 +9,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 use std::thread;
+use std::time::Duration;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 use signal_hook::low_level::{emulate_default_handler, pipe};
 
 use super::Event;
+
+/// The longest wait for a step that does not end, such as an endless spec.
+const STEP_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The number of the received signal, or 0.
 pub(super) struct Stop(Arc<AtomicUsize>);
@@ -31,10 +35,13 @@ impl Stop {
             flag::register(signal, Arc::clone(&is_stopping))?;
             pipe::register(signal, writer.try_clone()?)?;
         }
+        let late = Stop(Arc::clone(&received));
         thread::spawn(move || {
             if reader.read_exact(&mut [0]).is_ok() {
                 // The command has ended if nobody receives the event.
                 let _ = events.send(Event::Signal);
+                thread::sleep(STEP_TIME_MAX);
+                late.deliver();
             }
         });
         Ok(Stop(received))

@@ -119,7 +119,8 @@ fn source_position(request: &TenantRequest<'_>) -> Result<String, Box<Problem>> 
     let Seek { to } = request.json()?;
     check_position_length(&to)?;
     match &to[..] {
-        "beginning" => Ok(String::new()),
+        // Unlike the empty position of a new follower, this one accepts deleted events.
+        "beginning" => Ok(to),
         id if id.contains('-') && !id.contains(':') => Ok(to),
         _ => Err(Problem::invalid("field to: use `beginning` or the id of an event")),
     }

@@ -155,7 +155,8 @@ async fn first_names(
     after: String,
     count: usize,
 ) -> Result<Vec<String>, Error> {
-    let mut listing = listing.fuse();
+    // The console of S3 creates an object with the name of the folder.
+    let mut listing = listing.try_filter(|name| std::future::ready(!name.is_empty())).fuse();
     let mut names: Vec<String> = listing.by_ref().take(count.max(PAGE_NAMES)).try_collect().await?;
     let is_in_order = names.is_sorted() && names.first() > Some(&after);
     if names.len() >= PAGE_NAMES && !is_in_order {

@@ -60,7 +60,7 @@ impl ClusterKey {
             Ok(bytes) => ClusterKey::from_bytes(&bytes).map(Some).ok_or_else(|| {
                 format!(
                     "{} does not contain the secret key of a cluster, which has 32 bytes; restore \
-                     the file",
+                     the file, and delete small-files.*",
                     path.display()
                 )
             }),

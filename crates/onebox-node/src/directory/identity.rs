@@ -39,7 +39,8 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
             let id = u128::from_str_radix(text.trim(), 16).ok();
             id.map(NodeId).ok_or_else(|| {
                 format!(
-                    "{} does not contain a node identity; restore the file, or start with an \
+                    "{} does not contain a node identity; restore the file and \
+                     delete small-files.*, or start with an \
                      empty --data",
                     path.display()
                 )
@@ -48,7 +49,8 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             if is_initialized(data)? {
                 return Err(format!(
-                    "{} is missing; restore the file, or start with an empty --data",
+                    "{} is missing; restore the file and \
+                     delete small-files.*, or start with an empty --data",
                     path.display()
                 ));
             }

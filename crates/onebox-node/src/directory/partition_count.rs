@@ -85,7 +85,8 @@ pub(crate) fn read_or_set_count(
     let stored = match fs::read_to_string(&path) {
         Ok(text) => Some(PartitionCount::parse(text.trim()).ok_or_else(|| {
             format!(
-                "{shown} does not contain a number of partitions; restore the file, or start \
+                "{shown} does not contain a number of partitions; restore the file and \
+                     delete small-files.*, or start \
                      with an empty --data"
             )
         })?),
@@ -94,7 +95,8 @@ pub(crate) fn read_or_set_count(
         }
         Err(_) if (0..2).any(|partition| own_folder(data, partition).exists()) => {
             return Err(format!(
-                "{shown} is missing, but there are several partitions; restore the file, or start \
+                "{shown} is missing, but there are several partitions; restore the file and \
+                     delete small-files.*, or start \
                  with an empty --data"
             ));
         }

@@ -61,7 +61,8 @@ pub(crate) fn read(data: &Path) -> Result<Option<Cluster>, String> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             if is_initialized(data)? && PeerRegistry::stored_addresses(data).len() > 1 {
                 return Err(format!(
-                    "{} is missing, but this node has peers; restore the file, or start with an \
+                    "{} is missing, but this node has peers; restore the file and \
+                     delete small-files.*, or start with an \
                      empty --data",
                     path.display()
                 ));
@@ -72,7 +73,8 @@ pub(crate) fn read(data: &Path) -> Result<Option<Cluster>, String> {
     };
     parse(text.trim()).map(Some).ok_or_else(|| {
         format!(
-            "{} does not contain the name of a cluster; restore the file, or start with an empty \
+            "{} does not contain the name of a cluster; restore the file and \
+                     delete small-files.*, or start with an empty \
              --data",
             path.display()
         )

@@ -180,7 +180,9 @@ impl PlannerHost {
         let partitions = self.partitions.all().zip(replicas).map(|(handle, &replicas)| {
             let ready = reports.iter().filter_map(|(id, (_, report))| {
                 let replica = report.as_ref()?.replicas.get(handle.partition as usize)?;
-                replica.is_ready.then_some((*id, replica.events_missing))
+                // The intact blocks of a damaged history file may be the only copies of their events.
+                let is_known = !replica.has_damaged_entries || replica.events_missing == 0;
+                (replica.is_ready && is_known).then_some((*id, replica.events_missing))
             });
             let it = handle.overview();
             let learner = it.members.learners.first().and_then(report_of);

@@ -31,9 +31,6 @@ use crate::capabilities::timelines;
 use crate::health::disk_space::DiskSpace;
 use crate::{Membership, PeerId, ReplicaConfig, TimelineId};
 
-/// A damaged checkpoint, until its replacement is complete.
-const CORRUPT_CHECKPOINT: &str = "checkpoint.corrupt";
-
 /// The leaders of the followed cluster. Each call blocks, and returns the reason of a failure.
 pub trait Primary {
     /// Returns the last committed entry.
@@ -433,13 +430,13 @@ impl Follower {
         if has_state != Ok(true) || self.verify_entries().is_err() {
             return Ok(false);
         }
-        Staging::new(&self.disk).publish(CHECKPOINT_FILE, CORRUPT_CHECKPOINT)?;
+        Staging::new(&self.disk).clear()?;
         let disk = Arc::clone(&self.disk);
         let mut rebuilt =
             Follower::open(self.config.clone(), disk, &self.service, &self.replica, &mut |_| {})?;
         rebuilt.lag = Lag { newest: self.lag.newest.max(rebuilt.lag.newest), ..self.lag.clone() };
         *self = rebuilt;
-        self.disk.remove(CORRUPT_CHECKPOINT).map(|()| true)
+        Ok(true)
     }
 
     /// Returns a reader whose history counts the archived entries as present.

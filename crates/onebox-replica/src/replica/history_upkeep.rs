@@ -231,7 +231,9 @@ impl HistoryUpkeep {
             }
             Outcome::Written(Err(fault)) => {
                 repair.activity = Activity::Idle;
-                if !matches!(fault.kind, FaultKind::Corruption | FaultKind::DiskFull) {
+                if !matches!(fault.kind, FaultKind::Corruption | FaultKind::DiskFull)
+                    && fault.operation != "open"
+                {
                     return Err(fault);
                 }
                 repair.source += 1;

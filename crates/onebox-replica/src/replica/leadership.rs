@@ -68,6 +68,8 @@ impl Replica {
         self.draining
             || self.is_disk_low()
             || self.jobs.is_log_corrupt()
+// A successor may have the entries that the upload cannot read.
+|| (self.history_upkeep.damaged_entries() > 0 && self.archiver.as_ref().is_some_and(|it| it.status().failures > 0))
             || self.confirmations.is_outvoted(self.ticks)
             || self.sync_stall.is_stalled()
     }

@@ -18,7 +18,9 @@ impl Replica {
     pub(super) fn start_jobs(&mut self) {
         let synced = self.consensus.synced_index();
         let flushable = self.peers.flush_gate.flushable(synced);
-        self.effects.jobs.extend(self.jobs.release_flush(flushable));
+        if !self.has_doubtful_rows() {
+            self.effects.jobs.extend(self.jobs.release_flush(flushable));
+        }
         let queue = match &self.role {
             Role::AwaitingSnapshot(Some(divergence)) if divergence.is_confirmed => {
                 let (state, limits, ticks) =
@@ -204,11 +206,17 @@ impl Replica {
         }
     }
 
+    /// Returns true if this replica has diverged, and no majority has confirmed its rows.
+    fn has_doubtful_rows(&self) -> bool {
+        matches!(&self.role, Role::AwaitingSnapshot(Some(divergence)) if !divergence.is_confirmed)
+    }
+
     /// Reports the end of a shutdown, once all accepted requests are finished and all rows are in
     /// the checkpoint.
     pub(super) fn finish_drain(&mut self) {
         // The next start computes disputed rows again.
-        let omits_flush = self.peers.flush_gate.is_disputed() && self.jobs.is_flush_held();
+        let omits_flush = (self.peers.flush_gate.is_disputed() || self.has_doubtful_rows())
+            && self.jobs.is_flush_held();
         if !self.draining
             || !self.executor.is_empty()
             || self.leader().is_some_and(|leader| !leader.is_idle())

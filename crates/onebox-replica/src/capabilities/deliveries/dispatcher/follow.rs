@@ -68,7 +68,8 @@ impl Task for FollowTask {
             return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
         }
         if row.position != self.row.position {
-            self.searched.clone_from(&row.position);
+            self.searched =
+                if row.position == "beginning" { String::new() } else { row.position.clone() };
             self.backoff = Backoff::default();
         }
         self.row = row;
@@ -77,7 +78,9 @@ impl Task for FollowTask {
 
     fn complete(&mut self, now: u64, completion: Completion) {
         match completion {
-            Completion::Read(page) if !page.deleted_until.is_empty() => {
+            Completion::Read(page)
+                if !page.deleted_until.is_empty() && self.row.position.is_empty() =>
+            {
                 let error = format!(
                     "OUT_OF_RANGE: the service has deleted its oldest events; to continue without \
                      them, run `messages seek` with the position {}",
