@@ -29,6 +29,8 @@ pub use self::creation::{NewCluster, create_cluster};
 pub use self::growth::add_partitions;
 pub use self::journals::unfinished_runs;
 pub use self::placement::{plan, remove_placed};
-pub use self::status::{ClusterStatus, KnownNode, health_json, status, statuses};
+pub use self::status::{
+    ClusterStatus, KnownNode, health_json, informed_statuses, status, statuses,
+};
 pub use self::tenant_commands::command_tenant;
 pub use crate::peers::placement_wire::{Plan, PlannedMove, PlannedNode};

@@ -324,7 +324,8 @@ fn nodes_start_and_serve_a_tenant_while_its_home_partition_0_is_down() {
     let at_home =
         cluster.nodes["a"].connect().request(&products.clone().with("Onebox-Tenant", &tenant));
     cluster.run(&format!("tenant move {tenant} --to-partition 1"));
-    let token = format!("Bearer {}", cluster.run("keys create shop --role admin").trim());
+    let token =
+        format!("Bearer {}", cluster.run("keys create shop --role admin --role events").trim());
     let of_tenant =
         |request: Request| request.with("Onebox-Tenant", &tenant).with("Authorization", &token);
     let read = of_tenant(products);

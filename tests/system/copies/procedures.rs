@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::capabilities::erasure::Site;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
+use crate::setup::server::Server;
 use crate::turn;
 
 const PAGE: &str = include_str!("../../../docs/operate/recovery.md");
@@ -115,16 +115,9 @@ fn follow_the_table(mut drill: Drill) {
     a.create_cluster(&[]);
     a.await_line("serving ");
     let [b, c] = ["b", "c"].map(|data| drill.node(data, Some(&a)));
-    await_condition("all nodes vote", || {
-        let view = a.connect().succeed(&Request::get("/onebox/v1/admin/cluster"));
-        view["partitions"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|it| it["voters"].as_array().unwrap().len() == 3)
-    });
+
     drill.words.extend([("MOMENT", add(&a, "early")), ("SURVIVOR", a.peer_address().to_string())]);
-    drill.run("cluster wait --at SURVIVOR");
+    drill.run("cluster wait --voters 3 --at SURVIVOR");
     fs::rename(drill.site.path("archive"), drill.site.path("lost")).unwrap();
     drill.mend("the archive", "");
     drill.run("backup --to caught-up --at c");

@@ -177,6 +177,30 @@ pub fn health_json(verdict: &Verdict) -> Value {
     })
 }
 
+/// Like [`statuses`]. If the node has neither a replica nor a leader of a partition, the members and the
+/// format are those that another node reports.
+///
+/// # Errors
+/// The node did not answer.
+pub fn informed_statuses(
+    schema: &Schema,
+    settings: &Settings,
+    address: &Address,
+) -> Result<Vec<ClusterStatus>, String> {
+    let mut all = statuses(schema, settings, address)?;
+    for (partition, own) in
+        (0..).zip(&mut all).filter(|(_, it)| it.is_remote && it.voters.is_empty())
+    {
+        let others = own.known.iter().filter(|it| it.is_connected);
+        let others = others
+            .filter_map(|it| status(schema, settings, &address.of_member(it), partition).ok());
+        if let Some(other) = others.max_by_key(|it| it.applied) {
+            (own.voters, own.learners, own.format) = (other.voters, other.learners, other.format);
+        }
+    }
+    Ok(all)
+}
+
 pub(super) fn cluster_status(
     address: &Address,
     hello: Hello,

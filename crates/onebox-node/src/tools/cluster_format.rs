@@ -51,7 +51,7 @@ impl FormatReport {
         settings: &Settings,
         at: &Address,
     ) -> Result<FormatReport, String> {
-        let statuses = admin::statuses(schema, settings, at)?;
+        let statuses = admin::informed_statuses(schema, settings, at)?;
         let first = &statuses[0];
         let nodes = statuses.iter().flat_map(|status| status.voters.iter().chain(&status.learners));
         let connected = first.known.iter().filter(|it| first.is_placed && it.is_connected);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use onebox_replica::archive::Descriptor;
-use onebox_replica::copies::second_site::Follower;
+use onebox_replica::copies::second_site::{Follower, locate};
 use onebox_replica::{Bootstrap, ReplicaConfig, TimelineId};
 use onebox_service::Service;
 use onebox_store::Disk;
@@ -120,7 +120,8 @@ impl Site {
                     tracing::info!(partition, rows, total, "reading archived rows");
                 }
             };
-            Ok(Follower::open(archive, disk, service, &config, progress)?)
+            Ok(Follower::open(archive, disk, service, &config, progress)
+                .map_err(|fault| locate(partition, fault))?)
         };
         partitions.map(open).collect()
     }

@@ -534,6 +534,15 @@ impl Follower {
     }
 }
 
+/// Gives a fault of a follower's disk the name that its file has in the directory of the site.
+pub fn locate(partition: u32, mut fault: Fault) -> Fault {
+    if fault.file == CHECKPOINT_FILE {
+        fault.file.insert_str(0, "archived.");
+    }
+    fault.detail.insert_str(0, &format!("in partition {partition}, "));
+    fault
+}
+
 /// Turns the files of a closed follower into those of a partition's only voter, which must then
 /// begin a timeline. Requires a successful [`take_over`](super::second_site::promotion::take_over)
 /// and [`Follower::close`]. After a crash, the caller must repeat this call, and must not open the

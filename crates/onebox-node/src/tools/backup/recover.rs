@@ -219,6 +219,10 @@ fn check_majority(voters: &[Voters], reason: RecoveryReason) -> Result<(), Error
              usual command lines, then replace the others"
                 .to_owned(),
         )),
+        (RecoveryReason::LogTimeAhead, Some(partition)) if voters[partition].lost.is_empty() => {
+            Err(format!("no named node holds partition {partition} intact; add one with --data")
+                .into())
+        }
         (RecoveryReason::LogTimeAhead, Some(partition)) => Err(Error::Other(format!(
             "the named nodes are not a majority of the voters of partition {partition}, and may \
              lack acknowledged writes; name more nodes with --survivor or --data (nodes that must \

@@ -65,10 +65,13 @@ pub fn prepare(
     primary: &mut dyn Primary,
     loss: DataLoss,
 ) -> Result<Prepared, Fault> {
-    followers.iter_mut().try_for_each(|it| verify(it, loss)).map_err(|mut fault| {
-        fault.detail += "; let a site with an empty --data follow, and promote that one";
-        fault
-    })?;
+    followers
+        .iter_mut()
+        .try_for_each(|it| verify(it, loss).map_err(|fault| super::locate(it.partition(), fault)))
+        .map_err(|mut fault| {
+            fault.detail += "; let a site with an empty --data follow, and promote that one";
+            fault
+        })?;
     // The primary serves during this first pass. One obstacle prevents all fences.
     let (mut may_fence, mut pauses) = (true, PAUSES_MAX);
     for follower in &mut *followers {

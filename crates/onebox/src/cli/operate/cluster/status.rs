@@ -33,7 +33,7 @@ struct Member {
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (schema, settings) = (context.schema(), context.settings()?);
     let at = &arguments.cluster.address(context)?;
-    let statuses = admin::statuses(schema, settings, at)?;
+    let statuses = admin::informed_statuses(schema, settings, at)?;
     let (mut all_members, mut facts) = (Vec::new(), Vec::new());
     for (partition, first) in (0..).zip(&statuses) {
         let members = members(schema, settings, at, partition, first);
@@ -149,6 +149,13 @@ fn to_text(first: &ClusterStatus, members: &[Member], defects: &[&Defect]) -> St
     if first.format < Format::NEWEST {
         let format = first.format;
         text.push_str(&format!("format {format} is not the newest; see `cluster format status`\n"));
+    }
+    let responding =
+        members.iter().filter(|it| it.status.is_some() && first.voters.contains(&it.node));
+    if !first.voters.is_empty() && responding.count() <= first.voters.len() / 2 {
+        text.push_str(
+            "no majority responds; if it is lost for good, see `cluster recover-in-place`\n",
+        );
     }
     if first.is_paused {
         text.push_str("outgoing work is paused; to resume it, run `resume`\n");

@@ -19,6 +19,9 @@ pub(super) struct Args {
     /// not respond
     #[arg(long)]
     may_stop: bool,
+    /// Also waits until each partition has at least so many voters, while new nodes join
+    #[arg(long, value_name = "N", conflicts_with = "may_stop")]
+    voters: Option<usize>,
     /// Fails after this time
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = values::duration)]
     timeout: Duration,
@@ -35,7 +38,12 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         let checked = if arguments.may_stop {
             partitions?.iter().try_for_each(PartitionHealth::check_may_stop)
         } else {
-            partitions.and_then(|all| health::check_healthy(&all))
+            partitions.and_then(|all| {
+                match all.iter().position(|it| Some(it.status.voters.len()) < arguments.voters) {
+                    Some(partition) => Err(format!("partition {partition} has too few voters")),
+                    None => health::check_healthy(&all),
+                }
+            })
         };
         let Err(reason) = checked else { break };
         retries.pause(reason)?;
