@@ -554,17 +554,19 @@ fn a_site_reports_a_damaged_file_until_a_source_allows_its_repair() {
 fn a_site_rebuilds_damaged_rows_with_the_entries_that_the_archive_lacks() {
     let mut sites = Sites::new(1);
     sites.primary.harness.set(sites.primary.session, "marked", VALUE);
-    for _ in 0..20 {
+    let path = "archived.checkpoint.redb";
+    let is_flushed = (0..1_000).any(|_| {
         sites.primary.write();
         sites.step().unwrap();
-    }
+        sites.disk.read_file(path).unwrap().windows(VALUE.len()).any(|it| it == VALUE)
+    });
+    assert!(is_flushed);
     sites.follower = None;
     // A cache would hide the damage.
     let config = ReplicaConfig { cache_bytes: 0, ..config() };
     let disk = Arc::new(sites.disk.clone());
     let mut site =
         Follower::open(archive(&sites.store, OLD), disk, &service(), &config, &mut |_| {}).unwrap();
-    let path = "archived.checkpoint.redb";
     let bytes = sites.disk.read_file(path).unwrap();
     let places = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(VALUE));
     places.for_each(|at| sites.disk.flip_bit(path, at as u64));
