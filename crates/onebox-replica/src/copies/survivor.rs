@@ -200,7 +200,10 @@ impl Survivor {
     }
 
     /// Reads all rows and entries that a copy needs.
-    pub(super) fn verify(&mut self) -> Result<(), Fault> {
+    ///
+    /// # Errors
+    /// The data is corrupt, or the disk failed.
+    pub fn verify(&mut self) -> Result<(), Fault> {
         if self.omitted != Omitted::Rows {
             self.verify_rows()?;
         }

@@ -30,14 +30,14 @@ impl Simulation {
         };
         self.replace_keyring(machine);
         let (now, plan) = (self.now, self.plan.clone());
-        // An old copy of a sole voter asks nobody, and so cannot learn that it is old.
-        let has_peers = self.restored_at == 0 || self.all_machines_are_intact_voters();
-        self.machines[machine].copy = None;
-        if has_peers && plan.injections.iter().any(|it| it.fault == faults::Fault::OldCopy) {
+        if plan.injections.iter().any(|it| it.fault == faults::Fault::OldCopy) {
             let disk = &self.machines[machine].disk;
             self.machines[machine].copy = Some(disk.crash_image(0, CrashKind::KeepAll));
         }
-        let started = catch(|| self.machines[machine].start(now, &service, &plan));
+        let started = catch(|| {
+            self.machines[machine].start(now, &service, &plan)?;
+            self.refuse_old_copy(machine)
+        });
         if self.machines[machine].has_lost_power() {
             return self.power_loss(machine);
         }
@@ -75,6 +75,20 @@ impl Simulation {
                 self.failed_to_start(ReplicaId { machine, partition }, &fault);
             }
         }
+    }
+
+    /// Checks the replicas as a starting node does that reaches its peers.
+    fn refuse_old_copy(&mut self, machine: usize) -> Result<(), (usize, Fault)> {
+        for (number, partition) in self.partitions.iter().enumerate() {
+            let Some(running) = self.machines[machine].running_mut(number) else { continue };
+            let committed = partition.checker.entries.last();
+            if running.replica.is_old_copy(committed).map_err(|fault| (number, fault))? {
+                self.tally.reach("starts: an old copy is refused");
+                let detail = "the disk is an old copy";
+                return Err((number, Fault::new(FaultKind::Corruption, "open", "log/", detail)));
+            }
+        }
+        Ok(())
     }
 
     fn failed_to_start(&mut self, replica: ReplicaId, fault: &Fault) {

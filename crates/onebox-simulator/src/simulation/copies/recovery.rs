@@ -72,10 +72,10 @@ impl Simulation {
 
     fn check_recovery(&self, random: &mut Random) -> Result<(), Violation> {
         // At least one machine is lost. The real command refuses to recover from a majority. Here
-        // it is allowed, because the invariant holds for any number of survivors. Corrupt disks
-        // have lost entries for other reasons.
-        let is_intact = |machine: &&Machine| !machine.corrupted && !machine.checkpoint_corrupted;
-        let mut survivors: Vec<&Machine> = self.machines.iter().filter(is_intact).collect();
+        // it is allowed, because the invariant holds for any number of survivors.
+        let mut survivors: Vec<&Machine> = self.machines.iter().collect();
+        let damaged = self.machines.iter().filter(|it| it.corrupted || it.checkpoint_corrupted);
+        let damaged: Vec<NodeId> = damaged.map(|it| it.node).collect();
         let count = 1 + random.index((self.machines.len() - 1).max(1));
         while survivors.len() > count {
             survivors.remove(random.index(survivors.len()));
@@ -95,6 +95,7 @@ impl Simulation {
                 keyring: &self.erasures.keyring,
                 partition: number,
                 checker: &partition.checker,
+                damaged: &damaged,
                 rebuilds: random.one_in(2),
             };
             if self.plan.has(Capability::Disaster) {
@@ -120,6 +121,8 @@ struct Lost<'s> {
     keyring: &'s Keyring,
     partition: usize,
     checker: &'s Checker,
+    /// The nodes on whose disks a fault has damaged a file.
+    damaged: &'s [NodeId],
     /// Discard the recovered checkpoint, so that the recovered log must rebuild the state.
     rebuilds: bool,
 }
@@ -138,8 +141,11 @@ impl Lost<'_> {
             let mut machine = Machine::new(0, 0, *node, Bootstrap::Join);
             (machine.disk, machine.keyring) = (disk.clone(), keyring.clone());
             let Ok(disk) = machine.disk_of(self.partition, self.plan) else { continue };
-            self.checker.memberships.check_disk(&*disk)?;
-            survivors.extend(Survivor::open(&disk, self.plan.log_options(*node)));
+            if !self.damaged.contains(node) {
+                self.checker.memberships.check_disk(&*disk)?;
+            }
+            let survivor = Survivor::open(&disk, self.plan.log_options(*node));
+            survivors.extend(survivor.ok().and_then(|it| self.verified(it, *node)));
         }
         let held = survivors.iter().map(|survivor| self.last_held(survivor)).max();
         let logs: Vec<LogEnd> = survivors.iter().map(Survivor::log_end).collect();
@@ -175,6 +181,12 @@ impl Lost<'_> {
         self.check_requests(&mut recovered, held)?;
         self.check_time_reset(&mut recovered, held).map_err(|what| (RESET, what))?;
         Ok(Some(recovered))
+    }
+
+    /// Returns `None` if the verification finds the damage of a node. Damage that it misses must not
+    /// change the result.
+    fn verified(&self, mut survivor: Survivor, node: NodeId) -> Option<Survivor> {
+        (!self.damaged.contains(&node) || survivor.verify().is_ok()).then_some(survivor)
     }
 
     /// Returns the last committed entry that a survivor has.

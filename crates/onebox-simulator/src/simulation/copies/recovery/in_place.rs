@@ -53,7 +53,8 @@ impl Simulation {
             return Ok(());
         }
         let keyring = lost.keyring.newest();
-        let Ok(survivor) = self.plan.open_survivor((disk, *node), &keyring, lost.partition) else {
+        let survivor = self.plan.open_survivor((disk, *node), &keyring, lost.partition);
+        let Some(survivor) = survivor.ok().and_then(|it| lost.verified(it, *node)) else {
             return Ok(());
         };
         let held = lost.last_held(&survivor);
