@@ -47,6 +47,9 @@ impl Placed {
             ("ONEBOX_HEARTBEAT_MS", "100"),
             ("ONEBOX_REBALANCE_INTERVAL_MS", "0"),
         ]);
+        for (unset, _) in self.settings.iter().filter(|(_, value)| value.is_empty()) {
+            command.env_remove(unset);
+        }
         let server = Server::run(command);
         server.await_line(if peers.is_empty() { "listening for other nodes" } else { "serving " });
         self.nodes.insert(name, server);
@@ -352,11 +355,8 @@ fn nodes_start_and_serve_a_tenant_while_its_home_partition_0_is_down() {
     cluster.site.run("a", &format!("timers --tenant {tenant} --at http://{at}")).unwrap();
 }
 
-#[test]
-fn a_receipt_names_a_stopped_node_without_a_replica() {
-    let _turn = turn();
-    // The node b gets no replica, because its disk counts as full.
-    let mut cluster = Placed::new("placed-receipt", &[("ONEBOX_REPLICAS", "1")]);
+/// Starts and kills a node that gets no replica, because its disk counts as full. Returns its id.
+fn lose_a_node_without_a_replica(cluster: &mut Placed) -> String {
     cluster.create_tenants();
     cluster.settings.push(("ONEBOX_DISK_FREE_MIN", "1000000GiB"));
     cluster.start("b");
@@ -364,6 +364,24 @@ fn a_receipt_names_a_stopped_node_without_a_replica() {
     let id = cluster.id("b");
     cluster.nodes.remove("b").unwrap().kill();
     await_condition("the plan omits the node", || items(&cluster.plan()["nodes"]).len() == 1);
+    id
+}
+
+#[test]
+fn a_lost_node_without_a_replica_or_a_keyring_can_be_removed() {
+    let _turn = turn();
+    let mut cluster =
+        Placed::new("placed-spare", &[("ONEBOX_REPLICAS", "1"), ("ONEBOX_KEYRING", "")]);
+    let id = lose_a_node_without_a_replica(&mut cluster);
+    cluster.run(&format!("cluster remove {id}"));
+    assert!(cluster.try_run("cluster remove abc").unwrap_err().contains("not in the cluster"));
+}
+
+#[test]
+fn a_receipt_names_a_stopped_node_without_a_replica() {
+    let _turn = turn();
+    let mut cluster = Placed::new("placed-receipt", &[("ONEBOX_REPLICAS", "1")]);
+    let id = lose_a_node_without_a_replica(&mut cluster);
     let receipt = cluster.run("tenant erase t1 --yes");
     assert!(receipt.contains(&format!("NOT CONFIRMED: node {id}")), "{receipt}");
     cluster.run(&format!("cluster remove {id}"));

@@ -78,7 +78,12 @@ impl AdminClient<'_> {
             let removal = RosterChange { removed: vec![node], ..RosterChange::default() };
             let Some(own) = nodes.iter().find(|it| it.id == id) else {
                 let before = self.roster(at, removal).await?.unwrap_or_default();
-                return if before.nodes.contains_key(&node) { Ok(()) } else { Err(unknown(node)) };
+                let is_known = status.known.iter().any(|known| known.node == node);
+                return if is_known || before.nodes.contains_key(&node) {
+                    Ok(())
+                } else {
+                    Err(unknown(node))
+                };
             };
             // A removed node deletes its replicas when it returns.
             for &partition in own.partitions.iter().filter(|_| own.condition != "lost") {

@@ -97,15 +97,14 @@ impl PlannerHost {
         erased::spawn_blocking(move || describe(&layout, &reports, obstacles)).await.ok()
     }
 
-    /// Logs the running nodes of a cluster with encryption, unless `recorded` has the same ones.
+    /// Logs the running nodes, unless `recorded` has the same ones.
     async fn update_roster(&self, reports: &Reports, recorded: &mut RosterChange) {
         let first = self.partitions.first();
         let Some(status) = first.status() else { return };
         // The first record begins log time, for which the voters compare their clocks.
         let may_log = status.replica.time > Time(0)
             || status.members.voters.len() >= self.partitions.voters_promised(0);
-        let has_keyring = first.keys().is_ok_and(|keys| keys.is_enabled());
-        if !may_log || !has_keyring || first.format() < Format::V5 {
+        if !may_log || first.format() < Format::V5 {
             return;
         }
         let mut change = RosterChange::default();
