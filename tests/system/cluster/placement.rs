@@ -370,8 +370,8 @@ fn lose_a_node_without_a_replica(cluster: &mut Placed) -> String {
 #[test]
 fn a_lost_node_without_a_replica_or_a_keyring_can_be_removed() {
     let _turn = turn();
-    let mut cluster =
-        Placed::new("placed-spare", &[("ONEBOX_REPLICAS", "1"), ("ONEBOX_KEYRING", "")]);
+    let plain = [("ONEBOX_REPLICAS", "1"), ("ONEBOX_KEYRING", ""), ("ONEBOX_MASTER_KEY", "")];
+    let mut cluster = Placed::new("placed-spare", &plain);
     let id = lose_a_node_without_a_replica(&mut cluster);
     cluster.run(&format!("cluster remove {id}"));
     assert!(cluster.try_run("cluster remove abc").unwrap_err().contains("not in the cluster"));

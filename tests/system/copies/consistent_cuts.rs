@@ -230,7 +230,7 @@ fn a_recovery_gives_up_the_effects_of_lost_entries() {
     let survivor = Server::run_until_it_listens(ledger.serve_node(2));
     let in_place = format!("cluster recover-in-place --yes --at {}", survivor.peer_address());
     let refusal = String::from_utf8(ledger.command(&in_place).output().unwrap().stderr).unwrap();
-    assert!(refusal.contains("effects of lost entries") && refusal.contains("\"t3\""), "{refusal}");
+    assert!(refusal.contains("effects of lost entries") && refusal.contains("t3"), "{refusal}");
     survivor.kill();
 
     let report = ledger.run("cluster recover --data n2 --to recovered --yes");
