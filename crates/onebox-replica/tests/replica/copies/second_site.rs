@@ -553,6 +553,10 @@ fn a_site_reports_a_damaged_file_until_a_source_allows_its_repair() {
 #[test]
 fn a_site_rebuilds_damaged_rows_with_the_entries_that_the_archive_lacks() {
     let mut sites = Sites::new(1);
+    // The root page of the rows stays in memory, so the damaged row must be in another page.
+    for key in 0..200 {
+        sites.primary.harness.set(sites.primary.session, &format!("m{key}"), &[7; 100]);
+    }
     sites.primary.harness.set(sites.primary.session, "marked", VALUE);
     let path = "archived.checkpoint.redb";
     let is_flushed = (0..1_000).any(|_| {
