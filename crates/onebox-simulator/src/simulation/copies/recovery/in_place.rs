@@ -60,6 +60,8 @@ impl Simulation {
         let held = lost.last_held(&survivor);
         let mut machine = Machine::new(self.now, 0, *node, Bootstrap::Join);
         machine.disk = disk.crash_image(0, CrashKind::KeepAll);
+        // The command reports a full disk, and the operator frees space.
+        machine.disk.set_capacity(u64::MAX);
         machine.keyring = keyring;
         machine.skipped = lost.skipped;
         machine.closed = (0..self.plan.partitions)
