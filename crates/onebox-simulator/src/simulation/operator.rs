@@ -166,12 +166,9 @@ impl Simulation {
     fn change_members(&mut self, partition: usize) {
         let Some(leader) = self.leader(partition) else { return };
         self.activate_version(leader);
-        let members = self.machines[leader.machine]
-            .running(partition)
-            .expect("a leader is running")
-            .replica
-            .membership()
-            .clone();
+        // The activation may have crashed the leader.
+        let Some(running) = self.machines[leader.machine].running(partition) else { return };
+        let members = running.replica.membership().clone();
         if members.is_joint() || self.placement.is_some() {
             return;
         }
