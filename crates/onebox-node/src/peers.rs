@@ -236,6 +236,14 @@ impl Peers {
         lock(&self.registry).remove(node);
     }
 
+    /// Connects to a removed node again, because it is a member or still uses its connection.
+    pub(crate) fn restore(self: &Arc<Peers>, node: u64) {
+        let has_changed = lock(&self.registry).restore(node);
+        if has_changed {
+            self.connect_all();
+        }
+    }
+
     /// The first packet of each connection.
     fn hello(&self) -> Hello {
         let known = lock(&self.registry).addresses();

@@ -64,6 +64,7 @@ impl Partitions {
         }
         let mut current = self.nodes();
         if let Some(peers) = self.peers.get() {
+            current.iter().for_each(|node| peers.restore(*node));
             // A removed node can be added again for as long as it stays connected.
             let connected = peers.known().into_iter().filter(|peer| peer.is_connected);
             current.extend(connected.map(|peer| peer.node).filter(|node| members.contains(node)));

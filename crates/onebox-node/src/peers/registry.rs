@@ -36,9 +36,9 @@ pub(crate) struct PeerRegistry {
     /// `None` for a node that runs alone, and for a gateway node.
     path: Option<PathBuf>,
     nodes: BTreeMap<u64, Location>,
-    /// Nodes that are no longer members. Only a removed node itself can add its address again,
-    /// because other nodes may still send the old address.
-    removed: BTreeSet<u64>,
+    /// Nodes that are no longer members, with their last location. Other nodes may still send
+    /// such an address, and cannot add it again.
+    removed: BTreeMap<u64, Option<Location>>,
 }
 
 impl PeerRegistry {
@@ -82,7 +82,7 @@ impl PeerRegistry {
             nodes.insert(node, location);
         }
         let registry =
-            PeerRegistry { path: Some(path.to_owned()), nodes, removed: BTreeSet::new() };
+            PeerRegistry { path: Some(path.to_owned()), nodes, removed: BTreeMap::new() };
         registry.store();
         Ok(registry)
     }
@@ -96,7 +96,7 @@ impl PeerRegistry {
     /// Creates the registry of a node that runs alone. `address` is its admin socket.
     pub(crate) fn of_single_node(node: u64, address: String) -> PeerRegistry {
         let nodes = BTreeMap::from([(node, Location { address, since: 0, host: String::new() })]);
-        PeerRegistry { path: None, nodes, removed: BTreeSet::new() }
+        PeerRegistry { path: None, nodes, removed: BTreeMap::new() }
     }
 
     /// Creates the registry of a gateway node.
@@ -104,7 +104,7 @@ impl PeerRegistry {
         let location =
             |NodeAddress { node, address, since, host }| (node, Location { address, since, host });
         let nodes = known.iter().cloned().map(location).collect();
-        PeerRegistry { path: None, nodes, removed: BTreeSet::new() }
+        PeerRegistry { path: None, nodes, removed: BTreeMap::new() }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = (u64, &str)> {
@@ -181,7 +181,7 @@ impl PeerRegistry {
                 .nodes
                 .values()
                 .any(|location| location.address == *address && location.since >= *since);
-            let stays_removed = self.removed.contains(node) && *node != hello.node;
+            let stays_removed = self.removed.contains_key(node) && *node != hello.node;
             if *node == local_node || !is_newer || is_taken || stays_removed {
                 continue;
             }
@@ -209,10 +209,22 @@ impl PeerRegistry {
     }
 
     pub(crate) fn remove(&mut self, node: u64) {
-        self.removed.insert(node);
-        if self.nodes.remove(&node).is_some() {
+        let last = self.removed.entry(node).or_default();
+        if let Some(location) = self.nodes.remove(&node) {
+            *last = Some(location);
             self.store();
         }
+    }
+
+    /// Undoes [`Self::remove`], unless another node has the address. Returns true if it adds one.
+    pub(crate) fn restore(&mut self, node: u64) -> bool {
+        let Some(Some(last)) = self.removed.remove(&node) else { return false };
+        if self.all().any(|(known, address)| known == node || address == last.address) {
+            return false;
+        }
+        self.nodes.insert(node, last);
+        self.store();
+        true
     }
 
     fn store(&self) {
@@ -253,6 +265,17 @@ mod tests {
             host: String::new(),
         });
         Hello { node, known: known.collect(), ..Hello::default() }
+    }
+
+    #[test]
+    fn a_removed_node_returns_unless_its_address_is_taken() {
+        let mut registry = PeerRegistry::of_single_node(1, "one:1".to_owned());
+        registry.merge(1, &hello(2, &[(2, "two:1", 1), (3, "three:1", 1)]));
+        registry.remove(2);
+        registry.remove(3);
+        registry.merge(1, &hello(4, &[(4, "three:1", 2)]));
+        assert_eq!([registry.restore(2), registry.restore(3)], [true, false]);
+        assert_eq!([registry.address(2), registry.address(3)], [Some("two:1"), None]);
     }
 
     #[test]

@@ -289,6 +289,10 @@ impl Acceptor for Peers {
                 self.handler.handle_replica_message(message)
             }
             Some(PacketBody::Ping(())) => {
+                if let Some(node) = sender.node {
+                    self.restore(node);
+                }
+
                 // If the outbox is full, the sender replaces the connection.
                 let _ = outbox.send(Packet::of(PacketBody::Pong(())));
             }
