@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"onebox/operator/plan"
 	"onebox/operator/report"
@@ -37,6 +38,8 @@ type Cluster struct {
 	Token string
 	// Timeline identifies the current cluster in the archive.
 	Timeline string
+	// HasUnfinishedPush is set when a verb reports a copy that ends inside a push.
+	HasUnfinishedPush atomic.Bool
 
 	host    string
 	mutex   sync.Mutex

@@ -58,6 +58,9 @@ func (c *Cluster) RunAt(place Place, verb string, arguments ...any) Result {
 	if err == nil {
 		c.Report.Count("verb " + verb)
 	}
+	if strings.Contains(text, "ends inside a push") {
+		c.HasUnfinishedPush.Store(true)
+	}
 	return Result{strings.TrimSpace(out.String()), text,
 		report.Expect(err == nil, "`%s`: %v: %s", line, err, text)}
 }

@@ -67,6 +67,7 @@ func (w *world) resume() {
 	w.heal()
 	w.must("resume")
 	if w.Topology.IsTypeScript() {
+		w.finishPush()
 		w.adoptVersion()
 	}
 	w.audit()

@@ -121,6 +121,17 @@ func (w *world) insistOn(next service.Version) {
 	w.version = next
 }
 
+// finishPush repeats the push or the rollback that a recovery has reported as unfinished.
+func (w *world) finishPush() {
+	if !w.HasUnfinishedPush.Swap(false) {
+		return
+	}
+	w.Report.Count("unfinished push")
+	if !w.attempt(w.checkout(w.version), "push") && !w.attempt(cluster.Place{}, "rollback") {
+		w.insistOn(w.version)
+	}
+}
+
 // adoptVersion reads the version of one tenant, and expects it everywhere.
 func (w *world) adoptVersion() {
 	w.await(func() (err error) {

@@ -97,7 +97,7 @@ fn a_restore_omits_a_push_that_a_partition_lacks_and_a_replay_accepts_its_code()
     let server = project.serve(&[], &[("ONEBOX_PARTITIONS", "2"), ("ONEBOX_ARCHIVE", &archive)]);
     server.connect().succeed(&Request::post("/notes", &json!({ "text": "a" })));
     project.run_at(&server, &format!("backup --to {archive}")).unwrap();
-    shell("cp -r archive earlier");
+    shell("cp -r archive earlier; cp -r archive reverse");
 
     project.edit(
         PROTO,
@@ -127,6 +127,16 @@ fn a_restore_omits_a_push_that_a_partition_lacks_and_a_replay_accepts_its_code()
     let report =
         project.run(&format!("restore --from file://{} --data restored", from.display())).unwrap();
     assert!(report.contains("partition 1 lacks a push"), "{report}");
+    assert!(!report.contains("ends inside a push"), "{report}");
+
+    // Only partition 1 has uploaded them.
+    shell(
+        "cd archive; last=$(find . -name entries | sort | tail -1); cp -r $last/. ../reverse/$last",
+    );
+    let from = project.path("reverse");
+    let report =
+        project.run(&format!("restore --from file://{} --data mixed", from.display())).unwrap();
+    assert!(report.contains("ends inside a push") && !report.contains("given up"), "{report}");
 }
 
 #[test]

@@ -25,6 +25,7 @@ mod ties;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use onebox_service::function::registry::Registry;
 use onebox_service::mutant::mutant;
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::{Fault, Time, Timestamp};
@@ -124,6 +125,34 @@ pub struct Writes {
 #[must_use]
 pub fn misfits(clusters: &[Cluster], all: &[Ties]) -> Vec<String> {
     Causes { clusters, all }.misfits()
+}
+
+/// Describes each service whose partitions run different code. Like an interrupted push, this is no
+/// misfit: an earlier cut would give up writes, and a repeated push gives up none.
+pub(super) fn unfinished_pushes(clusters: &[Cluster], mut all: &[Ties]) -> String {
+    let mut warnings = String::new();
+    for Cluster { service, partitions, .. } in clusters {
+        let (own, later) = all.split_at(*partitions as usize);
+        all = later;
+        let code = |ties: &Ties| describe_code(&ties.modules);
+        let Some(first) = own.first().map(code) else { continue };
+        if let Some((number, other)) = own.iter().map(code).enumerate().find(|it| it.1 != first) {
+            warnings += &format!(
+                "WARNING: the copy of {service} ends inside a push or a rollback: partition 0 runs \
+                 {first}, and partition {number} runs {other}. Repeat that command after the start\n"
+            );
+        }
+    }
+    warnings
+}
+
+fn describe_code(modules: &Registry) -> String {
+    let trial = modules.active().filter(|it| !it.trial_tenants().is_empty());
+    let trial = trial.map(|it| format!("{} for {}", it.id(), it.trial_tenants().join(",")));
+    let functions = modules.serving().into_iter().map(|(method, id)| format!("{id} for {method}"));
+    let service = modules.serving_module().map(|it| it.id().to_string());
+    let all = Vec::from_iter(service.into_iter().chain(trial).chain(functions));
+    if all.is_empty() { "no pushed code".to_owned() } else { all.join(" and ") }
 }
 
 /// Returns the latest consistent cut of the copies, which are in the order of their clusters and

@@ -49,6 +49,8 @@ pub struct Ties {
     pub(super) unreadable: BTreeSet<TenantId>,
     /// The revision of the modules.
     pub(super) revision: u64,
+    /// The modules in the rows that were read. Later entries do not change this field.
+    pub(super) modules: Registry,
     pub(super) departure: Move,
     /// By the source.
     pub(super) arrivals: BTreeMap<u32, Move>,
@@ -106,7 +108,8 @@ impl Ties {
     /// The fault of reading a row.
     pub fn read(keys: &Keys, space: &dyn Keyspace, last: LogIndex) -> Result<Ties, Fault> {
         use row_numbers::{ARRIVAL, DEPARTURE, ERASED_NAME, PLACEMENT, TENANT, TENANT_NAME};
-        let mut ties = Ties { last, revision: Registry::read(space)?.revision, ..Ties::new(keys) };
+        let modules = Registry::read(space)?;
+        let mut ties = Ties { last, revision: modules.revision, modules, ..Ties::new(keys) };
         for index in [TENANT, TENANT_NAME, PLACEMENT, ERASED_NAME, DEPARTURE, ARRIVAL] {
             ties.read_index(space, TenantId::PLATFORM, index)?;
         }

@@ -96,6 +96,7 @@ impl Copied {
         }
         self.inconsistency.accept(&misfits)?;
         completed.warnings += &ConsistentCut { ends: Vec::new(), misfits }.to_string();
+        completed.warnings += &consistent_cut::unfinished_pushes(&self.clusters, &ties);
         Ok(completed)
     }
 }
