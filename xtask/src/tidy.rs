@@ -26,10 +26,7 @@ const MACHINE_FOLDERS: [&str; 3] = ["/home/", "/root/", "/Users/"];
 /// them to one crate.
 const CONFINED_LIBRARIES: [(&str, &[&str]); 2] = [
     ("raft::", &["crates/onebox-replica/src/consensus"]),
-    (
-        "redb::",
-        &["crates/onebox-store/src/state/checkpoint", "crates/onebox-store/src/legacy/base"],
-    ),
+    ("redb::", &["crates/onebox-store/src/legacy/"]),
 ];
 
 /// Prints each finding as `file:line: problem`.

@@ -11,6 +11,7 @@
 //!   is then old, new or garbled.
 
 use std::fmt::Debug;
+use std::ops::Range;
 use std::sync::Arc;
 
 use onebox_service::{Fault, FaultKind, TenantId};
@@ -138,6 +139,10 @@ pub trait DiskFile: Send + Sync + Debug {
 
     /// States whether the following writes should be fast, even if that delays other files.
     fn set_urgent(&self, _is_urgent: bool) {}
+
+    /// Returns the space of these sectors to the file system, if it supports that. Their content is
+    /// then undefined.
+    fn discard(&self, _bytes: Range<u64>) {}
 
     /// Writes all of `bytes` at `offset`, and extends the file if needed.
     ///

@@ -22,6 +22,9 @@ pub use self::tree::{KeyTree, Secret};
 /// The derived keys that stay in memory, for each partition.
 const CACHED_KEYS_MAX: usize = 16_384;
 
+/// The bytes that a section adds to its content: tenant, length and the tag of the cipher.
+pub(crate) const SECTION_OVERHEAD_BYTES: usize = 24;
+
 /// The keys of one partition at one time. A later destruction does not change this value. The
 /// default stands for data without encryption.
 #[derive(Clone, Default)]
@@ -50,6 +53,10 @@ pub enum Context {
     Samples(u64),
     /// The compacted stream with this random number.
     Compacted(u64),
+    /// The page of a filter with this number.
+    Filter(u64),
+    /// The manifest of a checkpoint with this number.
+    Manifest(u64),
 }
 
 /// A decrypted section. The content is `None` if the key of the tenant is destroyed.
@@ -171,15 +178,25 @@ impl PartitionKeys {
 }
 
 impl Context {
-    fn nonce(self) -> [u8; 12] {
-        let (kind, number) = match self {
+    fn parts(self) -> (u8, u64) {
+        match self {
             Context::Entry(number) => (1, number),
             Context::Block(number) => (2, number),
             Context::Region(number) => (3, number),
             Context::Rows(number) => (4, number),
             Context::Samples(number) => (5, number),
             Context::Compacted(number) => (6, number),
-        };
+            Context::Filter(number) => (7, number),
+            Context::Manifest(number) => (8, number),
+        }
+    }
+
+    pub(crate) fn number(self) -> u64 {
+        self.parts().1
+    }
+
+    fn nonce(self) -> [u8; 12] {
+        let (kind, number) = self.parts();
         let mut nonce = [kind; 12];
         nonce[4..].copy_from_slice(&number.to_le_bytes());
         nonce

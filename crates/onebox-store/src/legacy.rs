@@ -1,9 +1,10 @@
-//! Reads the files of format 1, which the release 9932910 wrote. Nothing here changes them.
+//! The files of earlier formats. FORMAT.md lists the differences to the current files.
 //!
-//! Only the module `legacy` of onebox-replica uses this module. FORMAT.md lists the differences to
-//! the current files.
+//! `base` and `log` read format 1, which the release 9932910 wrote, for the module `legacy` of
+//! onebox-replica. `checkpoint` reads and writes the checkpoint of formats 3 and 4.
 
 mod base;
+pub(crate) mod checkpoint;
 mod log;
 
 pub use self::base::{BASE_FILE, Base};

@@ -65,6 +65,11 @@ impl MemoryDisk {
         self.state().syncs
     }
 
+    /// Returns the number of bytes read.
+    pub fn bytes_read(&self) -> u64 {
+        self.state().bytes_read
+    }
+
     /// Returns the number of bytes written.
     pub fn bytes_written(&self) -> u64 {
         self.state().bytes_written
@@ -345,11 +350,22 @@ impl DiskFile for MemoryFile {
             return Err(Fault::new(FaultKind::Io, "read", &*path, "input/output error"));
         }
         image.read(offset, into);
+        state.bytes_read += into.len() as u64;
         Ok(())
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), Fault> {
         self.change("write", |state| state.write(self.number, offset, bytes))
+    }
+
+    fn discard(&self, bytes: std::ops::Range<u64>) {
+        let zeros = vec![0; (bytes.end - bytes.start) as usize];
+        let mut state = self.disk.state();
+        if !state.power_lost {
+            let file = state.file(self.number);
+            file.live.write(bytes.start, &zeros);
+            file.record_unsynced(bytes.start, bytes.end);
+        }
     }
 
     fn set_len(&self, len: u64) -> Result<(), Fault> {
@@ -392,6 +408,7 @@ struct DiskState {
     operations: u64,
     syncs: u64,
     bytes_written: u64,
+    bytes_read: u64,
     power_fails_at: Option<u64>,
     power_lost: bool,
     fail_next: Vec<(String, String)>,

@@ -106,6 +106,14 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
+    #[cfg(target_os = "linux")]
+    fn discard(&self, bytes: std::ops::Range<u64>) {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        // After a failure, the sectors only keep their space.
+        let _ = fallocate(&self.file, flags, bytes.start, bytes.end - bytes.start);
+    }
+
     fn set_len(&self, len: u64) -> Result<(), Fault> {
         self.file.set_len(len).map_err(|error| fault("truncate", &self.name, &error))
     }

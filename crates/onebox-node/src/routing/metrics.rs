@@ -1,6 +1,7 @@
 //! The metrics of a node: its partitions, its disk and its part in the cluster. The gateway adds
 //! them to `/metrics`.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, fs};
@@ -218,7 +219,8 @@ impl Collector for NodeMetrics {
 
 /// Returns the size of a file, or of all files in a folder. Files can disappear meanwhile.
 fn size_of(path: &Path) -> u64 {
-    let size = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.len());
+    // A checkpoint can have holes.
+    let size = |path: &Path| fs::metadata(path).map_or(0, |it| it.len().min(it.blocks() * 512));
     match fs::read_dir(path) {
         Ok(files) => files.filter_map(|file| Some(size(&file.ok()?.path()))).sum(),
         Err(_) => size(path),

@@ -36,9 +36,7 @@ const ROOM_LASTS_MICROS: u64 = 500_000;
 const ROOM_PER_TICK_BYTES_MIN: usize = 64 << 10;
 /// Rows of the checkpoint that are scrubbed per tick.
 const SCRUB_ROWS_PER_TICK: usize = 8_000;
-/// Flushes after which an unfinished scrub of the checkpoint is abandoned. Its read transaction
-/// keeps the checkpoint from reusing pages.
-const SCRUB_FLUSHES_MAX: u64 = 64;
+
 /// Ticks between two scrubs of the checkpoint: ten minutes.
 const SCRUB_PAUSE_TICKS: u64 = 12_000;
 /// Ticks between two scrubs of the log: four minutes.
@@ -67,7 +65,7 @@ pub(crate) struct BackgroundJobs {
 #[derive(Default)]
 struct Flushes {
     running: bool,
-    completed: u64,
+
     /// The running flush, while it waits for the sync of this entry, or for a peer to apply it.
     held: Option<(LogIndex, Job)>,
     /// The last flush failed because the disk was full. It is repeated at tick `retry_at`.
@@ -113,8 +111,7 @@ enum Preallocation {
 struct CheckpointScrub {
     running: bool,
     next_at: u64,
-    /// The number of completed flushes when this scrub began.
-    began_at_flush: u64,
+
     /// The scrub, between two of its jobs.
     paused: Option<Box<ScrubJob>>,
 }
@@ -201,7 +198,8 @@ impl BackgroundJobs {
             return None;
         }
         let is_idle = ticks >= *self.flush.written_at.get_or_insert(ticks) + IDLE_TICKS;
-        if is_idle && state.dirty_bytes() >= IDLE_FLUSH_BYTES_MIN {
+        if is_idle && (state.dirty_bytes() >= IDLE_FLUSH_BYTES_MIN || state.has_space_to_release())
+        {
             state.request_flush();
         }
         let job = state.begin_flush()?;
@@ -221,7 +219,7 @@ impl BackgroundJobs {
     /// Records a successful flush. Returns the memory to free.
     pub(crate) fn flushed(&mut self, flushed: Flushed, state: &mut State) -> Retired {
         (self.flush.running, self.flush.postponed) = (false, false);
-        self.flush.completed += 1;
+
         state.flushed(flushed)
     }
 
@@ -402,8 +400,11 @@ impl BackgroundJobs {
         let scrub = &mut self.scrub;
         if !scrub.running && ticks >= scrub.next_at && !is_replaying {
             scrub.running = true;
-            scrub.began_at_flush = self.flush.completed;
+
             scrub.paused = Some(Box::new(state.scrub_job()));
+        }
+        if let Some(job) = &mut scrub.paused {
+            job.follow(state, self.flush.postponed);
         }
         let scrub = &mut self.log_scrub;
         if !scrub.running
@@ -433,13 +434,11 @@ impl BackgroundJobs {
     ) -> Option<Notice> {
         let scrub = &mut self.scrub;
         let notice = match progress {
-            ScrubProgress::Ongoing { .. }
-                if self.flush.completed - scrub.began_at_flush < SCRUB_FLUSHES_MAX =>
-            {
+            ScrubProgress::Ongoing { .. } => {
                 scrub.paused = Some(job);
                 return None;
             }
-            ScrubProgress::Ongoing { .. } => None,
+
             ScrubProgress::Sound { rows } => Some(Notice::Scrubbed { rows }),
         };
         scrub.running = false;

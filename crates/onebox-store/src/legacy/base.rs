@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use onebox_service::{Fault, FaultKind};
 use redb::{Builder, Database, ReadableDatabase, ReadableTable, TableDefinition};
 
-use crate::state::checkpoint::backend;
+use super::checkpoint::backend;
 use crate::{Disk, LogIndex, OpenMode};
 
 /// The name of the file.

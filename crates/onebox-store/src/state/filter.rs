@@ -29,15 +29,40 @@ impl FilterKey {
 
     /// Returns false only if the key was not added. The filter must not be empty.
     pub(crate) fn may_be_in(self, filter: &[u64]) -> bool {
-        filter[self.word(filter.len())] & self.bits == self.bits
+        self.is_in_word(filter[self.word(filter.len())])
     }
 
-    fn word(self, words: usize) -> usize {
+    pub(crate) fn is_in_word(self, word: u64) -> bool {
+        word & self.bits == self.bits
+    }
+
+    /// Returns the position of the key's word in a filter with so many words.
+    pub(crate) fn word(self, words: usize) -> usize {
         ((self.position * words as u64) >> 32) as usize
     }
 }
 
 /// Returns a filter without keys, for so many rows.
 pub(crate) fn empty_filter(rows: usize) -> Vec<u64> {
-    vec![0; rows.div_ceil(FILTER_ROWS_PER_WORD)]
+    vec![0; filter_words(rows)]
+}
+
+pub(crate) fn filter_words(rows: usize) -> usize {
+    rows.div_ceil(FILTER_ROWS_PER_WORD)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_rejects_most_missing_keys() {
+        let keys = Vec::from_iter((0..20_000u32).map(|it| FilterKey::of(&it.to_be_bytes())));
+        let (present, missing) = keys.split_at(10_000);
+        let mut filter = empty_filter(present.len());
+        present.iter().for_each(|key| key.add_to(&mut filter));
+        assert!(present.iter().all(|key| key.may_be_in(&filter)));
+        let passed = missing.iter().filter(|key| key.may_be_in(&filter)).count();
+        assert!(passed < 150, "{passed}");
+    }
 }

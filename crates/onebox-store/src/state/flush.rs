@@ -8,24 +8,26 @@
 use std::fmt;
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Fault, FaultKind, Format};
 
 use super::CheckpointMetadata;
 use super::checkpoint::CheckpointReader;
-use super::checkpoint::compaction;
+use super::checkpoint::compaction::{self, Compaction};
+use super::checkpoint::conversion::{self, Step};
 use super::checkpoint::encoding::CHECKPOINT_FILE;
+use super::checkpoint::storage::without_retry;
 use super::memtable::Memtable;
 use super::runs::RunStack;
 use crate::{Disk, format_file};
 
-/// Disk space reserved for inner pages of the B-tree and for the record.
+/// Disk space reserved for the manifest.
 const FLUSH_RESERVE_BYTES: u64 = 8 << 20;
 
-/// Disk space reserved for each changed region: its index and the pages that redb copies.
+/// Disk space reserved for each changed region: its index and the rest of its last sector.
 const REGION_RESERVE_BYTES: u64 = 16 << 10;
 
-/// Disk space per byte of rows. redb rounds the space of a large block up to a power of two, and a
-/// small block next to it can take a whole page.
+/// Disk space per byte of rows. The legacy layout rounds the space of a large block up to a power
+/// of two, and a small block next to it can take a whole page.
 const SPACE_PER_BYTE_MAX: u64 = 3;
 
 /// A frozen memtable to write to the checkpoint.
@@ -56,12 +58,15 @@ impl FlushJob {
         let merge_bytes_max = free.saturating_sub(FLUSH_RESERVE_BYTES) / (2 * SPACE_PER_BYTE_MAX);
         let is_appended = |key: &[u8]| self.rows.is_appended(key);
         let rows = self.rows.sorted();
-        let plan = compaction::plan(&self.checkpoint, &rows, &is_appended, merge_bytes_max)?;
-        let needed = plan
-            .iter()
-            .map(|compaction| SPACE_PER_BYTE_MAX * compaction.bytes() + REGION_RESERVE_BYTES);
-        let needed = needed.sum::<u64>() + FLUSH_RESERVE_BYTES;
+        let mut plan = compaction::plan(&self.checkpoint, &rows, &is_appended, merge_bytes_max)?;
+        let flush_bytes = plan.iter().map(Compaction::bytes).sum::<u64>();
+        let needed = SPACE_PER_BYTE_MAX * flush_bytes
+            + REGION_RESERVE_BYTES * plan.len() as u64
+            + FLUSH_RESERVE_BYTES;
+        let step = Step { flush_bytes, free_bytes: free.saturating_sub(needed) };
         if free < needed {
+            // Without free space, this only removes the file of an unfinished conversion.
+            self.convert(step)?;
             let detail = format!(
                 "{free} bytes are free, but flushing {} bytes of rows needs {needed}; \
                  free some space",
@@ -72,12 +77,23 @@ impl FlushJob {
         if self.metadata.format > self.checkpoint.metadata().format {
             format_file::raise(&*self.disk, self.metadata.format)?;
         }
-        self.checkpoint.set_urgent(self.is_late);
-        let mut checkpoint =
-            self.checkpoint.write(&plan, self.checkpoint.node(), &self.metadata)?;
+        let converted = self.convert(step)?;
+        if let Some(converted) = &converted {
+            plan = compaction::plan(converted, &rows, &is_appended, merge_bytes_max)?;
+        }
+        let newest = converted.as_ref().unwrap_or(&self.checkpoint);
+        newest.set_urgent(self.is_late);
+        let mut checkpoint = newest.write(&plan, newest.node(), &self.metadata)?;
         // Destroyed keys leave the memory with the last reader of an older checkpoint.
         checkpoint.set_keys(self.disk.keys());
         Ok(Flushed { checkpoint: Arc::new(checkpoint) })
+    }
+
+    fn convert(&self, step: Step) -> Result<Option<CheckpointReader>, Fault> {
+        if self.metadata.format < Format::V5 || !self.checkpoint.storage().is_legacy() {
+            return Ok(None);
+        }
+        conversion::advance(&self.checkpoint, &*self.disk, step).map_err(without_retry)
     }
 }
 

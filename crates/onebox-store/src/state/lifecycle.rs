@@ -82,8 +82,15 @@ impl State {
     /// Returns whether the active memtable should be flushed.
     #[must_use]
     pub fn flush_due(&self) -> bool {
-        let requested = self.flush_requested && self.has_unflushed_entries();
+        let requested =
+            self.flush_requested && (self.has_unflushed_entries() || self.has_space_to_release());
         requested || self.is_active_full()
+    }
+
+    /// Returns true if a flush would return much space to the file system, even without new rows.
+    #[must_use]
+    pub fn has_space_to_release(&self) -> bool {
+        self.checkpoint.storage().has_space_to_release()
     }
 
     fn is_active_full(&self) -> bool {

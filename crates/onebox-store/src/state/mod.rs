@@ -1,5 +1,5 @@
 //! The state of one replica: an LSM tree. Memtables and sorted runs hold recent rows.
-//! The checkpoint, a redb file, holds all older rows.
+//! The checkpoint, a file, holds all older rows.
 //!
 //! ```text
 //! open entry      put, delete; rollback_to undoes writes
@@ -39,7 +39,7 @@ mod lookahead;
 mod lookup;
 mod memtable;
 mod merge_scan;
-mod row_buffer;
+pub(crate) mod row_buffer;
 mod row_cache;
 mod run;
 mod runs;
@@ -288,7 +288,7 @@ impl State {
     /// Creates a scrub of the current checkpoint.
     #[must_use]
     pub fn scrub_job(&self) -> ScrubJob {
-        ScrubJob::new(self.checkpoint.clone())
+        ScrubJob::new(&self.checkpoint)
     }
 }
 

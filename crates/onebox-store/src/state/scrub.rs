@@ -3,22 +3,32 @@
 //! Checksums detect corrupt and missing blocks. Digest and row count detect rows that a flush wrote
 //! wrongly, for example because memory failed.
 
-use std::sync::Arc;
-
 use onebox_service::Fault;
 
+use super::State;
 use super::checkpoint::CheckpointReader;
 use super::checkpoint::encoding::{corruption, describe};
 use super::digest::{RowTotals, row_hash};
+use crate::LogIndex;
 
 /// The scrub looks up one of this many rows, as a test of the indexes. A lookup reads a whole block.
 const ROWS_PER_LOOKUP: u64 = 32;
 
-/// A scrub in progress. A background thread calls [`ScrubJob::step`]. The scrub keeps a read
-/// transaction of the checkpoint open.
+/// The flushes for which a scrub may keep a file in the legacy layout from reusing its pages.
+const LEGACY_FLUSHES_MAX: u32 = 64;
+
+/// A scrub in progress. A background thread calls [`ScrubJob::step`]. The scrub reads one commit
+/// of the checkpoint, whose space stays in use until then.
 #[derive(Debug)]
 pub struct ScrubJob {
-    checkpoint: Arc<CheckpointReader>,
+    checkpoint: CheckpointReader,
+    /// The last entry of the newest commit, and the commits since that of the scrub.
+    newest: LogIndex,
+    flushes: u32,
+    /// The rows come from several commits, so that no digest describes them.
+    has_moved: bool,
+    /// The indexes of so many regions are verified.
+    regions: usize,
     first: Vec<u8>,
     last: Vec<u8>,
     totals: RowTotals,
@@ -43,13 +53,31 @@ pub enum ScrubProgress {
 }
 
 impl ScrubJob {
-    pub(crate) fn new(checkpoint: Arc<CheckpointReader>) -> ScrubJob {
+    pub(crate) fn new(checkpoint: &CheckpointReader) -> ScrubJob {
         ScrubJob {
-            checkpoint,
+            checkpoint: checkpoint.uncached(),
+            newest: checkpoint.metadata().applied.index,
+            flushes: 0,
+            has_moved: false,
+            regions: 0,
             first: Vec::new(),
             last: Vec::new(),
             totals: RowTotals::default(),
             scratch: Vec::new(),
+        }
+    }
+
+    /// Continues in the newest commit, if the space of the scrub's own is needed. The scrub then
+    /// verifies all checksums, but not the digest.
+    pub fn follow(&mut self, state: &State, is_disk_full: bool) {
+        let newest = state.checkpoint_applied().index;
+        self.flushes += u32::from(std::mem::replace(&mut self.newest, newest) != newest);
+        let blocks_reuse =
+            self.flushes >= LEGACY_FLUSHES_MAX && self.checkpoint.storage().is_legacy();
+        if blocks_reuse || (is_disk_full && self.flushes > 0) {
+            self.checkpoint = state.checkpoint.uncached();
+            self.regions = self.checkpoint.directory().position(&self.last);
+            (self.flushes, self.has_moved) = (0, true);
         }
     }
 
@@ -80,16 +108,27 @@ impl ScrubJob {
                 return Err(corruption("verify", detail));
             }
         }
+        let reached = self.checkpoint.directory().position(&self.last);
+        self.verify_indexes(reached)?;
+        self.regions = reached;
         Ok(ScrubProgress::Ongoing {
             rows_read: self.totals.rows,
             rows: self.checkpoint.metadata().rows,
         })
     }
 
+    /// Reads the stored indexes before a region. The scan may have used cached ones.
+    fn verify_indexes(&self, end: usize) -> Result<(), Fault> {
+        let mut regions = self.checkpoint.directory().regions.iter().take(end).skip(self.regions);
+        regions.try_for_each(|region| self.checkpoint.read_index(region).map(drop))
+    }
+
     fn finish(&self) -> Result<ScrubProgress, Fault> {
+        self.verify_indexes(usize::MAX)?;
+        self.checkpoint.storage().verify_directory()?;
         let metadata = self.checkpoint.metadata();
         let recorded = RowTotals { digest: metadata.digest, rows: metadata.rows };
-        if self.totals == recorded {
+        if self.totals == recorded || self.has_moved {
             return Ok(ScrubProgress::Sound { rows: recorded.rows });
         }
         let (first, last) = (describe(&self.first), describe(&self.last));

@@ -87,8 +87,8 @@ impl SnapshotSource {
             return Ok(false);
         };
         for (layer, index) in region.layers.iter().zip(&*self.checkpoint.index(region)?) {
-            if let Some(number) = layer.blocks_from(index, &key).next()
-                && decode_rows(self.checkpoint.block(number, &key)?.content())
+            if let Some(number) = layer.blocks_from(&index.list, &key).next()
+                && decode_rows(&self.checkpoint.block((layer, &index.list), number, &key)?)
                     .any(|row| row.0 == key)
             {
                 return Ok(true);
@@ -260,7 +260,7 @@ impl SnapshotImport {
     /// # Errors
     /// Returns the disk's fault.
     pub fn begin(disk: &dyn Disk, metadata: CheckpointMetadata) -> Result<SnapshotImport, Fault> {
-        let checkpoint = CheckpointReader::create_snapshot(disk, NEW_FILE)?;
+        let checkpoint = CheckpointReader::create_snapshot(disk, NEW_FILE, metadata.format)?;
         Ok(SnapshotImport {
             checkpoint,
             unwritten: RowBuffer::default(),

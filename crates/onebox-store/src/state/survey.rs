@@ -12,12 +12,13 @@ use onebox_service::keyspace::split_last_number;
 
 use super::checkpoint::CheckpointReader;
 use super::memtable::group_of;
-use super::row_buffer::{RowBuffer, row_bytes};
+use super::row_buffer::{Row, RowBuffer, decode_rows};
+use super::sort::sorted;
 
-/// The bytes of rows that one job reads, in about 5 ms.
-const BYTES_MAX: usize = 4 << 20;
+/// A job ends with the region in which it has read so many bytes of rows.
+const BYTES_MAX: u64 = 4 << 20;
 
-/// The keys at which a job ends early. The writer adds them in about 0.3 ms.
+/// The same for the keys of its result. The writer adds them in about 0.3 ms.
 const KEYS_MAX: usize = 4_096;
 
 /// A step of the survey, for a background thread.
@@ -43,24 +44,39 @@ impl SurveyJob {
     /// Returns the fault if a block cannot be read.
     pub fn run(self) -> Result<Surveyed, Fault> {
         let bytes_max = if buggify("a survey reads few rows", 2) { 400 } else { BYTES_MAX };
-        let (mut scan, mut bytes) = (self.checkpoint.scan(&self.from, None), 0);
-        let (mut keys, mut last, mut next) = (RowBuffer::default(), Vec::new(), None);
-        while let Some(row) = scan.next()? {
-            let key = row.key();
-            if bytes >= bytes_max || keys.len() >= KEYS_MAX {
-                next = Some(key.to_vec());
-                break;
+        let directory = self.checkpoint.directory();
+        let (mut keys, mut bytes) = (RowBuffer::default(), 0);
+        for region in &directory.regions[directory.position(&self.from)..] {
+            // The regions of an erased tenant have equal first keys.
+            if (bytes >= bytes_max || keys.len() >= KEYS_MAX) && region.first_key > self.from {
+                return Ok(Surveyed { keys, next: Some(region.first_key.clone()) });
             }
-            if bytes == 0 || series_of(key) != series_of(&last) {
-                keys.extend((bytes > 0).then_some((&last[..], None)));
-                keys.push((key, None));
+            let mut blocks = Vec::new();
+            for layer in &region.layers {
+                blocks.extend(self.checkpoint.all_blocks(layer, &region.first_key)?);
+                bytes += layer.bytes;
             }
-            key.clone_into(&mut last);
-            bytes += row_bytes((key, Some(row.value())));
+            // Deleted and replaced rows only make a bound too high, so the layers need no merge.
+            let ends = Vec::from_iter(blocks.iter().flat_map(|it| ends_of_series(decode_rows(it))));
+            keys.extend(ends_of_series(sorted(&ends).into_iter()));
         }
-        keys.extend((bytes > 0).then_some((&last[..], None)));
-        Ok(Surveyed { keys, next })
+        Ok(Surveyed { keys, next: None })
     }
+}
+
+/// Returns the first and the last key of each series in sorted rows.
+fn ends_of_series<'a>(rows: impl Iterator<Item = Row<'a>>) -> Vec<Row<'a>> {
+    let (mut ends, mut current) = (Vec::new(), None);
+    for (key, _) in rows {
+        let series = series_of(key);
+        if current.replace(series) == Some(series) {
+            ends.pop();
+        } else {
+            ends.push((key, None));
+        }
+        ends.push((key, None));
+    }
+    ends
 }
 
 /// Adjacent keys of one series raise the same bounds.

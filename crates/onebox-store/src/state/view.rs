@@ -1,7 +1,7 @@
 //! A read-only view of all committed rows at one position. Any thread can use a view.
 //!
-//! A view consists of sorted runs and a read transaction of the checkpoint. While a view exists,
-//! redb cannot reuse the pages that the view can read. Views should therefore be short-lived.
+//! A view consists of sorted runs and one commit of the checkpoint. While a view exists, the file
+//! cannot reuse the space that the view can read. Views should therefore be short-lived.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -33,8 +33,9 @@ fn random_writes(rng: &mut Rng) -> Writes {
 
 #[test]
 fn the_checkpoint_equals_a_map_after_each_flush() {
-    for cache_bytes in [8 << 10, 128 << 10, 512 << 10] {
-        let (disk, mut rng) = (MemoryDisk::new(), Rng::with_seed(cache_bytes as u64));
+    let caches = [8 << 10, 128 << 10, 512 << 10].into_iter();
+    for (cache_bytes, format) in caches.flat_map(|bytes| fixture::FORMATS.map(|it| (bytes, it))) {
+        let (disk, mut rng) = (fixture::disk_in(format), Rng::with_seed(cache_bytes as u64));
         let options = StateOptions { cache_bytes, ..fixture::options(usize::MAX) };
         let open = || State::open(Arc::new(disk.clone()), options).expect("opens").0;
         let (mut state, mut rows) = (open(), Rows::new());

@@ -3,7 +3,7 @@
 use std::panic;
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, Format, Keyspace, KeyspaceMut, TenantId, keyspace};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{Chain, State, StateOptions};
 use onebox_store::{Disk, DiskFile, NodeId, OpenMode};
@@ -22,8 +22,8 @@ fn key(number: u64) -> Vec<u8> {
 
 /// Creates a checkpoint with three flushes that include removals. Returns the file and the rows as
 /// of each flush.
-fn valid_checkpoint() -> (Vec<u8>, Vec<Rows>) {
-    let disk = MemoryDisk::new();
+fn valid_checkpoint(format: Format) -> (Vec<u8>, Vec<Rows>) {
+    let disk = fixture::disk_in(format);
     let mut rng = Rng::with_seed(11);
     let (mut rows, mut versions) = (Rows::new(), Vec::new());
     let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
@@ -141,7 +141,11 @@ fn corruption_is_detected_by_reads_and_by_a_scrub() {
             hook(info);
         }
     }));
-    let (bytes, versions) = valid_checkpoint();
+    fixture::FORMATS.into_iter().for_each(damage_at_random);
+}
+
+fn damage_at_random(format: Format) {
+    let (bytes, versions) = valid_checkpoint(format);
     let sound = check(&bytes, &versions, "the valid file");
     assert_eq!((sound.faults, sound.missing_rows, sound.scrub_failed), (0, 0, false));
     let used: Vec<usize> = (0..bytes.len() / SECTOR)
@@ -285,7 +289,7 @@ impl Disk for OmittingDisk {
 
 #[test]
 fn an_unlisted_checkpoint_is_not_overwritten() {
-    let (bytes, _) = valid_checkpoint();
+    let (bytes, _) = valid_checkpoint(Format::V5);
     let disk = MemoryDisk::new();
     disk.write_file(FILE, &bytes);
     let fault = State::open(Arc::new(OmittingDisk(disk.clone())), fixture::options(usize::MAX))

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind, Keyspace};
+use onebox_service::{Fault, FaultKind, Format, Keyspace};
 use onebox_store::Disk;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::state::{State, StateOptions};
@@ -48,12 +48,17 @@ fn recovered_index(disk: &MemoryDisk, history: &[Rows], what: &str) -> u64 {
 
 #[test]
 fn a_power_loss_leaves_the_checkpoint_at_a_flushed_position() {
+    lose_power(Format::V4, 120);
+    lose_power(Format::V5, 10);
+}
+
+fn lose_power(format: Format, operations: u64) {
     let (mut found_old, mut found_new, mut images) = (0, 0, 0);
     for seed in 0..120 {
         let mut rng = Rng::with_seed(seed);
         let entries = entries(&mut rng, 30);
         let history = history(&entries);
-        let disk = MemoryDisk::new();
+        let disk = fixture::disk_in(format);
         let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
         for (index, writes) in (1..=20).zip(&entries) {
             fixture::commit(&mut state, writes, index);
@@ -62,7 +67,7 @@ fn a_power_loss_leaves_the_checkpoint_at_a_flushed_position() {
             }
         }
         // The power fails during the flush or while the file is being closed.
-        disk.fail_after(rng.u64(..120));
+        disk.fail_after(rng.u64(..operations));
         let flushed = fixture::flush_all(&mut state).is_ok();
         drop(state);
         for draw in 0..4 {
@@ -100,11 +105,15 @@ fn a_power_loss_leaves_the_checkpoint_at_a_flushed_position() {
 
 #[test]
 fn a_power_loss_during_checkpoint_creation_leaves_an_empty_state() {
-    let all = MemoryDisk::new();
+    fixture::FORMATS.into_iter().for_each(interrupt_creation);
+}
+
+fn interrupt_creation(format: Format) {
+    let all = fixture::disk_in(format);
     drop(fixture::open(&all, usize::MAX).expect("opens"));
     for operations in 0..all.operations() {
         for seed in 0..8 {
-            let disk = MemoryDisk::new();
+            let disk = fixture::disk_in(format);
             disk.fail_after(operations);
             drop(fixture::open(&disk, usize::MAX));
             let image = disk.crash_image(seed, CrashKind::Random);
@@ -151,7 +160,11 @@ fn disk_faults_pass_through_redb_unchanged() {
 
 #[test]
 fn a_flush_can_be_retried_after_the_disk_was_full() {
-    let disk = MemoryDisk::new();
+    fixture::FORMATS.into_iter().for_each(fill_disk);
+}
+
+fn fill_disk(format: Format) {
+    let disk = fixture::disk_in(format);
     let mut rng = Rng::with_seed(2);
     let entries = entries(&mut rng, 3);
     let history = history(&entries);
@@ -176,12 +189,17 @@ fn a_flush_can_be_retried_after_the_disk_was_full() {
 
 #[test]
 fn a_killed_process_and_then_a_power_loss_leave_the_checkpoint_at_a_flushed_position() {
+    kill_and_lose_power(Format::V4, 60);
+    kill_and_lose_power(Format::V5, 14);
+}
+
+fn kill_and_lose_power(format: Format, operations: u64) {
     let (mut found_old, mut found_new, mut found_killed) = (0, 0, 0);
     for seed in 0..300 {
         let mut rng = Rng::with_seed(seed);
         let entries = entries(&mut rng, 25);
         let history = history(&entries);
-        let disk = MemoryDisk::new();
+        let disk = fixture::disk_in(format);
         let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
         for (index, writes) in (1..=10).zip(&entries) {
             fixture::commit(&mut state, writes, index);
@@ -194,13 +212,13 @@ fn a_killed_process_and_then_a_power_loss_leave_the_checkpoint_at_a_flushed_posi
         }
         // The process is killed during the flush. Its unsynced writes stay in the operating
         // system's cache.
-        disk.fail_after(rng.u64(..60));
+        disk.fail_after(rng.u64(..operations));
         let _ = fixture::flush_all(&mut state);
         drop(state);
         disk.restart_process();
 
         // The next process opens the checkpoint and flushes until the power fails.
-        disk.fail_after(rng.u64(..60));
+        disk.fail_after(rng.u64(..operations));
         let (mut before, mut flushed) = (None, false);
         if let Ok((mut state, facts)) = fixture::open(&disk, usize::MAX) {
             let at = facts.applied.index.0;

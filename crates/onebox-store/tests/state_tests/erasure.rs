@@ -66,10 +66,10 @@ fn write(state: &mut State, rows: &mut Rows, writes: &Writes) {
 
 #[test]
 fn the_destruction_of_keys_changes_no_rows_of_other_tenants() {
-    for seed in 0..4 {
+    for (seed, format) in (0..4).flat_map(|seed| fixture::FORMATS.map(|it| (seed, it))) {
         let (mut rng, postpones_merges) = (Rng::with_seed(seed), seed > 0);
         let disk = Arc::new(EncryptedDisk {
-            files: MemoryDisk::new(),
+            files: fixture::disk_in(format),
             tree: Mutex::new(KeyTree::new([1; 32])),
             free_bytes: Mutex::new(u64::MAX),
         });
@@ -101,6 +101,10 @@ fn the_destruction_of_keys_changes_no_rows_of_other_tenants() {
                 assert_eq!(fixture::scrub(state.scrub_job(), 50), Ok(rows.len() as u64), "{what}");
             }
         }
+        write(&mut state, &mut rows, &crate::conversion::activation());
+        drop(state);
+        assert!(crate::conversion::is_converted(&disk.files));
+        fixture::assert_holds(&open().view(), &rows, "after the conversion");
         assert!(has_unreadable_rows || !postpones_merges, "seed {seed} postpones no merge");
     }
 }

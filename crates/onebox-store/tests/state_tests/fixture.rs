@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use onebox_service::{Fault, Keyspace, KeyspaceMut, Time};
+use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, Time};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{
     Chain, CheckpointMetadata, ScrubJob, ScrubProgress, State, StateOptions, StatePosition,
@@ -26,6 +26,16 @@ pub(crate) const NODE: NodeId = NodeId(0x1234);
 
 pub(crate) fn options(flush_bytes_target: usize) -> StateOptions {
     StateOptions { cache_bytes: 1 << 20, hash_seed: 7, flush_bytes_target, node: NODE }
+}
+
+/// The last format with the legacy layout of the checkpoint, and the first with the current one.
+pub(crate) const FORMATS: [Format; 2] = [Format::V4, Format::V5];
+
+/// Returns a disk on which a new checkpoint has the layout of this format.
+pub(crate) fn disk_in(format: Format) -> MemoryDisk {
+    let disk = MemoryDisk::new();
+    onebox_store::format_file::raise(&disk, format).expect("writes");
+    disk
 }
 
 pub(crate) fn open(

@@ -52,7 +52,7 @@ struct Model {
 
 impl Model {
     fn new(seed: u64) -> Model {
-        let disk = MemoryDisk::new();
+        let disk = fixture::disk_in(fixture::FORMATS[seed as usize % 2]);
         let (state, facts) = fixture::open(&disk, FLUSH_BYTES_TARGET).expect("opens");
         assert_eq!(
             (facts.applied, facts.rows, facts.membership),

@@ -5,7 +5,7 @@
 //! If the repair fails, the damage stays reported, and the next scrub tries again.
 
 use onebox_service::{Fault, FaultKind, Time};
-use onebox_store::LogIndex;
+
 use onebox_store::history::{HistoryName, HistoryRepair, HistoryScrub, RepairProgress};
 use onebox_store::log::LogScrub;
 use onebox_store::state::{ScrubJob, ScrubProgress};
@@ -17,9 +17,6 @@ const PAUSE_MICROS: u64 = 600_000_000;
 /// Microseconds until the next scrub after a failed repair.
 const RETRY_MICROS: u64 = 30_000_000;
 const ROWS_PER_STEP: usize = 8_000;
-/// Flushes after which the scrub skips the remaining rows. Its read transaction keeps the
-/// checkpoint from reusing pages.
-const FLUSHES_MAX: u32 = 64;
 
 /// The progress of the scrub, and the damage that it has found.
 #[derive(Default)]
@@ -41,7 +38,7 @@ enum Stage {
     Due,
     Log(LogScrub),
     DamagedLog,
-    Rows(Box<Rows>),
+    Rows(Box<ScrubJob>),
     DamagedRows,
     History(Box<HistoryScrub>),
     /// Has no repair if none is possible.
@@ -55,13 +52,6 @@ enum Stage {
 enum Target {
     File(HistoryName),
     Gap,
-}
-
-struct Rows {
-    job: ScrubJob,
-    /// The last entry of the checkpoint, as of the last step.
-    flushed: LogIndex,
-    flushes: u32,
 }
 
 impl Scrub {
@@ -138,12 +128,10 @@ impl Scrub {
         Ok(())
     }
 
-    fn verify_rows(&mut self, mut rows: Box<Rows>, copy: &Follower) -> Stage {
-        let flushed = copy.state.executor.state().checkpoint_applied().index;
-        rows.flushes += u32::from(flushed != rows.flushed);
-        rows.flushed = flushed;
-        match rows.job.step(ROWS_PER_STEP) {
-            Ok(ScrubProgress::Ongoing { .. }) if rows.flushes < FLUSHES_MAX => Stage::Rows(rows),
+    fn verify_rows(&mut self, mut rows: Box<ScrubJob>, copy: &Follower) -> Stage {
+        rows.follow(copy.state.executor.state(), false);
+        match rows.step(ROWS_PER_STEP) {
+            Ok(ScrubProgress::Ongoing { .. }) => Stage::Rows(rows),
             Ok(_) => file_after(None, copy),
             Err(fault) => {
                 let file = "archived.checkpoint.redb".to_owned();
@@ -215,8 +203,8 @@ impl Scrub {
 
 fn first_rows(copy: &Follower) -> Stage {
     let state = copy.state.executor.state();
-    let flushed = state.checkpoint_applied().index;
-    Stage::Rows(Box::new(Rows { job: state.scrub_job(), flushed, flushes: 0 }))
+
+    Stage::Rows(Box::new(state.scrub_job()))
 }
 
 fn file_after(previous: Option<HistoryName>, copy: &Follower) -> Stage {

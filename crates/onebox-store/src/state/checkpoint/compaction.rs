@@ -17,10 +17,10 @@ use onebox_service::mutant::mutant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::CheckpointReader;
-use super::layer::{BLOCK_BYTES_MAX, Layer, NewBlocks, SCANNED_BLOCK_BYTES_MAX};
+use super::layer::{BLOCK_BYTES_MAX, Layer, LayerWriter, SCANNED_BLOCK_BYTES_MAX};
 use super::regions::{Region, RegionIndex};
 use crate::keys::owner_of;
-use crate::state::filter::FilterKey;
+
 use crate::state::row_buffer::{Row, decode_rows, preload, row_bytes};
 use crate::state::sort::sorted;
 
@@ -68,12 +68,7 @@ pub(crate) fn plan<'a>(
         (rows, rest) = rest.split_at(rest.partition_point(is_in_region));
         let mut rows = Cow::Borrowed(rows);
         if rows.iter().any(|(_, value)| value.is_none()) {
-            let index = region.map(|region| checkpoint.index(region)).transpose()?;
-            let layers = index.as_deref().unwrap_or_default();
-            // A row that was created and removed between two flushes needs no tombstone.
-            rows.to_mut().retain(|(key, value)| {
-                value.is_some() || layers.iter().any(|layer| layer.may_contain(FilterKey::of(key)))
-            });
+            rows = Cow::Owned(without_needless_tombstones(checkpoint, region, &rows)?);
         }
         if !rows.is_empty() {
             let layers = region.map_or(&[][..], |region| &region.layers);
@@ -89,6 +84,21 @@ pub(crate) fn plan<'a>(
         }
     }
     Ok(plan)
+}
+
+/// A row that was created and removed between two flushes needs no tombstone.
+fn without_needless_tombstones<'a>(
+    checkpoint: &CheckpointReader,
+    region: Option<&Arc<Region>>,
+    rows: &[Row<'a>],
+) -> Result<Vec<Row<'a>>, Fault> {
+    let mut kept = Vec::with_capacity(rows.len());
+    for &(key, value) in rows {
+        if value.is_some() || region.map_or(Ok(false), |it| checkpoint.may_contain(it, key))? {
+            kept.push((key, value));
+        }
+    }
+    Ok(kept)
 }
 
 /// Tests the first, the middle and the last row. A region can hold several tables.
@@ -138,7 +148,7 @@ fn threshold(layer: &Layer, range: Range<u64>) -> u64 {
 
 impl Compaction<'_> {
     /// Returns the layers that this compaction replaces.
-    pub(crate) fn merged_layers(&self) -> &[Layer] {
+    fn merged_layers(&self) -> &[Layer] {
         self.region.map_or(&[], |region| &region.layers[self.kept..])
     }
 
@@ -153,17 +163,16 @@ impl Compaction<'_> {
     pub(crate) fn run(
         &self,
         checkpoint: &CheckpointReader,
-        out: &mut NewBlocks,
+        out: &mut LayerWriter<'_>,
     ) -> Result<Vec<NewRegion>, Fault> {
         let merged = self.merged_layers();
-        let numbers = merged.iter().flat_map(|layer| layer.blocks.clone());
-        let blocks = numbers.map(|number| checkpoint.block(number, self.rows[0].0));
+        let blocks = merged.iter().map(|layer| checkpoint.all_blocks(layer, self.rows[0].0));
         let blocks = blocks.collect::<Result<Vec<_>, _>>()?;
         let count = self.rows.len() + merged.iter().map(|layer| layer.rows as usize).sum::<usize>();
         let mut rows = Cow::Borrowed(&self.rows[..]);
         if !merged.is_empty() {
             let mut all = Vec::with_capacity(count);
-            blocks.iter().for_each(|block| all.extend(decode_rows(block.content())));
+            blocks.iter().flatten().for_each(|block| all.extend(decode_rows(block)));
             preload(&self.rows);
             all.extend_from_slice(&self.rows);
             let mut all = sorted(&all);
@@ -176,13 +185,13 @@ impl Compaction<'_> {
             rows = Cow::Owned(all);
         }
         let Some(region) = self.region.filter(|_| self.kept > 0) else {
-            return Ok(self.split(&rows, checkpoint.region_bytes(), out));
+            return self.split(&rows, checkpoint.region_bytes(), out);
         };
-        let (layer, layer_index) = Layer::build(&rows, self.block_bytes(), out);
+        let (layer, layer_index) = out.write(&rows, self.block_bytes())?;
         let layers = region.layers[..self.kept].iter().cloned().chain([layer]).collect();
         let index = match self.is_appended {
             true => region.cached_index(),
-            false => Some(checkpoint.index(region)?),
+            false => checkpoint.index_if_wanted(region)?,
         };
         let index =
             index.map(|index| index[..self.kept].iter().cloned().chain([layer_index]).collect());
@@ -191,7 +200,12 @@ impl Compaction<'_> {
     }
 
     /// Divides rows into regions of equal size, between `region_bytes` and twice as much.
-    fn split(&self, rows: &[Row<'_>], region_bytes: usize, out: &mut NewBlocks) -> Vec<NewRegion> {
+    fn split(
+        &self,
+        rows: &[Row<'_>],
+        region_bytes: usize,
+        out: &mut LayerWriter<'_>,
+    ) -> Result<Vec<NewRegion>, Fault> {
         let total = bytes_of(rows);
         let (target, mut bytes) = (total.div_ceil((total / region_bytes).max(1)), 0);
         let ends_region = |row: &Row<'_>| {
@@ -203,9 +217,9 @@ impl Compaction<'_> {
             is_full
         };
         let build = |rows: &[Row<'_>]| {
-            let (layer, index) = Layer::build(rows, self.block_bytes(), out);
+            let (layer, index) = out.write(rows, self.block_bytes())?;
             let index = (!self.is_appended).then(|| RegionIndex::from([index]));
-            (Region::new(rows[0].0, last_tenant(rows), vec![layer]), index)
+            Ok((Region::new(rows[0].0, last_tenant(rows), vec![layer]), index))
         };
         rows.split_inclusive(ends_region).map(build).collect()
     }

@@ -106,7 +106,7 @@ pub(crate) fn verified(number: u64, stored: &[u8]) -> Option<&[u8]> {
     (!content.is_empty() && *checksum == checksum_of(number, content)).then_some(content)
 }
 
-fn checksum_of(number: u64, content: &[u8]) -> [u8; CHECKSUM_BYTES] {
+pub(crate) fn checksum_of(number: u64, content: &[u8]) -> [u8; CHECKSUM_BYTES] {
     (crc_fast::crc32_iscsi(content) ^ number as u32).to_le_bytes()
 }
 

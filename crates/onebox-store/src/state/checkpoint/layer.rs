@@ -1,24 +1,29 @@
 //! A layer: immutable sorted rows in the checkpoint, like an SST file of RocksDB. It consists of
-//! data blocks with consecutive numbers, and one index block after them.
+//! data blocks with consecutive numbers, and an index.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::encrypted_block::Layout;
+use onebox_service::Fault;
+
+use super::block::{Block, Layout, seal};
+use super::free_space::Extent;
+use super::storage::Transaction;
+use crate::keys::{Context, Keys};
 use crate::state::filter::{FilterKey, empty_filter};
 use crate::state::row_buffer::{
     PRELOADED_ROWS, Row, RowBuffer, decode_number, decode_rows, encode_number, encode_row, preload,
     row_bytes,
 };
 
-/// The size of a data block, unless its only row is larger. A block fills one page of redb.
+/// The size of a data block, unless its only row is larger.
 pub(crate) const BLOCK_BYTES_MAX: usize = 4_000;
 
-/// The same for rows that are rarely looked up. redb has most of its cost per block.
+/// The same for rows that are rarely looked up. Their index is smaller.
 pub(crate) const SCANNED_BLOCK_BYTES_MAX: usize = 16_200;
 
 /// The description of a layer.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Layer {
     /// The numbers of the data blocks. The index block has the number `blocks.end`.
     pub(crate) blocks: Range<u64>,
@@ -26,41 +31,61 @@ pub(crate) struct Layer {
     /// The number of rows, including tombstones.
     pub(crate) rows: u64,
     pub(crate) tombstones: u64,
+    /// `None` in the legacy layout.
+    pub(crate) place: Option<Arc<Place>>,
 }
 
-/// The decoded index block of a layer. Clones share the content.
-#[derive(Debug, Clone)]
+/// The bytes of a layer in the file: the data blocks, the index block, and the pages of the filter.
+pub(crate) struct Place {
+    pub(crate) extent: Extent,
+    /// The index block within the extent.
+    pub(crate) index: Range<usize>,
+}
+
+/// The decoded index of a layer. Clones share the content.
+#[derive(Clone)]
 pub(crate) struct LayerIndex {
-    filter: Arc<[u64]>,
-    /// The last key of each data block.
-    last_keys: Arc<RowBuffer>,
+    pub(crate) filter: Arc<[u64]>,
+    pub(crate) list: Arc<BlockList>,
 }
 
-/// Blocks that wait to be written. The number of a committed block is never reused.
-pub(crate) struct NewBlocks {
+/// The last key of each data block, and the end of its stored bytes.
+pub(crate) struct BlockList {
+    last_keys: RowBuffer,
+    ends: Vec<usize>,
+}
+
+/// Encodes layers, and passes them to a transaction.
+pub(crate) struct LayerWriter<'a> {
+    /// The number of a committed block is never reused.
     pub(crate) next_number: u64,
-    pub(crate) blocks: Vec<(u64, Layout, Vec<u8>)>,
+    keys: &'a Keys,
+    transaction: &'a mut dyn Transaction,
+    stored: Vec<u8>,
 }
 
-impl NewBlocks {
-    fn push(&mut self, layout: Layout, block: Vec<u8>) {
-        self.blocks.push((self.next_number, layout, block));
-        self.next_number += 1;
+impl<'a> LayerWriter<'a> {
+    pub(crate) fn new(
+        transaction: &'a mut dyn Transaction,
+        keys: &'a Keys,
+        next_number: u64,
+    ) -> Self {
+        LayerWriter { next_number, keys, transaction, stored: Vec::new() }
     }
-}
 
-impl Layer {
-    /// Encodes sorted rows into new blocks. There must be at least one row.
-    pub(crate) fn build(
+    /// Writes sorted rows as a new layer. There must be at least one row.
+    pub(crate) fn write(
+        &mut self,
         rows: &[Row<'_>],
         block_bytes: usize,
-        out: &mut NewBlocks,
-    ) -> (Layer, LayerIndex) {
-        let new_block = || Vec::with_capacity(block_bytes.next_power_of_two());
+    ) -> Result<(Layer, LayerIndex), Fault> {
         let mut filter = empty_filter(rows.len());
-        let first_block = out.next_number;
-        let (mut layer, mut last_keys) = (Layer::default(), RowBuffer::default());
-        let mut block = new_block();
+        let first_block = self.next_number;
+        let mut layer = Layer { rows: rows.len() as u64, ..Layer::default() };
+        let (mut last_keys, mut ends, mut start) = (Vec::new(), Vec::new(), 0);
+        let stored = &mut self.stored;
+        stored.clear();
+        stored.reserve(rows.iter().copied().map(row_bytes).sum::<usize>() / 8 * 9 + block_bytes);
         for (number, &(key, value)) in rows.iter().enumerate() {
             if number % PRELOADED_ROWS == 0 {
                 preload(&rows[number..rows.len().min(number + PRELOADED_ROWS)]);
@@ -68,22 +93,46 @@ impl Layer {
             assert!(number == 0 || rows[number - 1].0 < key, "the keys of a layer ascend");
             FilterKey::of(key).add_to(&mut filter);
             layer.tombstones += u64::from(value.is_none());
-            encode_row((key, value), &mut block);
-            let next = rows.get(number + 1);
-            if next.is_none_or(|next| block.len() + row_bytes(*next) > block_bytes) {
-                last_keys.push((key, None));
-                layer.bytes += block.len() as u64;
-                out.push(Layout::Rows, std::mem::replace(&mut block, new_block()));
+            encode_row((key, value), stored);
+            let bytes = stored.len() - start;
+            if rows.get(number + 1).is_none_or(|next| bytes + row_bytes(*next) > block_bytes) {
+                encode_row((key, None), &mut last_keys);
+                layer.bytes += bytes as u64;
+                seal(self.keys, Context::Block(self.next_number), Layout::Rows, stored, start);
+                self.next_number += 1;
+                start = stored.len();
+                ends.push(start);
             }
         }
-        (layer.blocks, layer.rows) = (first_block..out.next_number, rows.len() as u64);
-        let index =
-            LayerIndex { filter: filter.into(), last_keys: Arc::new(last_keys.compacted()) };
-        index.encode(&mut block);
-        out.push(Layout::KeysAfter(block.len() - index.last_keys.encoded().len()), block);
-        (layer, index)
+        layer.blocks = first_block..self.next_number;
+        self.next_number += 1;
+        let index = LayerIndex { filter: filter.into(), list: BlockList::new(&last_keys, ends) };
+        self.transaction.add(self.keys, &mut layer, &index, stored)?;
+        Ok((layer, index))
     }
 
+    /// Writes a layer of another file. Its blocks keep their numbers.
+    pub(crate) fn copy(
+        &mut self,
+        mut layer: Layer,
+        index: LayerIndex,
+        blocks: &[Block],
+    ) -> Result<Layer, Fault> {
+        self.stored.clear();
+        let mut ends = Vec::new();
+        for (number, block) in layer.blocks.clone().zip(blocks) {
+            let start = self.stored.len();
+            self.stored.extend_from_slice(block);
+            seal(self.keys, Context::Block(number), Layout::Rows, &mut self.stored, start);
+            ends.push(self.stored.len());
+        }
+        let index = LayerIndex { list: BlockList::new(index.list.encoded_keys(), ends), ..index };
+        self.transaction.add(self.keys, &mut layer, &index, &mut self.stored)?;
+        Ok(layer)
+    }
+}
+
+impl Layer {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         for number in [self.blocks.start, self.blocks.end, self.bytes, self.rows, self.tombstones] {
             encode_number(number, out);
@@ -92,12 +141,16 @@ impl Layer {
 
     pub(crate) fn decode(encoded: &mut &[u8]) -> Layer {
         let [start, end, bytes, rows, tombstones] = std::array::from_fn(|_| decode_number(encoded));
-        Layer { blocks: start..end, bytes, rows, tombstones }
+        Layer { blocks: start..end, bytes, rows, tombstones, place: None }
     }
 
     /// Returns the numbers of the data blocks with the keys from `key` on.
-    pub(crate) fn blocks_from(&self, index: &LayerIndex, key: &[u8]) -> Range<u64> {
-        self.blocks.start + index.last_keys.seek(key) as u64..self.blocks.end
+    pub(crate) fn blocks_from(&self, list: &BlockList, key: &[u8]) -> Range<u64> {
+        self.blocks.start + list.last_keys.seek(key) as u64..self.blocks.end
+    }
+
+    pub(crate) fn place(&self) -> &Place {
+        self.place.as_ref().expect("a layer in the current layout has a place")
     }
 }
 
@@ -109,40 +162,31 @@ impl LayerIndex {
 
     /// Returns the memory of this index in bytes.
     pub(crate) fn memory(&self) -> usize {
-        size_of_val(&*self.filter) + size_of::<RowBuffer>() + self.last_keys.memory()
-    }
-
-    fn encode(&self, out: &mut Vec<u8>) {
-        encode_number(self.filter.len() as u64, out);
-        out.extend(self.filter.iter().flat_map(|word| word.to_le_bytes()));
-        out.extend_from_slice(self.last_keys.encoded());
-    }
-
-    pub(crate) fn decode(mut block: &[u8]) -> LayerIndex {
-        let words = decode_number(&mut block) as usize;
-        let (filter, last_keys) = block.split_at(words * size_of::<u64>());
-        LayerIndex {
-            filter: filter.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect(),
-            last_keys: Arc::new(decode_rows(last_keys).collect::<RowBuffer>().compacted()),
-        }
+        let BlockList { last_keys, ends } = &*self.list;
+        size_of_val(&*self.filter)
+            + size_of::<BlockList>()
+            + last_keys.memory()
+            + size_of_val(&ends[..])
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl BlockList {
+    pub(crate) fn new(encoded_keys: &[u8], ends: Vec<usize>) -> Arc<BlockList> {
+        let last_keys = decode_rows(encoded_keys).collect::<RowBuffer>().compacted();
+        Arc::new(BlockList { last_keys, ends })
+    }
 
-    #[test]
-    fn blocks_are_bounded_and_the_filter_rejects_most_missing_keys() {
-        let keys: Vec<[u8; 4]> = (0..20_000u32).map(u32::to_be_bytes).collect();
-        let (present, missing) = keys.split_at(10_000);
-        let rows: Vec<Row<'_>> = present.iter().map(|key| (&key[..], None)).collect();
-        let mut out = NewBlocks { next_number: 7, blocks: Vec::new() };
-        Layer::build(&rows, BLOCK_BYTES_MAX, &mut out);
-        let index = LayerIndex::decode(&out.blocks.pop().unwrap().2);
-        assert!(out.blocks.iter().all(|(.., block)| block.len() <= BLOCK_BYTES_MAX));
-        assert!(present.iter().all(|key| index.may_contain(FilterKey::of(key))));
-        let passed = missing.iter().filter(|key| index.may_contain(FilterKey::of(*key))).count();
-        assert!(passed < 150, "{passed}");
+    pub(crate) fn encoded_keys(&self) -> &[u8] {
+        self.last_keys.encoded()
+    }
+
+    pub(crate) fn ends(&self) -> &[usize] {
+        &self.ends
+    }
+
+    /// Returns the stored bytes of some blocks, which are counted from the first of the layer.
+    pub(crate) fn bytes_of(&self, positions: Range<usize>) -> Range<usize> {
+        let start = |position: usize| position.checked_sub(1).map_or(0, |last| self.ends[last]);
+        start(positions.start)..start(positions.end)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use onebox_service::Fault;
 
+use super::layer::{BlockList, Layer};
 use super::regions::Region;
 use super::{Block, CheckpointReader};
 use crate::state::row_buffer::{Row, decode_row};
@@ -20,7 +21,7 @@ pub(crate) struct CheckpointScan<'a> {
     /// The regions after the current one.
     regions: &'a [Arc<Region>],
     /// The layers of the current region, from the newest to the oldest.
-    cursors: Vec<Cursor>,
+    cursors: Vec<Cursor<'a>>,
 }
 
 /// A row in a block.
@@ -31,7 +32,10 @@ pub(crate) struct CheckpointRow {
 }
 
 /// A position in a layer.
-struct Cursor {
+struct Cursor<'a> {
+    layer: &'a Layer,
+    list: Arc<BlockList>,
+
     /// `None` at the end of the layer.
     row: Option<CheckpointRow>,
     /// The blocks after the current one.
@@ -77,11 +81,16 @@ impl<'a> CheckpointScan<'a> {
         self.to.is_some_and(|to| key >= to)
     }
 
-    fn enter(&mut self, region: &Arc<Region>) -> Result<(), Fault> {
+    fn enter(&mut self, region: &'a Arc<Region>) -> Result<(), Fault> {
         self.cursors.clear();
         let from = self.from.max(&region.first_key);
         for (layer, index) in region.layers.iter().zip(&*self.checkpoint.index(region)?).rev() {
-            let mut cursor = Cursor { row: None, blocks: layer.blocks_from(index, from) };
+            let mut cursor = Cursor {
+                row: None,
+                layer,
+                list: index.list.clone(),
+                blocks: layer.blocks_from(&index.list, from),
+            };
             cursor.skip_while(self.checkpoint, from, |key| key < from)?;
             self.cursors.push(cursor);
         }
@@ -89,7 +98,7 @@ impl<'a> CheckpointScan<'a> {
     }
 }
 
-impl Cursor {
+impl Cursor<'_> {
     /// Moves to the first row whose key is not skipped. A fault names the key `near`.
     fn skip_while(
         &mut self,
@@ -99,7 +108,7 @@ impl Cursor {
     ) -> Result<(), Fault> {
         loop {
             if let Some(CheckpointRow { block, offset }) = &mut self.row {
-                let content = block.content();
+                let content = &block[..];
                 let mut rest = &content[*offset..];
                 while !rest.is_empty() {
                     *offset = content.len() - rest.len();
@@ -110,7 +119,7 @@ impl Cursor {
             }
             self.row = None;
             let Some(number) = self.blocks.next() else { return Ok(()) };
-            let block = Rc::new(checkpoint.block(number, near)?);
+            let block = Rc::new(checkpoint.block((self.layer, &self.list), number, near)?);
             self.row = Some(CheckpointRow { block, offset: 0 });
         }
     }
@@ -126,6 +135,6 @@ impl CheckpointRow {
     }
 
     fn decode(&self) -> Row<'_> {
-        decode_row(&mut &self.block.content()[self.offset..])
+        decode_row(&mut &self.block[self.offset..])
     }
 }

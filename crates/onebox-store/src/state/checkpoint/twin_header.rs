@@ -1,10 +1,11 @@
 //! A file whose first sector is updated atomically, although a power loss can garble an unsynced
 //! sector.
 //!
-//! redb updates the roots of its trees in place, in the first sector. All other pages are copied on
-//! write. So this file stores the first sector in two alternating copies, each with a number and a
-//! checksum. The copy that was synced last is never overwritten. FORMAT.md specifies the layout.
+//! A commit changes the first sector in place, and writes all other bytes to free sectors. So this
+//! file stores the first sector in two alternating copies, each with a number and a checksum. The
+//! copy that was synced last is never overwritten. FORMAT.md specifies the layout.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use onebox_service::Fault;
@@ -33,12 +34,15 @@ struct Header {
     /// The number of the durable copy. The next write goes to the other one.
     durable: u64,
     written: bool,
+    /// One copy has other content, or is damaged.
+    copies_differ: bool,
 }
 
 impl TwinHeader {
     /// Opens the file. An empty file stays empty.
     pub(crate) fn open(file: Arc<dyn DiskFile>) -> Result<TwinHeader, Fault> {
-        let mut header = Header { sector: vec![0; SECTOR], durable: 0, written: false };
+        let mut header =
+            Header { sector: vec![0; SECTOR], durable: 0, written: false, copies_differ: false };
         let len = file.len()?;
         if len > 0 {
             // The file must be synced before it is read, because of this sequence: a process writes
@@ -47,6 +51,7 @@ impl TwinHeader {
             // durable copy. Then the power fails.
             file.sync()?;
             let copies = [read_copy(&*file, len, 0)?, read_copy(&*file, len, 1)?];
+            let copies_differ = !matches!(&copies, [Some(even), Some(odd)] if even.1 == odd.1);
             let newest = copies.into_iter().flatten().max_by_key(|(number, _)| *number);
             let Some((number, sector)) = newest else {
                 return Err(corruption(
@@ -54,7 +59,7 @@ impl TwinHeader {
                     "both copies of the first sector are corrupt".to_owned(),
                 ));
             };
-            header = Header { sector, durable: number, written: false };
+            header = Header { sector, durable: number, written: false, copies_differ };
         }
         Ok(TwinHeader { file, header: Mutex::new(header) })
     }
@@ -87,6 +92,7 @@ impl TwinHeader {
             let mut header = self.header();
             header.sector[offset as usize..][..header_len].copy_from_slice(to_header);
             header.written = true;
+            header.copies_differ = true;
             let number = header.durable + 1;
             self.file.write_at(copy_offset(number), &encode_copy(number, &header.sector))?;
         }
@@ -110,6 +116,22 @@ impl TwinHeader {
             header.durable += 1;
         }
         Ok(())
+    }
+
+    /// Makes both copies equal, so that damage to one of them cannot bring back an earlier state.
+    pub(crate) fn complete_copies(&self) -> Result<(), Fault> {
+        if self.header().copies_differ {
+            let sector = self.header().sector.clone();
+            self.write_at(0, &sector)?;
+            self.sync()?;
+            self.header().copies_differ = false;
+        }
+        Ok(())
+    }
+
+    /// See [`DiskFile::discard`].
+    pub(crate) fn discard(&self, Range { start, end }: Range<u64>) {
+        self.file.discard(start + SECTOR_BYTES..end + SECTOR_BYTES);
     }
 
     fn header(&self) -> MutexGuard<'_, Header> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use onebox_service::Fault;
 
-use super::{CheckpointReader, CheckpointRow, Region, decode_row};
+use super::{BlockList, CheckpointReader, CheckpointRow, Layer, Region, decode_row};
 
 /// A descending scan of `from <= key < to` in progress.
 pub(crate) struct BackwardScan<'a> {
@@ -17,11 +17,14 @@ pub(crate) struct BackwardScan<'a> {
     /// The regions of the range before the current one.
     regions: &'a [Arc<Region>],
     /// The layers of the current region, from the oldest to the newest.
-    cursors: Vec<Cursor>,
+    cursors: Vec<Cursor<'a>>,
 }
 
 /// A position in a layer.
-struct Cursor {
+struct Cursor<'a> {
+    layer: &'a Layer,
+    list: Arc<BlockList>,
+
     /// The remaining rows of the current block, in ascending order.
     rows: Vec<CheckpointRow>,
     /// The blocks of the range before the current one.
@@ -57,27 +60,32 @@ impl<'a> BackwardScan<'a> {
         }
     }
 
-    fn enter(&mut self, region: &Arc<Region>) -> Result<(), Fault> {
+    fn enter(&mut self, region: &'a Arc<Region>) -> Result<(), Fault> {
         self.cursors.clear();
         for (layer, index) in region.layers.iter().zip(&*self.checkpoint.index(region)?) {
-            let Range { start, end } = layer.blocks_from(index, self.from);
-            let end = end.min(layer.blocks_from(index, self.to).start + 1);
-            self.cursors.push(Cursor { rows: Vec::new(), blocks: start..end });
+            let Range { start, end } = layer.blocks_from(&index.list, self.from);
+            let end = end.min(layer.blocks_from(&index.list, self.to).start + 1);
+            self.cursors.push(Cursor {
+                rows: Vec::new(),
+                layer,
+                list: index.list.clone(),
+                blocks: start..end,
+            });
         }
         Ok(())
     }
 }
 
-impl Cursor {
+impl Cursor<'_> {
     /// Reads blocks until the cursor has a row of the range, or the layer ends.
     fn fill(&mut self, checkpoint: &CheckpointReader, keys: Range<&[u8]>) -> Result<(), Fault> {
         while self.rows.is_empty()
             && let Some(number) = self.blocks.next_back()
         {
-            let block = Rc::new(checkpoint.block(number, keys.end)?);
-            let mut rest = block.content();
+            let block = Rc::new(checkpoint.block((self.layer, &self.list), number, keys.end)?);
+            let mut rest = &block[..];
             while !rest.is_empty() {
-                let offset = block.content().len() - rest.len();
+                let offset = block.len() - rest.len();
                 if keys.contains(&decode_row(&mut rest).0) {
                     self.rows.push(CheckpointRow { block: Rc::clone(&block), offset });
                 }

@@ -1,0 +1,88 @@
+//! Bounds the reads, the writes and the space of a checkpoint that is much larger than its caches.
+
+use std::sync::Arc;
+
+use fastrand::Rng;
+use onebox_service::{Format, Keyspace, TenantId, keyspace};
+use onebox_store::memory::MemoryDisk;
+use onebox_store::state::{ScrubProgress, State, StateOptions};
+
+use crate::fixture::{self, Writes};
+
+fn open(disk: &MemoryDisk, cache_bytes: usize) -> State {
+    let options = StateOptions { cache_bytes, ..fixture::options(usize::MAX) };
+    State::open(Arc::new(disk.clone()), options).expect("opens").0
+}
+
+fn random_rows(rng: &mut Rng, count: usize) -> Writes {
+    (0..count)
+        .map(|_| (keyspace::key(TenantId(1), 1, 0, &rng.u64(..)), Some(vec![7; 40])))
+        .collect()
+}
+
+fn flush(state: &mut State, writes: &Writes) {
+    fixture::commit(state, writes, state.applied().index.0 + 1);
+    fixture::flush_all(state).expect("flushes");
+}
+
+#[test]
+fn a_new_random_key_costs_few_bytes_although_the_filters_exceed_the_cache() {
+    let (disk, mut rng) = (fixture::disk_in(Format::V5), Rng::with_seed(1));
+    let mut state = open(&disk, 32 << 20);
+    for _ in 0..40 {
+        flush(&mut state, &random_rows(&mut rng, 5_000));
+    }
+    let written = disk.bytes_written() / 200_000;
+    assert!(written < 6 * 56, "a row of 56 bytes has caused writes of {written} bytes");
+    drop(state);
+
+    let state = open(&disk, 64 << 10);
+    let before = disk.bytes_read();
+    for (key, _) in random_rows(&mut rng, 2_000) {
+        assert_eq!(state.get(&key), Ok(None));
+    }
+    let read = (disk.bytes_read() - before) / 2_000;
+    assert!((512..=4_096).contains(&read), "a new key has read {read} bytes");
+}
+
+#[test]
+fn the_space_of_deleted_rows_returns_after_their_last_reader() {
+    let disk = fixture::disk_in(Format::V5);
+    let used = || {
+        let file = disk.read_file("checkpoint.redb").expect("exists");
+        file.chunks(4_096).filter(|sector| **sector != [0; 4_096]).count()
+    };
+    let mut state = open(&disk, 256 << 10);
+    let mut rows = random_rows(&mut Rng::with_seed(2), 40_000);
+    flush(&mut state, &rows);
+    let (full, reader) = (used(), state.view());
+    rows.sort();
+    flush(&mut state, &rows.drain(1_000..).map(|(key, _)| (key, None)).collect());
+    fixture::flush_all(&mut state).unwrap();
+    assert_eq!(fixture::scan(&reader, &[], &[0xff]).unwrap().len(), 40_000);
+
+    drop(reader);
+    assert!(state.has_space_to_release());
+    fixture::flush_all(&mut state).unwrap();
+    assert!(used() < full / 10 && !state.has_space_to_release(), "{} of {full}", used());
+    drop(state);
+    assert_eq!(fixture::scrub(open(&disk, 0).scrub_job(), 100), Ok(1_000));
+}
+
+#[test]
+fn a_scrub_reaches_the_last_row_during_many_flushes() {
+    for format in fixture::FORMATS {
+        let mut state = open(&fixture::disk_in(format), 1 << 20);
+        let mut rng = Rng::with_seed(3);
+        flush(&mut state, &random_rows(&mut rng, 2_000));
+        let mut job = state.scrub_job();
+        let mut rows_seen = 0;
+        while let ScrubProgress::Ongoing { rows_read, .. } = job.step(20).unwrap() {
+            rows_seen = rows_read;
+            flush(&mut state, &random_rows(&mut rng, 2));
+            job.follow(&state, false);
+        }
+        // Only in the legacy layout does the scrub move to a commit with further rows.
+        assert_eq!(rows_seen.cmp(&2_000), Format::V5.cmp(&format), "{rows_seen}");
+    }
+}
