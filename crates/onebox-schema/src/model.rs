@@ -53,6 +53,8 @@ pub struct Model {
     pub versions: (u32, u32),
     /// JSON responses contain 64-bit integers as numbers.
     pub json_numbers: bool,
+/// In Rust, strings have the type `Text`.
+pub has_inline_text: bool,
     /// All messages of the package, including nested messages, without map entries.
     pub messages: Vec<MessageDescriptor>,
     pub methods: Vec<Method>,
@@ -211,7 +213,7 @@ pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
             let import = read_package(sources, &file)?;
             imports::check_names(&model, &import).map_err(|error| vec![error])?;
             // All parts of a JSON response have the same format.
-            model.imports.push(Model { json_numbers: model.json_numbers, ..import });
+            model.imports.push(Model { json_numbers: model.json_numbers, has_inline_text: model.has_inline_text, ..import });
         }
     }
     Ok(model)
@@ -246,12 +248,11 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     let hooks = hooks::read(&messages, &mut errors);
     let calls = calls::read(&messages, &mut errors);
     let tables = tables::read(&messages, versions.1, &mut errors);
-    let json_numbers = crate::options::service(&service).json_numbers;
+    let options = crate::options::service(&service);
     let model = Model {
         package,
         service,
-        versions,
-        json_numbers,
+        versions, json_numbers: options.json_numbers, has_inline_text: options.inline_text,
         messages,
         methods,
         events,

@@ -73,3 +73,6 @@ pub use values::refusal::{Code, Outcome, Refusal, RefusalMessage, WRONG_PARTITIO
 pub use values::structure::{Struct, StructValue};
 pub use values::timestamp::{Duration, Timestamp};
 pub use values::{budget, caller, fault, identifiers, refusal, timestamp};
+pub use values::text::Text;
+#[doc(hidden)]
+pub use {storage::key_fields, values::prost_with_text, values::wire};

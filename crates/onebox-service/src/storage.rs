@@ -7,3 +7,4 @@ pub mod format;
 pub mod keyspace;
 pub mod row_numbers;
 pub mod version;
+pub mod key_fields;

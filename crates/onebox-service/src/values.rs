@@ -12,3 +12,6 @@ pub mod refusal;
 pub(crate) mod structure;
 pub mod timestamp;
 mod timestamp_text;
+pub mod prost_with_text;
+pub(crate) mod text;
+pub mod wire;

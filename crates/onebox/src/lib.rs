@@ -26,7 +26,7 @@ pub use onebox_service::{
     Convert, Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Method, MethodId,
     Missed, NewRows, Outcome, Page, PageTokens, Prepare, Protection, Query, Read, Reader, Refusal,
     RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable, Service, Signer,
-    Spec, Struct, StructValue, Table, TenantId, Time, Timestamp, To, Tx, refuse, spec,
+    Spec, Struct, StructValue, Table, TenantId, Text, Time, Timestamp, To, Tx, refuse, spec,
 };
 pub use onebox_simulator::{
     Call, CallResult, Operation, ProviderCall, ProviderResponse, Random, SentMessage, Workload,

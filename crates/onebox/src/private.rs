@@ -18,7 +18,7 @@ pub use onebox_service::function::{
 pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::outside_call::{EndpointRequest, HttpCall};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
-pub use onebox_service::workflow;
+pub use onebox_service::{prost_with_text, wire, workflow}; use onebox_service::key_fields::KeyFields;
 use onebox_service::workflow::{Wake, Workflow};
 pub use onebox_service::{
     Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
@@ -29,6 +29,7 @@ pub use onebox_service::{
 use prost::Message;
 pub use {onebox_service, pbjson, prost, serde, serde_json};
 
+use crate::api::json::decode_request_of;
 pub use crate::api::json::{
     VariableError, Variables, add_enumeration, add_scalar, refusal_to_json, request_from_binary,
     request_from_json, response_to_json, set_enumeration, set_scalar,
@@ -76,12 +77,13 @@ pub fn found<R: Row>(row: Option<R>) -> Outcome<R> {
 }
 
 /// Appends the encoding of a key.
-pub fn pack<K: onebox_service::Key>(key: &K, out: &mut Vec<u8>) {
-    onebox_service::keyspace::pack_onto(key, out);
+#[inline]
+pub fn pack<K: KeyFields>(key: &K, out: &mut Vec<u8>) {
+    key.append_to(out);
 }
 
 /// Returns the encoding of a key. Its capacity is large enough for the rest of an index entry.
-pub fn packed<K: onebox_service::Key>(key: &K) -> Vec<u8> {
+pub fn packed<K: KeyFields>(key: &K) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     pack(key, &mut out);
     out
@@ -134,7 +136,7 @@ pub fn run_read<P: Prepare>(reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<
 }
 
 fn decode_request<M: Method>(request: &[u8]) -> Outcome<M::Request> {
-    M::Request::decode(request).map_err(|error| {
+    decode_request_of::<M>(request).map_err(|error| {
         Refusal::platform(
             Code::InvalidArgument,
             format!("the body is not an encoded request of {}: {error}", M::NAME),
@@ -147,7 +149,7 @@ fn decode_request<M: Method>(request: &[u8]) -> Outcome<M::Request> {
 /// # Errors
 /// Returns a description if the bytes cannot be decoded.
 pub fn apply_event<E: Apply>(bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
-    let event = E::decode(bytes).map_err(|error| format!("the event does not decode: {error}"))?;
+    let event = E::read_event(bytes).map_or_else(|| E::decode(bytes), Ok); let event = event.map_err(|error| format!("the event does not decode: {error}"))?;
     expected_keys::of_event(rows, &event);
     rows.apply(event);
     Ok(())

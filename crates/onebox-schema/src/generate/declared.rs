@@ -68,7 +68,7 @@ fn list_text(declared: &Declared<'_>, item: &str) -> String {
     format!(
         "table.{scan}{order}.page(request.page_size, &request.page_token).map(|page| \
          Self::Response {{ {items}: page.rows.into_iter().map(|row| {item}).collect(), \
-         next_page_token: page.next_page_token }})",
+         next_page_token: page.next_page_token.into() }})",
         order = if declared.options.descending { ".rev()" } else { "" },
         items = names::field(declared.item_field.as_ref().expect("a list has items").name()),
     )

@@ -63,7 +63,7 @@ fn row_text(model: &Model, table: &Table) -> String {
          const TABLE: u32 = {id};\n\
          const NAME: &'static str = {name:?};\n\
          const INDEXED: bool = {indexed};\n\
-         {added}{lifetime}\
+         {added}{lifetime}{codec}\
          fn pack_key(&self, out: &mut ::std::vec::Vec<u8>) {{ onebox_private::pack(&{key}, out); \
          }}\n\
          fn pack_indexes(&self, each: &mut dyn ::core::ops::FnMut(u32, bool, ::std::vec::Vec<u8>)) \
@@ -72,7 +72,7 @@ fn row_text(model: &Model, table: &Table) -> String {
         id = table.id,
         name = table.public_name,
         indexed = !table.indexes.is_empty(),
-        added = added_indexes_text(table),
+        added = added_indexes_text(table), codec = super::codecs::functions_text(model, "row", &table.row),
         lifetime = lifetime_text(model, table),
         key = field_values(&table.key),
     )
@@ -186,7 +186,7 @@ fn accessor_text(table: &Table) -> String {
          onebox_private::Table::new(read) }} }}\n\
          /// Returns the row with this primary key ({key_names}), or `None`.\n\
          pub fn get(&self, key: {key_type}) -> ::core::option::Option<{row}> {{ \
-         self.table.get(&key) }}\n\
+         self.table.find(&key) }}\n\
          /// Iterates over all rows, ordered by primary key.\n\
          pub fn all(&self) -> onebox_private::Scan<'t, {row}> {{ self.table.all() }}\n\
          {methods}}}\n",

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use prost::Message;
+
 
 use crate::values::budget::UNLIMITED;
 use crate::{ANONYMOUS, Budget, Caller, EventId, RowCounts, TenantId, Time};
@@ -131,10 +131,9 @@ impl RecordedEvents {
         self.has_run_script |= nested.has_run_script;
     }
 
-    pub(crate) fn push(&mut self, id: EventId, event: &impl Message) -> usize {
+    pub(crate) fn push(&mut self, id: EventId, write: impl FnOnce(&mut Vec<u8>)) -> usize {
         let start = self.bytes.len();
-        // Encoding into a Vec cannot fail.
-        let _ = event.encode(&mut self.bytes);
+        write(&mut self.bytes);
         self.events.push((id, start..self.bytes.len()));
         self.bytes.len() - start
     }

@@ -17,6 +17,7 @@ use foundationdb_tuple::TuplePack;
 use prost::Message;
 
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
+use crate::storage::key_fields::KeyFields;
 use crate::storage::keyspace::{self, Bytes, Direction};
 use crate::{AddedIndex, Lifetime, Read, Rows};
 
@@ -48,6 +49,11 @@ pub trait Row: Message + Default {
     /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
     /// true for a unique index, and the encoding of the indexed fields of this row.
     fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>));
+#[doc(hidden)]
+fn write_row(&self, out: &mut Vec<u8>) { self.encode_raw(out); }
+/// Returns `None` if prost must decode the row.
+#[doc(hidden)]
+fn read_row(_bytes: &[u8]) -> Option<Self> { None }
 }
 
 /// Read access to one table. Generated code wraps it in an accessor whose methods have the names of
@@ -69,10 +75,16 @@ impl<'t, R: Row> Table<'t, R> {
         read_row(self.read, &|out| keyspace::pack_onto(key, out))
     }
 
-    /// Returns the row with these values in the unique index number `index`, or `None`.
+    /// Like [`Table::get`], and faster.
+#[doc(hidden)]
+#[inline]
+pub fn find(&self, key: &impl KeyFields) -> Option<R> { read_row(self.read, &|out| key.append_to(out)) }
+
+/// Returns the row with these values in the unique index number `index`, or `None`.
     pub fn unique(&self, index: u32, fields: &impl Key) -> Option<R> {
         let primary = self.read.get(R::TABLE, index, &|out| keyspace::pack_onto(fields, out))?;
-        Some(decode(&row_of_entry(self.read, R::TABLE, &primary)))
+let row = read_row(self.read, &|out| out.extend_from_slice(&primary));
+Some(row.unwrap_or_else(|| missing_row(R::TABLE)))
     }
 
     /// Iterates over the rows whose first fields in index number `index` have the values `prefix`.
@@ -149,7 +161,7 @@ impl<'t, R: Row> Scan<'t, R> {
         let mut from = Vec::with_capacity(32);
         keyspace::pack_head(read.tenant(), R::TABLE, index, &mut from);
         prefix(&mut from);
-        let to = keyspace::end_of_prefix(from.clone());
+        let to = [&from[..], &[0xff]].concat();
         Scan::between(read, index, from.len(), (from, to))
     }
 
@@ -380,16 +392,22 @@ fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8
 /// Returns the encoded row to which an index entry refers.
 pub(crate) fn row_of_entry(read: &dyn Read, table: u32, primary: &[u8]) -> Bytes {
     let row = read.get(table, 0, &|out| out.extend_from_slice(primary));
-    row.unwrap_or_else(|| panic!("an index of table {table} refers to a row that does not exist"))
-}
+    row.unwrap_or_else(|| missing_row(table)) }
 
+fn missing_row(table: u32) -> ! { panic!("an index of table {table} refers to a row that does not exist") }
+
+#[inline]
 fn read_row<R: Row>(read: &dyn Read, primary: &dyn Fn(&mut Vec<u8>)) -> Option<R> {
     let mut row = None;
     read.with_value((R::TABLE, 0), primary, &mut |value| row = Some(decode(value)));
     row
 }
 
-pub(crate) fn decode<R: Row>(value: &[u8]) -> R {
+#[inline]
+pub(crate) fn decode<R: Row>(value: &[u8]) -> R { R::read_row(value).unwrap_or_else(|| decode_with_prost(value)) }
+
+#[inline(never)]
+fn decode_with_prost<R: Row>(value: &[u8]) -> R {
     R::decode(value)
         .unwrap_or_else(|error| panic!("cannot decode a row of table {}: {error}", R::NAME))
 }

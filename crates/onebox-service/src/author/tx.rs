@@ -371,7 +371,7 @@ impl<'a> Tx<'a> {
     pub fn record<E: Apply>(&mut self, event: E) {
         self.require_version(E::NAME, event.needed_version());
         self.access.charge(Resource::Events, 1);
-        let bytes = self.recorded.push(E::ID, &event);
+        let bytes = self.recorded.push(E::ID, |out| event.write_event(out));
         self.access.charge(Resource::Bytes, bytes);
         self.rows().apply(event);
     }
@@ -522,8 +522,7 @@ impl<'a> Rows<'a> {
 
     pub(crate) fn put_message<R: Row>(&mut self, row: &R) {
         let mut value = self.access.take_value_buffer();
-        // Unlike `encode`, this does not compute the length first.
-        row.encode_raw(&mut value);
+        row.write_row(&mut value);
         self.put_value((R::TABLE, 0), &|out| row.pack_key(out), &value);
         self.access.value_buffer.set(value);
     }

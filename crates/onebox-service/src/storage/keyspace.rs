@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use foundationdb_tuple::{Element, PackResult, TupleDepth, TuplePack, TupleUnpack};
 
+use super::key_fields::{KeyFields, first_zero};
 use crate::{Fault, TenantId};
 
 /// An immutable, shared byte string.
@@ -164,17 +165,14 @@ pub trait KeyspaceMut: Keyspace {
 }
 
 /// Appends the prefix that all keys of an index share.
+#[inline]
 pub fn pack_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
-    // Every access to a row runs this function, and `pack_onto` takes several times as long.
-    if let (Ok(tenant @ 1..), Ok(table @ 1..), 0) = (tenant.0.try_into(), table.try_into(), index) {
-        return out.extend_from_slice(&[0x15, tenant, 0x15, table, 0x14]);
-    }
-    for number in [tenant.0, table.into(), index.into()] {
-        let length = 8 - number.leading_zeros() / 8;
-        out.push(0x14 + length as u8);
-        (0..length).rev().for_each(|byte| out.push((number >> (8 * byte)) as u8));
-    }
-}
+match (tenant.0.try_into(), table.try_into(), index) {
+(Ok(tenant @ 1..), Ok(table @ 1..), 0) => out.extend_from_slice(&[0x15, tenant, 0x15, table, 0x14]),
+_ => pack_long_head(tenant, table, index, out),
+} }
+
+fn pack_long_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) { (tenant.0, table, index).append_to(out); }
 
 /// Returns the tenant in an encoded key, or `None` if the bytes are not a key.
 #[must_use]
@@ -183,11 +181,21 @@ pub fn tenant_of(mut key: &[u8]) -> Option<TenantId> {
 }
 
 /// An integer is encoded as 0x14 plus the number of its bytes, and these bytes, big endian.
-#[inline]
+#[inline(always)]
 fn take_number(key: &mut &[u8]) -> Option<u64> {
+let (number, rest) = match *key {
+[0x15, number, rest @ ..] => ((*number).into(), rest),
+[0x14, rest @ ..] => (0, rest),
+long => split_number(long)?,
+};
+*key = rest;
+Some(number)
+}
+
+fn split_number(mut key: &[u8]) -> Option<(u64, &[u8])> {
     let length = key.split_off_first()?.checked_sub(0x14).filter(|length| *length <= 8)?;
     let bytes = key.split_off(..usize::from(length))?;
-    Some(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+    Some((bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)), key))
 }
 
 /// Returns the first bytes of a key that decide [`is_of_platform`]: the tenant and the table, or
@@ -215,7 +223,8 @@ pub fn is_of_platform(mut key: &[u8]) -> bool {
 #[must_use]
 #[inline]
 pub fn split_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
-    let (mut last, mut next) = (0, 0);
+    if !matches!(key, [.., 0x15, _] | [.., 0x14] | [.., 0x16, _, _] | [.., 0x17, _, _, _] | [.., 0x18, _, _, _, _]) { return None; }
+let (mut last, mut next) = if let [0x15, _, 0x15, _, 0x14, ..] = key { (4, 5) } else { (0, 0) };
     while let Some(&code) = key.get(next) {
         last = next;
         next += 1;
@@ -223,7 +232,7 @@ pub fn split_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
             0x0c..=0x1c => next += usize::from(code.abs_diff(0x14)),
             // Bytes and text end with a zero that no 0xff follows.
             0x01 | 0x02 => loop {
-                next += key.get(next..)?.iter().position(|byte| *byte == 0)? + 1;
+                next += first_zero(key.get(next..)?)? + 1;
                 if key.get(next) != Some(&0xff) {
                     break;
                 }

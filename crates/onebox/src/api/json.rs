@@ -6,7 +6,7 @@
 
 use std::marker::PhantomData;
 
-use onebox_service::{BadRequest, Duration, Method, RefusalMessage, Timestamp};
+use onebox_service::{BadRequest, Duration, Method, RefusalMessage, Text, Timestamp};
 use prost::Message;
 use serde::de::value::StrDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, DeserializeSeed};
@@ -58,7 +58,7 @@ where
         request.set(name, text).map_err(|error| bad_variable(name, text, &error))?;
     }
     request.check_rules()?;
-    Ok(request.encode_to_vec())
+    Ok(encode_request_of::<M>(&request, body.len()))
 }
 
 /// Decodes a request of `M` from protobuf and returns its canonical encoding.
@@ -66,14 +66,20 @@ where
 /// # Errors
 /// Returns the reason if the bytes are invalid or break a rule of the schema.
 pub fn request_from_binary<M: Method<Request: Rules>>(body: &[u8]) -> Result<Vec<u8>, BadRequest> {
-    let request = M::Request::decode(body);
+    let request = decode_request_of::<M>(body);
     let request = request.map_err(|error| BadRequest {
         problem: format!("the bytes are not a {} request: {error}", M::NAME),
         ..BadRequest::default()
     })?;
     request.check_rules()?;
-    Ok(request.encode_to_vec())
+    Ok(encode_request_of::<M>(&request, body.len()))
 }
+
+pub(crate) fn decode_request_of<M: Method>(bytes: &[u8]) -> Result<M::Request, prost::DecodeError> { M::read_request(bytes).map_or_else(|| M::Request::decode(bytes), Ok) }
+
+fn encode_request_of<M: Method>(request: &M::Request, bytes_expected: usize) -> Vec<u8> {
+// A codec needs a few spare bytes.
+let mut bytes = Vec::with_capacity(bytes_expected + 16); M::write_request(request, &mut bytes); bytes }
 
 /// Converts an encoded response of `M` to JSON.
 ///
@@ -268,6 +274,7 @@ scalars! {
     f32: |text| number(text, "a number"),
     f64: |text| number(text, "a number"),
     String: |text| Ok(text.to_owned()),
+    Text: |text| Ok(text.into()),
     Timestamp: |text| Timestamp::read_time_or_date(text),
     Duration: |text| Duration::read(text).map_err(|_| "a duration in seconds like 90s"),
     Vec<u8>: |text| bytes(text),

@@ -4,7 +4,8 @@
 use std::fmt::Arguments;
 
 use onebox_service::{BadRequest, Duration, Method, Timestamp};
-use prost::Message;
+
+use crate::api::json::decode_request_of;
 
 /// A time, a duration, or a message that contains some. Generated code implements it.
 pub trait Times {
@@ -54,5 +55,5 @@ pub fn check_times_in(field: Arguments<'_>, value: &impl Times) -> Result<(), Ba
 /// # Errors
 /// The invalid value, with the path of its field.
 pub fn check_request_times<M: Method<Request: Times>>(request: &[u8]) -> Result<(), BadRequest> {
-    M::Request::decode(request).map_or(Ok(()), |request| request.check_times())
+    decode_request_of::<M>(request).map_or(Ok(()), |request| request.check_times())
 }

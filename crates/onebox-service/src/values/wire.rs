@@ -1,0 +1,222 @@
+//! The parts of generated codecs. They are a fast path beside prost, with equal results.
+//!
+//! A codec writes the same bytes as prost. It reads only fields that it knows, in the order of
+//! their numbers, and leaves all other input and all errors to prost.
+
+use prost::Message;
+
+use crate::{Duration, Text, Timestamp};
+
+const VARINT: u64 = 0;
+const DELIMITED: u64 = 2;
+
+/// A message with a codec.
+pub trait Codec: Message + Default {
+    /// Appends the encoding.
+    fn write(&self, out: &mut Vec<u8>);
+    /// Returns `None` if prost must decode these bytes.
+    fn read(input: &[u8]) -> Option<Self>;
+}
+
+/// The encoding of a type of protobuf, whose type in Rust is `T`. `field` is a field's number.
+pub trait Encoding<T> {
+    /// The wire type.
+    const WIRE: u64;
+    /// Appends the tag and the value.
+    fn put(field: u64, value: &T, out: &mut Vec<u8>);
+    /// Removes a value without its tag.
+    fn take_value(input: &mut &[u8]) -> Option<T>;
+
+    /// Removes the field, if the input begins with it.
+    #[inline(always)]
+    fn take(field: u64, input: &mut &[u8]) -> Option<Option<T>> {
+        if take_tag(field << 3 | Self::WIRE, input) { Self::take_value(input).map(Some) } else { Some(None) }
+    }
+
+    /// Like [`Encoding::take`], for a field without presence.
+    #[inline(always)]
+    fn take_plain(field: u64, input: &mut &[u8]) -> Option<T> where T: Default {
+        if take_tag(field << 3 | Self::WIRE, input) { Self::take_value(input) } else { Some(T::default()) }
+    }
+
+    /// Removes the elements of a list that is not packed.
+    #[inline]
+    fn take_all(field: u64, input: &mut &[u8]) -> Option<Vec<T>> {
+        let mut all = Vec::new();
+        while take_tag(field << 3 | Self::WIRE, input) { all.push(Self::take_value(input)?); }
+        Some(all)
+    }
+}
+
+/// `bool`, enums, and the integers without a prefix or with `u`.
+pub struct Varint;
+/// `sint32` and `sint64`.
+pub struct Zigzag;
+/// `string` and `bytes`.
+pub struct Delimited;
+/// Messages.
+pub struct Nested;
+
+macro_rules! varints {
+    ($($encoding:ident $type:ty: |$value:ident| $encode:expr, $decode:expr;)*) => {
+        $(impl Encoding<$type> for $encoding {
+            const WIRE: u64 = VARINT;
+
+            #[inline]
+            fn put(field: u64, &$value: &$type, out: &mut Vec<u8>) {
+                put_pair(field << 3 | VARINT, $encode, out);
+            }
+
+            #[inline(always)]
+            fn take_value(input: &mut &[u8]) -> Option<$type> {
+                let $value = take_varint(input)?;
+                Some($decode)
+            }
+        })*
+    };
+}
+varints! {
+    Varint bool: |it| it.into(), it != 0;
+    Varint u32: |it| it.into(), it as u32;
+    Varint u64: |it| it, it;
+    Varint i32: |it| it as u64, it as i32;
+    Varint i64: |it| it as u64, it as i64;
+    Zigzag i32: |it| zigzag(it.into()), unzigzag(u64::from(it as u32)) as i32;
+    Zigzag i64: |it| zigzag(it), unzigzag(it);
+}
+
+macro_rules! strings {
+    ($($type:ty: |$bytes:ident| $decode:expr;)*) => {
+        $(impl Encoding<$type> for Delimited {
+            const WIRE: u64 = DELIMITED;
+
+            #[inline]
+            fn put(field: u64, value: &$type, out: &mut Vec<u8>) {
+                let bytes: &[u8] = value.as_ref();
+                put_pair(field << 3 | DELIMITED, bytes.len() as u64, out);
+                out.extend_from_slice(bytes);
+            }
+
+            #[inline(always)]
+            fn take_value(input: &mut &[u8]) -> Option<$type> {
+                let $bytes = take_delimited(input)?;
+                Some($decode.into())
+            }
+        })*
+    };
+}
+strings! {
+    Vec<u8>: |bytes| bytes;
+    String: |bytes| str::from_utf8(bytes).ok()?;
+    Text: |bytes| str::from_utf8(bytes).ok()?;
+}
+
+impl<M: Codec> Encoding<M> for Nested {
+    const WIRE: u64 = DELIMITED;
+
+    /// Most lengths need one byte, so the message is written before its length is known.
+    #[inline]
+    fn put(field: u64, value: &M, out: &mut Vec<u8>) {
+        put_pair(field << 3 | DELIMITED, 0, out);
+        let start = out.len();
+        value.write(out);
+        match out.len() - start {
+            length @ ..0x80 => out[start - 1] = length as u8,
+            _ => insert_length(start, out),
+        }
+    }
+
+    #[inline]
+    fn take_value(input: &mut &[u8]) -> Option<M> { M::read(take_delimited(input)?) }
+}
+
+macro_rules! times {
+    ($($type:ident)*) => {
+        $(impl Codec for $type {
+            #[inline]
+            fn write(&self, out: &mut Vec<u8>) {
+                if self.seconds != 0 {
+                    Varint::put(1, &self.seconds, out);
+                }
+                if self.nanos != 0 {
+                    Varint::put(2, &self.nanos, out);
+                }
+            }
+
+            fn read(mut input: &[u8]) -> Option<$type> {
+                let seconds = Varint::take_plain(1, &mut input)?;
+                let nanos = Varint::take_plain(2, &mut input)?;
+                input.is_empty().then_some($type { seconds, nanos })
+            }
+        })*
+    };
+}
+times!(Timestamp Duration);
+
+fn zigzag(number: i64) -> u64 { ((number << 1) ^ (number >> 63)) as u64 }
+
+fn unzigzag(number: u64) -> i64 { (number >> 1) as i64 ^ -((number & 1) as i64) }
+
+/// Appends two varints.
+#[inline(always)]
+fn put_pair(tag: u64, number: u64, out: &mut Vec<u8>) {
+    if tag | number < 0x80 { out.extend_from_slice(&[tag as u8, number as u8]); } else { put_long_pair(tag, number, out); }
+}
+
+/// Appends a fixed number of bytes and removes the surplus, which needs no call of `memcpy`.
+fn put_long_pair(mut tag: u64, mut number: u64, out: &mut Vec<u8>) {
+    while tag >= 0x80 { out.push(tag as u8 | 0x80); tag >>= 7; }
+    let start = out.len();
+    out.extend_from_slice(&[0; 16]);
+    let bytes = out.last_chunk_mut::<16>().expect("they were just added");
+    bytes[0] = tag as u8;
+    for (at, byte) in bytes.iter_mut().enumerate().skip(1) {
+        if number < 0x80 { *byte = number as u8; return out.truncate(start + at + 1); }
+        *byte = number as u8 | 0x80;
+        number >>= 7;
+    }
+}
+
+/// Replaces the byte before `start` by the number of the following bytes.
+#[cold]
+fn insert_length(start: usize, out: &mut Vec<u8>) {
+    let mut length = Vec::new();
+    prost::encoding::encode_varint((out.len() - start) as u64, &mut length);
+    out.splice(start - 1..start, length);
+}
+
+#[inline(always)]
+fn take_tag(tag: u64, input: &mut &[u8]) -> bool {
+    let mut rest = *input;
+    let found = match tag { ..0x80 => rest.split_off_first().map(|byte| u64::from(*byte)), _ => take_varint(&mut rest) };
+    if found == Some(tag) { *input = rest; }
+    found == Some(tag)
+}
+
+#[inline(always)]
+fn take_varint(input: &mut &[u8]) -> Option<u64> {
+    let (number, length) = match **input {
+        [first @ ..0x80, ..] => (first.into(), 1),
+        [first, second @ ..0x80, ..] => (u64::from(first & 0x7f) | u64::from(second) << 7, 2),
+        _ => long_varint(input)?,
+    };
+    *input = input.get(length..)?;
+    Some(number)
+}
+
+/// Returns the number and its length.
+fn long_varint(input: &[u8]) -> Option<(u64, usize)> {
+    let mut number = 0;
+    for at in 0..10 {
+        let byte = *input.get(at)?;
+        number |= u64::from(byte & 0x7f) << (7 * at);
+        if byte < 0x80 { return (at < 9 || byte < 2).then_some((number, at + 1)); }
+    }
+    None
+}
+
+#[inline(always)]
+fn take_delimited<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(take_varint(input)?).ok()?;
+    input.split_off(..length)
+}
