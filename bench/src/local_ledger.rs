@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ledger::{Ledger, NewAccount, OpenAccountsRequest, TransferBatchRequest, TransferRequest};
+use onebox::Text;
 use onebox::private::prost::Message;
 use onebox_replica::{Input, Limits};
 use onebox_store::memory::MemoryDisk;
@@ -69,11 +70,11 @@ impl LocalLedger {
         let payer = self.random.number() % ACCOUNTS;
         let payee = (payer + 1 + self.random.number() % (ACCOUNTS - 1)) % ACCOUNTS;
         let (from, to) = (account_id(payer), account_id(payee));
-        let id = format!("t{:010}", self.transfers);
+        let id = format!("t{:010}", self.transfers).into();
         TransferRequest { id, from, to, amount: 10, ..TransferRequest::default() }
     }
 }
 
-fn account_id(number: u64) -> String {
-    format!("a{number:07}")
+fn account_id(number: u64) -> Text {
+    format!("a{number:07}").into()
 }

@@ -17,7 +17,8 @@ use crate::model::{Model, WELL_KNOWN, names};
 use crate::source::Sources;
 
 mod calls;
-mod codecs; mod debug;
+mod codecs;
+mod debug;
 mod declared;
 mod functions;
 mod json;
@@ -50,7 +51,8 @@ pub(crate) fn module(
         text.push_str(&import_text(import, sources).map_err(failed)?);
     }
     text.push_str(&types_text(model, sources).map_err(failed)?);
-    text.push_str(&codecs::text(model)); text.push_str(&messages::text(model));
+    text.push_str(&codecs::text(model));
+    text.push_str(&messages::text(model));
     text.push_str(&(rules::text(model) + &times::text(model)));
     text.push_str(&sendable::text(model));
     text.push_str(&sendable::replies_text(model));
@@ -142,7 +144,8 @@ fn prost_text(
     for (proto, rust) in external_paths(model) {
         config.extern_path(proto, rust);
     }
-    let prost = if model.has_inline_text { PROST_WITH_TEXT_PATH } else { PROST_PATH }; config.prost_path(prost).btree_map(["."]).skip_debug(debug::without_derived(model));
+    let prost = if model.has_inline_text { PROST_WITH_TEXT_PATH } else { PROST_PATH };
+    config.prost_path(prost).btree_map(["."]).skip_debug(debug::without_derived(model));
     let mut modules = config.generate(requests)?;
     Ok(modules.remove(&module).unwrap_or_default())
 }

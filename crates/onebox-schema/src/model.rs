@@ -53,8 +53,8 @@ pub struct Model {
     pub versions: (u32, u32),
     /// JSON responses contain 64-bit integers as numbers.
     pub json_numbers: bool,
-/// In Rust, strings have the type `Text`.
-pub has_inline_text: bool,
+    /// In Rust, strings have the type `Text`.
+    pub has_inline_text: bool,
     /// All messages of the package, including nested messages, without map entries.
     pub messages: Vec<MessageDescriptor>,
     pub methods: Vec<Method>,
@@ -213,7 +213,11 @@ pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
             let import = read_package(sources, &file)?;
             imports::check_names(&model, &import).map_err(|error| vec![error])?;
             // All parts of a JSON response have the same format.
-            model.imports.push(Model { json_numbers: model.json_numbers, has_inline_text: model.has_inline_text, ..import });
+            model.imports.push(Model {
+                json_numbers: model.json_numbers,
+                has_inline_text: model.has_inline_text,
+                ..import
+            });
         }
     }
     Ok(model)
@@ -252,7 +256,9 @@ fn read_package(sources: &Sources, main: &FileDescriptor) -> Result<Model, Vec<S
     let model = Model {
         package,
         service,
-        versions, json_numbers: options.json_numbers, has_inline_text: options.inline_text,
+        versions,
+        json_numbers: options.json_numbers,
+        has_inline_text: options.inline_text,
         messages,
         methods,
         events,

@@ -182,8 +182,8 @@ pub(crate) struct ServiceOptions {
     pub(crate) retired_refusals: Vec<String>,
     #[prost(string, repeated, tag = "8")]
     pub(crate) retired_hooks: Vec<String>,
-#[prost(bool, tag = "9")]
-pub(crate) inline_text: bool,
+    #[prost(bool, tag = "9")]
+    pub(crate) inline_text: bool,
 }
 
 /// `(google.api.http)`.

@@ -71,8 +71,8 @@ pub use values::fault::{Fault, FaultKind};
 pub use values::identifiers::{EventId, MethodId, TenantId, Time};
 pub use values::refusal::{Code, Outcome, Refusal, RefusalMessage, WRONG_PARTITION, refuse};
 pub use values::structure::{Struct, StructValue};
+pub use values::text::Text;
 pub use values::timestamp::{Duration, Timestamp};
 pub use values::{budget, caller, fault, identifiers, refusal, timestamp};
-pub use values::text::Text;
 #[doc(hidden)]
 pub use {storage::key_fields, values::prost_with_text, values::wire};

@@ -4,7 +4,7 @@
 //! must respect: the active format and the active version of `apply`.
 
 pub mod format;
+pub mod key_fields;
 pub mod keyspace;
 pub mod row_numbers;
 pub mod version;
-pub mod key_fields;

@@ -15,10 +15,10 @@ use onebox_service::function::Runtime;
 pub use onebox_service::function::{
     FunctionInfo, RefusalDecoder, decode_refusal, record, unimplemented,
 };
+use onebox_service::key_fields::KeyFields;
 pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::outside_call::{EndpointRequest, HttpCall};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
-pub use onebox_service::{prost_with_text, wire, workflow}; use onebox_service::key_fields::KeyFields;
 use onebox_service::workflow::{Wake, Workflow};
 pub use onebox_service::{
     Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
@@ -26,6 +26,7 @@ pub use onebox_service::{
     RefusalInfo, RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable,
     Service, Spec, Table, TableInfo, Timestamp, Tx, Verb,
 };
+pub use onebox_service::{prost_with_text, wire, workflow};
 use prost::Message;
 pub use {onebox_service, pbjson, prost, serde, serde_json};
 
@@ -149,7 +150,8 @@ fn decode_request<M: Method>(request: &[u8]) -> Outcome<M::Request> {
 /// # Errors
 /// Returns a description if the bytes cannot be decoded.
 pub fn apply_event<E: Apply>(bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
-    let event = E::read_event(bytes).map_or_else(|| E::decode(bytes), Ok); let event = event.map_err(|error| format!("the event does not decode: {error}"))?;
+    let event = E::read_event(bytes).map_or_else(|| E::decode(bytes), Ok);
+    let event = event.map_err(|error| format!("the event does not decode: {error}"))?;
     expected_keys::of_event(rows, &event);
     rows.apply(event);
     Ok(())

@@ -4,19 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox::Call;
+use onebox::Text;
 
 use crate::*;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Model {
     /// The balance of each account, without the amounts that are held or in flight.
-    available: BTreeMap<String, i64>,
-    holds: BTreeMap<String, TransferRequest>,
+    available: BTreeMap<Text, i64>,
+    holds: BTreeMap<Text, TransferRequest>,
     /// The ids of all transfers. A retry reaches the service again once its key has expired.
-    made: BTreeSet<String>,
-    posted: BTreeSet<String>,
+    made: BTreeSet<Text>,
+    posted: BTreeSet<Text>,
     /// The transfers to other tenants. `None` once a transfer is settled.
-    sent: BTreeMap<String, Option<SendTransferRequest>>,
+    sent: BTreeMap<Text, Option<SendTransferRequest>>,
 }
 
 impl Model {
@@ -70,7 +71,7 @@ impl Model {
     }
 
     fn add(&mut self, account: &str, amount: i64) -> Option<()> {
-        let available = self.available.entry(account.to_owned()).or_default();
+        let available = self.available.entry(account.into()).or_default();
         (*available + amount >= 0 || account == "bank").then(|| *available += amount)
     }
 }

@@ -13,7 +13,7 @@ use crate::{
 pub(crate) fn account(tables: &impl Tables, id: &str) -> Outcome<Account> {
     match tables.accounts().get(id) {
         Some(account) => Ok(account),
-        None => refuse(UnknownAccount { account: id.to_owned() }),
+        None => refuse(UnknownAccount { account: id.into() }),
     }
 }
 
@@ -21,8 +21,8 @@ pub(crate) fn account(tables: &impl Tables, id: &str) -> Outcome<Account> {
 pub(crate) fn pending(tables: &impl Tables, id: &str) -> Outcome<TransferRecord> {
     match tables.transfers().get(id) {
         Some(transfer) if transfer.held > 0 => Ok(transfer),
-        Some(_) => refuse(NothingHeld { transfer: id.to_owned() }),
-        None => refuse(UnknownTransfer { transfer: id.to_owned() }),
+        Some(_) => refuse(NothingHeld { transfer: id.into() }),
+        None => refuse(UnknownTransfer { transfer: id.into() }),
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use onebox::Text;
 use onebox::prelude::*;
 use onebox::{Call, Random, Refusal, Service, Workload};
 
@@ -24,12 +25,12 @@ fn request(random: &mut Random, id: u64) -> TransferRequest {
     let to = random.choose(&ACCOUNTS);
     let hold = random.below(3) == 0;
     TransferRequest {
-        id: id.to_string(),
+        id: id.to_string().into(),
         from: from.into(),
         to: to.into(),
         amount: random.below(50) as i64 + 1,
         hold: hold.then(|| Duration::from_millis(1_000 + random.below(9_000) as i64)),
-        note: String::new(),
+        note: Text::new(),
     }
 }
 
@@ -54,7 +55,7 @@ impl Workload for LedgerWorkload {
         let earlier = id(self.transfers.saturating_sub(random.below(40)));
         match random.below(100) {
             0..10 => Call::read::<GetBalances>(&GetBalancesRequest {
-                accounts: ACCOUNTS.map(str::to_owned).to_vec(),
+                accounts: ACCOUNTS.map(Text::from).to_vec(),
             }),
             10..15 => Call::read::<ListTransfers>(&ListTransfersRequest {
                 account: random.choose(&ACCOUNTS).into(),
@@ -67,7 +68,7 @@ impl Workload for LedgerWorkload {
                 limit: random.below(2_000) as i64,
             }),
             17..30 => Call::write::<SendTransfer>(&SendTransferRequest {
-                id: id(self.transfers).to_string(),
+                id: id(self.transfers).to_string().into(),
                 from: random.choose(&ACCOUNTS).into(),
                 tenant: random.choose(&["default", "other"]).into(),
                 to: random.choose(&["ann", "bob", "unknown"]).into(),
@@ -100,11 +101,15 @@ impl Workload for LedgerWorkload {
                 })
             }
             75..90 => Call::maybe_write::<PostTransfer>(&PostTransferRequest {
-                id: earlier.to_string(),
+                id: earlier.to_string().into(),
                 amount: None,
             }),
-            90..97 => Call::write::<VoidTransfer>(&VoidTransferRequest { id: earlier.to_string() }),
-            _ => Call::write::<ExpireTransfer>(&ExpireTransferRequest { id: earlier.to_string() }),
+            90..97 => {
+                Call::write::<VoidTransfer>(&VoidTransferRequest { id: earlier.to_string().into() })
+            }
+            _ => Call::write::<ExpireTransfer>(&ExpireTransferRequest {
+                id: earlier.to_string().into(),
+            }),
         }
     }
 
@@ -121,7 +126,7 @@ impl Workload for LedgerWorkload {
     /// held amounts belong to transfers whose time is not over.
     fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
         check_in_flight(state)?;
-        let mut held: BTreeMap<String, i64> = BTreeMap::new();
+        let mut held: BTreeMap<Text, i64> = BTreeMap::new();
         for transfer in state.transfers().all().filter(|transfer| transfer.held > 0) {
             // Timers fire at the next tick of a leader.
             let late = Timestamp::from(state.now()) - Duration::from_secs(20);
@@ -130,7 +135,7 @@ impl Workload for LedgerWorkload {
             }
             *held.entry(transfer.from).or_default() += transfer.held;
         }
-        let mut changes: BTreeMap<String, i64> = BTreeMap::new();
+        let mut changes: BTreeMap<Text, i64> = BTreeMap::new();
         for line in state.lines().all() {
             let sum = changes.entry(line.account.clone()).or_default();
             *sum += line.change;

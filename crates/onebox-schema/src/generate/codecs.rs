@@ -29,7 +29,9 @@ pub(super) fn text(model: &Model) -> String {
 
 /// Returns the functions through which the trait of a `row`, an `event` or a `request` uses a codec.
 pub(super) fn functions_text(model: &Model, role: &str, message: &MessageDescriptor) -> String {
-    if message.package_name() != model.package { return String::new(); }
+    if message.package_name() != model.package {
+        return String::new();
+    }
     let path = model.rust_path(message.full_name());
     let value = if role == "request" { role } else { "self" };
     format!(
@@ -52,9 +54,13 @@ fn codec_text(model: &Model, message: &MessageDescriptor) -> String {
         };
         let name = names::field(field.name());
         let number = field.number();
-        let encoding = format!("<onebox_private::wire::{encoding} as onebox_private::wire::Encoding<_>>");
-        let each = format!("for value in self.{name}.iter() {{ {encoding}::put({number}, value, out); }}");
-        let when = |is_set: &str| format!("if {is_set} {{ {encoding}::put({number}, &self.{name}, out); }}");
+        let encoding =
+            format!("<onebox_private::wire::{encoding} as onebox_private::wire::Encoding<_>>");
+        let each =
+            format!("for value in self.{name}.iter() {{ {encoding}::put({number}, value, out); }}");
+        let when = |is_set: &str| {
+            format!("if {is_set} {{ {encoding}::put({number}, &self.{name}, out); }}")
+        };
         let (write, take) = match field.kind() {
             _ if field.is_list() => (each, "take_all"),
             _ if field.supports_presence() => (each, "take"),
@@ -65,7 +71,10 @@ fn codec_text(model: &Model, message: &MessageDescriptor) -> String {
         let _ = writeln!(reads, "{name}: {encoding}::{take}({number}, &mut input)?,");
     }
     for name in others {
-        let _ = writeln!(guards, "if onebox_private::is_set(&self.{name}) {{ return prost::Message::encode_raw(self, out); }}");
+        let _ = writeln!(
+            guards,
+            "if onebox_private::is_set(&self.{name}) {{ return prost::Message::encode_raw(self, out); }}"
+        );
         let _ = writeln!(reads, "{name}: ::core::default::Default::default(),");
     }
     format!(
@@ -89,13 +98,21 @@ fn encoding(field: &FieldDescriptor) -> Option<&'static str> {
             (has_codec && !leads_to(&inner, parent, &mut BTreeSet::new())).then_some("Nested")
         }
         _ if field.is_list() => None,
-        Kind::Bool | Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Enum(_) => Some("Varint"),
+        Kind::Bool | Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Enum(_) => {
+            Some("Varint")
+        }
         Kind::Sint32 | Kind::Sint64 => Some("Zigzag"),
-        Kind::Float | Kind::Double | Kind::Fixed32 | Kind::Fixed64 | Kind::Sfixed32 | Kind::Sfixed64 => None,
+        Kind::Float
+        | Kind::Double
+        | Kind::Fixed32
+        | Kind::Fixed64
+        | Kind::Sfixed32
+        | Kind::Sfixed64 => None,
     }
 }
 
 fn leads_to(from: &MessageDescriptor, to: &MessageDescriptor, seen: &mut BTreeSet<String>) -> bool {
     let mut inner = from.fields().filter_map(|field| field.kind().as_message().cloned());
-    from == to || (seen.insert(from.full_name().to_owned()) && inner.any(|it| leads_to(&it, to, seen)))
+    from == to
+        || (seen.insert(from.full_name().to_owned()) && inner.any(|it| leads_to(&it, to, seen)))
 }

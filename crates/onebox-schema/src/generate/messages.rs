@@ -78,7 +78,8 @@ fn event_text(model: &Model, event: &Event) -> String {
          const ID: onebox_private::EventId = onebox_private::EventId({id});\n\
          const NAME: &'static str = {public_name:?};\n{since}\
          fn new_ids(&self, each: &mut dyn ::core::ops::FnMut(u64)) {{\n{new_ids}}}\n\
-         {keys}{codec}{needed}}}\n", codec = super::codecs::functions_text(model, "event", &event.message),
+         {keys}{codec}{needed}}}\n",
+        codec = super::codecs::functions_text(model, "event", &event.message),
         keys = super::key_fields::function_text(model, "event_keys", &event.message),
         needed = if contains_newer_field(&event.message) {
             "fn needed_version(&self) -> u32 {\n\

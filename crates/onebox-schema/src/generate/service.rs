@@ -33,7 +33,8 @@ fn method_text(model: &Model, position: usize, method: &Method) -> String {
          type Method = {name};\n\
          const NAME: &'static str = {full_name:?};\n{secrets}}}\n",
         public_name = method.descriptor.public_name(),
-        codec = super::codecs::functions_text(model, "request", &method.descriptor.input()), keys = super::key_fields::function_text(model, "request_keys", &method.descriptor.input()),
+        codec = super::codecs::functions_text(model, "request", &method.descriptor.input()),
+        keys = super::key_fields::function_text(model, "request_keys", &method.descriptor.input()),
         full_name = method.descriptor.input().public_full_name(),
         secrets = if contains_secret(&method.descriptor.input()) {
             "const HAS_SECRETS: bool = true;\n"

@@ -72,7 +72,8 @@ fn row_text(model: &Model, table: &Table) -> String {
         id = table.id,
         name = table.public_name,
         indexed = !table.indexes.is_empty(),
-        added = added_indexes_text(table), codec = super::codecs::functions_text(model, "row", &table.row),
+        added = added_indexes_text(table),
+        codec = super::codecs::functions_text(model, "row", &table.row),
         lifetime = lifetime_text(model, table),
         key = field_values(&table.key),
     )

@@ -2,8 +2,6 @@
 
 use std::ops::Range;
 
-
-
 use crate::values::budget::UNLIMITED;
 use crate::{ANONYMOUS, Budget, Caller, EventId, RowCounts, TenantId, Time};
 

@@ -23,11 +23,15 @@ pub trait Method: 'static {
     const NAME: &'static str;
     /// Calls `each` with every value of the fields marked `key_of`.
     fn request_keys(_request: &Self::Request, _each: &mut EachKey<'_>) {}
-/// Returns `None` if prost must decode the request.
-#[doc(hidden)]
-fn read_request(_bytes: &[u8]) -> Option<Self::Request> { None }
-#[doc(hidden)]
-fn write_request(request: &Self::Request, out: &mut Vec<u8>) { request.encode_raw(out); }
+    /// Returns `None` if prost must decode the request.
+    #[doc(hidden)]
+    fn read_request(_bytes: &[u8]) -> Option<Self::Request> {
+        None
+    }
+    #[doc(hidden)]
+    fn write_request(request: &Self::Request, out: &mut Vec<u8>) {
+        request.encode_raw(out);
+    }
 }
 
 /// The implementation of a method that changes data.
@@ -113,11 +117,15 @@ pub trait Event: Message + Default + 'static {
     fn new_ids(&self, each: &mut dyn FnMut(u64));
     /// Calls `each` with every value of the fields marked `key_of`.
     fn event_keys(_event: &Self, _each: &mut EachKey<'_>) {}
-/// Returns `None` if prost must decode the event.
-#[doc(hidden)]
-fn read_event(_bytes: &[u8]) -> Option<Self> { None }
-#[doc(hidden)]
-fn write_event(&self, out: &mut Vec<u8>) { self.encode_raw(out); }
+    /// Returns `None` if prost must decode the event.
+    #[doc(hidden)]
+    fn read_event(_bytes: &[u8]) -> Option<Self> {
+        None
+    }
+    #[doc(hidden)]
+    fn write_event(&self, out: &mut Vec<u8>) {
+        self.encode_raw(out);
+    }
     /// Returns the first version of `apply` with which this event can be recorded. It depends on
     /// the fields that are set.
     fn needed_version(&self) -> u32 {

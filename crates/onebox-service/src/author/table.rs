@@ -49,11 +49,15 @@ pub trait Row: Message + Default {
     /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
     /// true for a unique index, and the encoding of the indexed fields of this row.
     fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>));
-#[doc(hidden)]
-fn write_row(&self, out: &mut Vec<u8>) { self.encode_raw(out); }
-/// Returns `None` if prost must decode the row.
-#[doc(hidden)]
-fn read_row(_bytes: &[u8]) -> Option<Self> { None }
+    #[doc(hidden)]
+    fn write_row(&self, out: &mut Vec<u8>) {
+        self.encode_raw(out);
+    }
+    /// Returns `None` if prost must decode the row.
+    #[doc(hidden)]
+    fn read_row(_bytes: &[u8]) -> Option<Self> {
+        None
+    }
 }
 
 /// Read access to one table. Generated code wraps it in an accessor whose methods have the names of
@@ -76,15 +80,17 @@ impl<'t, R: Row> Table<'t, R> {
     }
 
     /// Like [`Table::get`], and faster.
-#[doc(hidden)]
-#[inline]
-pub fn find(&self, key: &impl KeyFields) -> Option<R> { read_row(self.read, &|out| key.append_to(out)) }
+    #[doc(hidden)]
+    #[inline]
+    pub fn find(&self, key: &impl KeyFields) -> Option<R> {
+        read_row(self.read, &|out| key.append_to(out))
+    }
 
-/// Returns the row with these values in the unique index number `index`, or `None`.
+    /// Returns the row with these values in the unique index number `index`, or `None`.
     pub fn unique(&self, index: u32, fields: &impl Key) -> Option<R> {
         let primary = self.read.get(R::TABLE, index, &|out| keyspace::pack_onto(fields, out))?;
-let row = read_row(self.read, &|out| out.extend_from_slice(&primary));
-Some(row.unwrap_or_else(|| missing_row(R::TABLE)))
+        let row = read_row(self.read, &|out| out.extend_from_slice(&primary));
+        Some(row.unwrap_or_else(|| missing_row(R::TABLE)))
     }
 
     /// Iterates over the rows whose first fields in index number `index` have the values `prefix`.
@@ -392,9 +398,12 @@ fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8
 /// Returns the encoded row to which an index entry refers.
 pub(crate) fn row_of_entry(read: &dyn Read, table: u32, primary: &[u8]) -> Bytes {
     let row = read.get(table, 0, &|out| out.extend_from_slice(primary));
-    row.unwrap_or_else(|| missing_row(table)) }
+    row.unwrap_or_else(|| missing_row(table))
+}
 
-fn missing_row(table: u32) -> ! { panic!("an index of table {table} refers to a row that does not exist") }
+fn missing_row(table: u32) -> ! {
+    panic!("an index of table {table} refers to a row that does not exist")
+}
 
 #[inline]
 fn read_row<R: Row>(read: &dyn Read, primary: &dyn Fn(&mut Vec<u8>)) -> Option<R> {
@@ -404,7 +413,9 @@ fn read_row<R: Row>(read: &dyn Read, primary: &dyn Fn(&mut Vec<u8>)) -> Option<R
 }
 
 #[inline]
-pub(crate) fn decode<R: Row>(value: &[u8]) -> R { R::read_row(value).unwrap_or_else(|| decode_with_prost(value)) }
+pub(crate) fn decode<R: Row>(value: &[u8]) -> R {
+    R::read_row(value).unwrap_or_else(|| decode_with_prost(value))
+}
 
 #[inline(never)]
 fn decode_with_prost<R: Row>(value: &[u8]) -> R {

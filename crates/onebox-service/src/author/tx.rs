@@ -20,7 +20,9 @@ use crate::storage::row_numbers::ID_COUNTER;
 use crate::storage::version::{self, FIRST_VERSION};
 use crate::values::budget::{Meter, MethodLimits, Resource};
 use crate::values::failure::{Abort, Failure, or_abort};
-use crate::{Apply, Caller, EventId, Fault, Keyspace, KeyspaceMut, Outcome, TenantId, Time};
+use crate::{
+    Apply, Caller, EventId, Fault, Keyspace, KeyspaceMut, Outcome, Refusal, TenantId, Time,
+};
 
 /// The initial size of the buffer for rows.
 const ROW_BYTES_TYPICAL: usize = 256;
@@ -72,14 +74,19 @@ pub(crate) struct Access {
     version: Cell<Option<u32>>,
     /// The newest version that an applied event needs, and that event.
     newest_event: Cell<(u32, EventId)>,
-    /// The buffer in which each key is encoded.
-    key_buffer: RefCell<Vec<u8>>,
-    /// The buffer for each row that is read or written.
-    value_buffer: Cell<Vec<u8>>,
+    buffers: RefCell<Buffers>,
+
     /// The number of further keys that `noted_keys` accepts.
     notes_left: Cell<usize>,
     /// The actions and keys for the trace of a function.
     noted_keys: RefCell<Vec<(&'static str, Vec<u8>)>>,
+}
+
+/// The key and the value of the row that is being read or written.
+#[derive(Default)]
+struct Buffers {
+    key: Vec<u8>,
+    value: Vec<u8>,
 }
 
 impl Access {
@@ -93,8 +100,10 @@ impl Access {
             meter,
             version: Cell::new(version),
             newest_event: Cell::new((FIRST_VERSION, EventId(0))),
-            key_buffer: RefCell::new(Vec::with_capacity(64)),
-            value_buffer: Cell::default(),
+            buffers: RefCell::new(Buffers {
+                key: Vec::with_capacity(64),
+                value: Vec::with_capacity(ROW_BYTES_TYPICAL),
+            }),
             notes_left: Cell::new(0),
             noted_keys: RefCell::default(),
         }
@@ -116,16 +125,21 @@ impl Access {
 
     #[inline]
     fn note(&self, action: &'static str, key: &[u8]) {
-        if let Some(left) = self.notes_left.get().checked_sub(1) {
-            self.notes_left.set(left);
-            self.noted_keys.borrow_mut().push((action, key.to_vec()));
+        if self.notes_left.get() > 0 {
+            self.add_note(action, key);
         }
+    }
+
+    #[cold]
+    fn add_note(&self, action: &'static str, key: &[u8]) {
+        self.notes_left.update(|left| left - 1);
+        self.noted_keys.borrow_mut().push((action, key.to_vec()));
     }
 
     #[inline]
     pub(crate) fn charge(&self, resource: Resource, amount: usize) {
         if let Err(refusal) = self.meter.charge(resource, amount) {
-            resume_unwind(Box::new(Abort::Refused(refusal)));
+            abort_with(refusal);
         }
     }
 
@@ -162,9 +176,10 @@ impl Access {
 
     /// Ends the request if a key has too many bytes. No row has such a key. Without the check, a
     /// request could copy a huge string into a key for each read that its budget allows.
+    #[inline]
     fn check_key(&self, bytes: usize) {
         if let Err(refusal) = self.meter.check_key(bytes) {
-            resume_unwind(Box::new(Abort::Refused(refusal)));
+            abort_with(refusal);
         }
     }
 
@@ -174,20 +189,30 @@ impl Access {
         version
     }
 
-    fn with_key<T>(
+    /// Passes an encoded key and a buffer for its value to `then`.
+    #[inline(always)]
+    fn with_key(
         &self,
-        table: u32,
-        index: u32,
-        fields: &dyn Fn(&mut Vec<u8>),
-        then: impl FnOnce(&[u8]) -> T,
-    ) -> T {
-        let mut key = self.key_buffer.take();
+        (table, index): (u32, u32),
+        fields: impl FnOnce(&mut Vec<u8>),
+        then: impl FnOnce(&[u8], &mut Vec<u8>),
+    ) {
+        // The function that receives a row may read another one.
+        let (mut shared, mut own);
+        let Buffers { key, value } = match self.buffers.try_borrow_mut() {
+            Ok(buffers) => {
+                shared = buffers;
+                &mut *shared
+            }
+            Err(_) => {
+                own = Buffers::default();
+                &mut own
+            }
+        };
         key.clear();
-        keyspace::pack_head(self.tenant, table, index, &mut key);
-        fields(&mut key);
-        let result = then(&key);
-        self.key_buffer.replace(key);
-        result
+        keyspace::pack_head(self.tenant, table, index, key);
+        fields(key);
+        then(key, value);
     }
 
     fn get(
@@ -210,25 +235,23 @@ impl Access {
         found: &mut dyn FnMut(&[u8]),
     ) {
         self.charge(Resource::RowsRead, 1);
-        let mut value = self.take_value_buffer();
-        let exists = self.with_key(table, index, fields, |key| {
+        self.with_key((table, index), fields, |key, value| {
             self.check_key(key.len());
-            let exists = or_abort(keyspace.copy_value(key, &mut value));
-            self.note(if exists { "read" } else { "miss" }, key);
-            exists
-        });
-        if exists {
+            if !or_abort(keyspace.copy_value(key, value)) {
+                return self.note("miss", key);
+            }
+            self.note("read", key);
             self.charge(Resource::Bytes, value.len());
-            found(&value);
-        }
-        self.value_buffer.set(value);
+            found(value);
+        });
     }
 
-    fn take_value_buffer(&self) -> Vec<u8> {
-        let mut value = self.value_buffer.take();
-        value.clear();
-        value.reserve(ROW_BYTES_TYPICAL);
-        value
+    fn put(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], value: &[u8]) {
+        self.charge(Resource::RowsWritten, 1);
+        self.charge(Resource::Bytes, value.len());
+        self.check_key(key.len());
+        self.note("write", key);
+        or_abort(keyspace.put(key, value));
     }
 
     fn scan(
@@ -516,35 +539,24 @@ impl<'a> Rows<'a> {
         }
     }
 
+    #[inline]
     pub(crate) fn expect(&mut self, table: u32, field: &dyn Fn(&mut Vec<u8>)) {
-        self.access.with_key(table, 0, field, |key| self.keyspace.expect(key));
+        self.access.with_key((table, 0), field, |key, _| self.keyspace.expect(key));
     }
 
     pub(crate) fn put_message<R: Row>(&mut self, row: &R) {
-        let mut value = self.access.take_value_buffer();
-        row.write_row(&mut value);
-        self.put_value((R::TABLE, 0), &|out| row.pack_key(out), &value);
-        self.access.value_buffer.set(value);
+        let fields = |out: &mut Vec<u8>| row.pack_key(out);
+        self.access.with_key((R::TABLE, 0), fields, |key, value| {
+            value.clear();
+            row.write_row(value);
+            self.access.put(self.keyspace, key, value);
+        });
     }
 
     pub(crate) fn put_raw(&mut self, table: u32, index: u32, fields: &[u8], value: &[u8]) {
-        self.put_value((table, index), &|out| out.extend_from_slice(fields), value);
-    }
-
-    fn put_value(
-        &mut self,
-        (table, index): (u32, u32),
-        fields: &dyn Fn(&mut Vec<u8>),
-        value: &[u8],
-    ) {
-        self.access.charge(Resource::RowsWritten, 1);
-        self.access.charge(Resource::Bytes, value.len());
-        let (keyspace, access) = (&mut *self.keyspace, self.access);
-        access.with_key(table, index, fields, |key| {
-            access.check_key(key.len());
-            access.note("write", key);
-            or_abort(keyspace.put(key, value));
-        });
+        let fields = |out: &mut Vec<u8>| out.extend_from_slice(fields);
+        self.access
+            .with_key((table, index), fields, |key, _| self.access.put(self.keyspace, key, value));
     }
 
     /// Passes the keyspace to code of the platform that writes at most `rows` rows.
@@ -571,11 +583,17 @@ impl<'a> Rows<'a> {
     pub(crate) fn delete_raw(&mut self, table: u32, index: u32, fields: &[u8]) {
         self.access.charge(Resource::RowsWritten, 1);
         let keyspace = &mut *self.keyspace;
-        self.access.with_key(table, index, &|out| out.extend_from_slice(fields), |key| {
+        let fields = |out: &mut Vec<u8>| out.extend_from_slice(fields);
+        self.access.with_key((table, index), fields, |key, _| {
             self.access.note("delete", key);
             or_abort(keyspace.delete(key))
         });
     }
+}
+
+#[cold]
+fn abort_with(refusal: Refusal) -> ! {
+    resume_unwind(Box::new(Abort::Refused(refusal)))
 }
 
 fn platform_key(index: u32, fields: &[u8]) -> Vec<u8> {

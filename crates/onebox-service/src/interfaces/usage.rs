@@ -127,6 +127,7 @@ pub struct TenantUsage {
 /// Returns true if a row counts towards [`Quota::bytes`]: the rows and index entries of a service's
 /// tables, timers, workflows and scripts. The other rows have their own limits.
 #[must_use]
+#[inline]
 pub fn is_counted(key: &[u8]) -> bool {
     // An integer is encoded as 0x14 plus the number of its bytes, and these bytes.
     const PLATFORM: u8 = 0x14 + PLATFORM_TABLE as u8;

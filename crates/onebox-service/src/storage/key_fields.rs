@@ -21,23 +21,53 @@ impl KeyFields for i64 {
     #[inline]
     fn append_to(&self, out: &mut Vec<u8>) {
         let size = self.unsigned_abs();
-        if *self >= 0 { return size.append_to(out); }
+        if *self >= 0 {
+            return size.append_to(out);
+        }
         let length = 8 - size.leading_zeros() / 8;
         append_integer(0x14 - length as u8, !size, length, out);
     }
 }
 
-impl KeyFields for u32 { #[inline] fn append_to(&self, out: &mut Vec<u8>) { u64::from(*self).append_to(out); } }
+impl KeyFields for u32 {
+    #[inline]
+    fn append_to(&self, out: &mut Vec<u8>) {
+        u64::from(*self).append_to(out);
+    }
+}
 
-impl KeyFields for i32 { #[inline] fn append_to(&self, out: &mut Vec<u8>) { i64::from(*self).append_to(out); } }
+impl KeyFields for i32 {
+    #[inline]
+    fn append_to(&self, out: &mut Vec<u8>) {
+        i64::from(*self).append_to(out);
+    }
+}
 
-impl KeyFields for bool { fn append_to(&self, out: &mut Vec<u8>) { out.push(0x26 + u8::from(*self)); } }
+impl KeyFields for bool {
+    fn append_to(&self, out: &mut Vec<u8>) {
+        out.push(0x26 + u8::from(*self));
+    }
+}
 
-impl KeyFields for &[u8] { #[inline] fn append_to(&self, out: &mut Vec<u8>) { append_bytes(0x01, self, out); } }
+impl KeyFields for &[u8] {
+    #[inline]
+    fn append_to(&self, out: &mut Vec<u8>) {
+        append_bytes(0x01, self, out);
+    }
+}
 
-impl KeyFields for &str { #[inline] fn append_to(&self, out: &mut Vec<u8>) { append_bytes(0x02, self.as_bytes(), out); } }
+impl KeyFields for &str {
+    #[inline]
+    fn append_to(&self, out: &mut Vec<u8>) {
+        append_bytes(0x02, self.as_bytes(), out);
+    }
+}
 
-impl KeyFields for Timestamp { fn append_to(&self, out: &mut Vec<u8>) { (self.seconds, self.nanos).append_to(out); } }
+impl KeyFields for Timestamp {
+    fn append_to(&self, out: &mut Vec<u8>) {
+        (self.seconds, self.nanos).append_to(out);
+    }
+}
 
 macro_rules! tuples {
     ($last:ident) => {};
@@ -99,7 +129,9 @@ fn append_escaped(code: u8, mut bytes: &[u8], out: &mut Vec<u8>) {
 pub(super) fn first_zero(bytes: &[u8]) -> Option<usize> {
     let (words, rest) = bytes.as_chunks();
     for (number, word) in words.iter().enumerate() {
-        if let zeros @ 1.. = zero_bytes(*word) { return Some(8 * number + zeros.trailing_zeros() as usize / 8); }
+        if let zeros @ 1.. = zero_bytes(*word) {
+            return Some(8 * number + zeros.trailing_zeros() as usize / 8);
+        }
     }
     Some(8 * words.len() + rest.iter().position(|byte| *byte == 0)?)
 }

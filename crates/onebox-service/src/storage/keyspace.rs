@@ -167,12 +167,17 @@ pub trait KeyspaceMut: Keyspace {
 /// Appends the prefix that all keys of an index share.
 #[inline]
 pub fn pack_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
-match (tenant.0.try_into(), table.try_into(), index) {
-(Ok(tenant @ 1..), Ok(table @ 1..), 0) => out.extend_from_slice(&[0x15, tenant, 0x15, table, 0x14]),
-_ => pack_long_head(tenant, table, index, out),
-} }
+    match (tenant.0.try_into(), table.try_into(), index) {
+        (Ok(tenant @ 1..), Ok(table @ 1..), 0) => {
+            out.extend_from_slice(&[0x15, tenant, 0x15, table, 0x14])
+        }
+        _ => pack_long_head(tenant, table, index, out),
+    }
+}
 
-fn pack_long_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) { (tenant.0, table, index).append_to(out); }
+fn pack_long_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
+    (tenant.0, table, index).append_to(out);
+}
 
 /// Returns the tenant in an encoded key, or `None` if the bytes are not a key.
 #[must_use]
@@ -183,13 +188,13 @@ pub fn tenant_of(mut key: &[u8]) -> Option<TenantId> {
 /// An integer is encoded as 0x14 plus the number of its bytes, and these bytes, big endian.
 #[inline(always)]
 fn take_number(key: &mut &[u8]) -> Option<u64> {
-let (number, rest) = match *key {
-[0x15, number, rest @ ..] => ((*number).into(), rest),
-[0x14, rest @ ..] => (0, rest),
-long => split_number(long)?,
-};
-*key = rest;
-Some(number)
+    let (number, rest) = match *key {
+        [0x15, number, rest @ ..] => ((*number).into(), rest),
+        [0x14, rest @ ..] => (0, rest),
+        long => split_number(long)?,
+    };
+    *key = rest;
+    Some(number)
 }
 
 fn split_number(mut key: &[u8]) -> Option<(u64, &[u8])> {
@@ -223,8 +228,17 @@ pub fn is_of_platform(mut key: &[u8]) -> bool {
 #[must_use]
 #[inline]
 pub fn split_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
-    if !matches!(key, [.., 0x15, _] | [.., 0x14] | [.., 0x16, _, _] | [.., 0x17, _, _, _] | [.., 0x18, _, _, _, _]) { return None; }
-let (mut last, mut next) = if let [0x15, _, 0x15, _, 0x14, ..] = key { (4, 5) } else { (0, 0) };
+    if !matches!(
+        key,
+        [.., 0x15, _]
+            | [.., 0x14]
+            | [.., 0x16, _, _]
+            | [.., 0x17, _, _, _]
+            | [.., 0x18, _, _, _, _]
+    ) {
+        return None;
+    }
+    let (mut last, mut next) = if let [0x15, _, 0x15, _, 0x14, ..] = key { (4, 5) } else { (0, 0) };
     while let Some(&code) = key.get(next) {
         last = next;
         next += 1;

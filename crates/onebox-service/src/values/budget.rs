@@ -175,13 +175,16 @@ impl Meter {
     }
 
     /// Returns a refusal if a key of this size is too long.
+    #[inline]
     pub(crate) fn check_key(&self, bytes: usize) -> Result<(), Refusal> {
+        if bytes <= self.budget.key_bytes_max as usize { Ok(()) } else { Err(self.long_key(bytes)) }
+    }
+
+    #[cold]
+    fn long_key(&self, bytes: usize) -> Refusal {
         let max = self.budget.key_bytes_max;
-        if bytes <= max as usize {
-            return Ok(());
-        }
         let message = format!("{KEY_TOO_LONG}: the key has {bytes} bytes, the maximum is {max}");
-        Err(Refusal::platform(Code::InvalidArgument, message))
+        Refusal::platform(Code::InvalidArgument, message)
     }
 
     /// Adds `amount` to the used amount of `resource`. Returns a refusal if the sum exceeds the

@@ -198,7 +198,8 @@ impl Sub<Duration> for Time {
 
 impl From<Time> for Timestamp {
     fn from(time: Time) -> Timestamp {
-        Timestamp::from_nanos(i128::from(time.0) * NANOS_PER_MICRO)
+        let nanos = (time.0 % 1_000_000) as i32 * 1_000;
+        Timestamp { seconds: (time.0 / 1_000_000) as i64, nanos }
     }
 }
 

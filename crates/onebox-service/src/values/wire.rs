@@ -30,20 +30,33 @@ pub trait Encoding<T> {
     /// Removes the field, if the input begins with it.
     #[inline(always)]
     fn take(field: u64, input: &mut &[u8]) -> Option<Option<T>> {
-        if take_tag(field << 3 | Self::WIRE, input) { Self::take_value(input).map(Some) } else { Some(None) }
+        if take_tag(field << 3 | Self::WIRE, input) {
+            Self::take_value(input).map(Some)
+        } else {
+            Some(None)
+        }
     }
 
     /// Like [`Encoding::take`], for a field without presence.
     #[inline(always)]
-    fn take_plain(field: u64, input: &mut &[u8]) -> Option<T> where T: Default {
-        if take_tag(field << 3 | Self::WIRE, input) { Self::take_value(input) } else { Some(T::default()) }
+    fn take_plain(field: u64, input: &mut &[u8]) -> Option<T>
+    where
+        T: Default,
+    {
+        if take_tag(field << 3 | Self::WIRE, input) {
+            Self::take_value(input)
+        } else {
+            Some(T::default())
+        }
     }
 
     /// Removes the elements of a list that is not packed.
     #[inline]
     fn take_all(field: u64, input: &mut &[u8]) -> Option<Vec<T>> {
         let mut all = Vec::new();
-        while take_tag(field << 3 | Self::WIRE, input) { all.push(Self::take_value(input)?); }
+        while take_tag(field << 3 | Self::WIRE, input) {
+            all.push(Self::take_value(input)?);
+        }
         Some(all)
     }
 }
@@ -127,7 +140,9 @@ impl<M: Codec> Encoding<M> for Nested {
     }
 
     #[inline]
-    fn take_value(input: &mut &[u8]) -> Option<M> { M::read(take_delimited(input)?) }
+    fn take_value(input: &mut &[u8]) -> Option<M> {
+        M::read(take_delimited(input)?)
+    }
 }
 
 macro_rules! times {
@@ -153,25 +168,39 @@ macro_rules! times {
 }
 times!(Timestamp Duration);
 
-fn zigzag(number: i64) -> u64 { ((number << 1) ^ (number >> 63)) as u64 }
+fn zigzag(number: i64) -> u64 {
+    ((number << 1) ^ (number >> 63)) as u64
+}
 
-fn unzigzag(number: u64) -> i64 { (number >> 1) as i64 ^ -((number & 1) as i64) }
+fn unzigzag(number: u64) -> i64 {
+    (number >> 1) as i64 ^ -((number & 1) as i64)
+}
 
 /// Appends two varints.
 #[inline(always)]
 fn put_pair(tag: u64, number: u64, out: &mut Vec<u8>) {
-    if tag | number < 0x80 { out.extend_from_slice(&[tag as u8, number as u8]); } else { put_long_pair(tag, number, out); }
+    if tag | number < 0x80 {
+        out.extend_from_slice(&[tag as u8, number as u8]);
+    } else {
+        put_long_pair(tag, number, out);
+    }
 }
 
 /// Appends a fixed number of bytes and removes the surplus, which needs no call of `memcpy`.
 fn put_long_pair(mut tag: u64, mut number: u64, out: &mut Vec<u8>) {
-    while tag >= 0x80 { out.push(tag as u8 | 0x80); tag >>= 7; }
+    while tag >= 0x80 {
+        out.push(tag as u8 | 0x80);
+        tag >>= 7;
+    }
     let start = out.len();
     out.extend_from_slice(&[0; 16]);
     let bytes = out.last_chunk_mut::<16>().expect("they were just added");
     bytes[0] = tag as u8;
     for (at, byte) in bytes.iter_mut().enumerate().skip(1) {
-        if number < 0x80 { *byte = number as u8; return out.truncate(start + at + 1); }
+        if number < 0x80 {
+            *byte = number as u8;
+            return out.truncate(start + at + 1);
+        }
         *byte = number as u8 | 0x80;
         number >>= 7;
     }
@@ -188,8 +217,13 @@ fn insert_length(start: usize, out: &mut Vec<u8>) {
 #[inline(always)]
 fn take_tag(tag: u64, input: &mut &[u8]) -> bool {
     let mut rest = *input;
-    let found = match tag { ..0x80 => rest.split_off_first().map(|byte| u64::from(*byte)), _ => take_varint(&mut rest) };
-    if found == Some(tag) { *input = rest; }
+    let found = match tag {
+        ..0x80 => rest.split_off_first().map(|byte| u64::from(*byte)),
+        _ => take_varint(&mut rest),
+    };
+    if found == Some(tag) {
+        *input = rest;
+    }
     found == Some(tag)
 }
 
@@ -210,7 +244,9 @@ fn long_varint(input: &[u8]) -> Option<(u64, usize)> {
     for at in 0..10 {
         let byte = *input.get(at)?;
         number |= u64::from(byte & 0x7f) << (7 * at);
-        if byte < 0x80 { return (at < 9 || byte < 2).then_some((number, at + 1)); }
+        if byte < 0x80 {
+            return (at < 9 || byte < 2).then_some((number, at + 1));
+        }
     }
     None
 }

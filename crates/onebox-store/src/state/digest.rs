@@ -49,7 +49,13 @@ fn row_image(key: &[u8], value: &[u8], out: &mut Vec<u8>) {
 /// Returns the hash of a row. `scratch` is a reusable buffer.
 pub(crate) fn row_hash(key: &[u8], value: &[u8], scratch: &mut Vec<u8>) -> u128 {
     row_image(key, value, scratch);
-    xxh3_128(scratch)
+    image_hash(scratch)
+}
+
+/// Returns the hash of a row that is encoded like by [`row_image`].
+#[inline]
+pub(crate) fn image_hash(image: &[u8]) -> u128 {
+    xxh3_128(image)
 }
 
 /// Returns the hash of a row's removal: key length with the highest bit set, then the key.

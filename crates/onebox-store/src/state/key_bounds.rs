@@ -8,11 +8,10 @@
 //! Invariant: the bounds cover each row that was created since the start, and each row below
 //! `surveyed_below`. They never fall. Equal hashes of two prefixes only make a bound too high.
 
-use std::collections::BTreeMap;
-
 use onebox_service::keyspace::split_last_number;
 use onebox_service::mutant::mutant;
 
+use super::group_map::GroupMap;
 use super::hash_index::HashIndex;
 use super::memtable::{KeyHasher, group_of};
 
@@ -28,7 +27,7 @@ const GROUP_BYTES: usize = 128;
 
 #[derive(Debug)]
 pub(super) struct KeyBounds {
-    groups: BTreeMap<u64, GroupBounds>,
+    groups: GroupMap<GroupBounds>,
     /// The highest number after a prefix, by the hash of the prefix.
     prefixes: HashIndex,
     hasher: KeyHasher,
@@ -48,7 +47,7 @@ impl KeyBounds {
     /// Creates bounds that cover no rows of the checkpoint.
     pub(super) fn new(bytes_max: usize, hasher: KeyHasher, has_rows: bool) -> KeyBounds {
         KeyBounds {
-            groups: BTreeMap::new(),
+            groups: GroupMap::new(),
             prefixes: HashIndex::new(bytes_max / PREFIX_BYTES),
             hasher,
             bytes_max,
@@ -63,12 +62,18 @@ impl KeyBounds {
         if !self.covers(key) {
             return false;
         }
-        let Some(group) = self.groups.get(&group_of(key)) else { return true };
+        let Some(group) = self.groups.get(group_of(key)) else { return true };
         *key > *group.last_key
             || split_last_number(key).is_some_and(|(prefix, number)| {
                 let own = self.prefixes.find(self.hasher.hash(prefix).hash, |_| true);
                 Some(number) > own.max(group.shared_bound)
             })
+    }
+
+    /// Returns true only if no row has a key in `from..to`. `from` must not exceed `to`.
+    pub(super) fn excludes_range(&self, from: &[u8], to: &[u8]) -> bool {
+        self.covers(to)
+            && self.groups.range(group_of(from)..=group_of(to)).all(|group| *from > *group.last_key)
     }
 
     /// Raises the bounds for a row. Returns true if they have [excluded](Self::excludes) it.
@@ -114,7 +119,7 @@ impl KeyBounds {
     /// Returns true if the key was above a bound.
     #[inline]
     fn raise(&mut self, key: &[u8], may_be_counter: bool) -> bool {
-        let group = self.groups.entry(group_of(key)).or_default();
+        let group = self.groups.get_or_add(group_of(key));
         let is_last = *key > *group.last_key;
         if is_last {
             key.clone_into(&mut group.last_key);

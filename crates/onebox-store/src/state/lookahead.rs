@@ -19,6 +19,8 @@ pub(super) struct Lookahead {
     prefixes: Vec<u64>,
     /// So many of each kind are loaded.
     loaded: usize,
+    /// A filter of the keys whose lookup may be due, with one [`bit`] for each.
+    triggers: u64,
 }
 
 impl Lookahead {
@@ -30,10 +32,17 @@ impl Lookahead {
             self.rows.clear();
             self.prefixes.clear();
         }
+        self.triggers = u64::MAX;
         let hashes = if is_row { &mut self.rows } else { &mut self.prefixes };
         if hashes.len() < KEYS_MAX {
             hashes.push(hash);
         }
+    }
+
+    /// Returns false if [`Lookahead::take_due`] would return nothing.
+    #[inline]
+    pub(super) fn may_be_due(&self, hash: u64) -> bool {
+        self.triggers & bit(hash) != 0
     }
 
     /// Returns the rows and the prefixes to load before the lookup of this key.
@@ -46,9 +55,16 @@ impl Lookahead {
         };
         is_due.then(|| {
             self.loaded += LOADED_KEYS_MAX;
+            let next = part(&self.rows, self.loaded, TRIGGER_ROWS);
+            self.triggers = next.iter().fold(0, |bits, hash| bits | bit(*hash));
             (part(&self.rows, from, LOADED_KEYS_MAX), part(&self.prefixes, from, LOADED_KEYS_MAX))
         })
     }
+}
+
+#[inline]
+fn bit(hash: u64) -> u64 {
+    1 << (hash % 64)
 }
 
 #[inline]

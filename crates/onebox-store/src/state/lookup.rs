@@ -6,13 +6,13 @@
 //! 4. the active memtable, the previous memtable, and the checkpoint.
 
 use onebox_service::keyspace::is_of_platform;
-use onebox_service::mutant::mutant;
+
 use onebox_service::{Bytes, Fault};
 
 use super::key_bounds::KeyBounds;
 use super::lookahead::Lookahead;
 use super::memtable::{HashedKey, KeyHasher, Memtable, RowNumber, RowSerial};
-use super::row_cache::{Place, RowCache};
+use super::row_cache::{CachedRow, RowCache};
 use super::survey::{SurveyJob, Surveyed};
 use super::{State, cache_shares};
 
@@ -56,7 +56,7 @@ pub(super) struct Found<T> {
     pub(super) value: Option<T>,
     /// The value or tombstone of the key in the active memtable.
     pub(super) in_active: Option<RowNumber>,
-    pub(super) in_cache: Option<Place>,
+
     pub(super) is_proven_new: bool,
 }
 
@@ -85,7 +85,24 @@ impl KnownRows {
         self.lookahead.add(key.hash, self.cache.may_hold(key.bytes));
     }
 
-    #[inline]
+    /// Returns a row if it is cached.
+    #[inline(always)]
+    pub(super) fn cached(
+        &mut self,
+        key: HashedKey<'_>,
+        active: &Memtable,
+    ) -> Option<CachedRow<'_>> {
+        if self.lookahead.may_be_due(key.hash) {
+            self.load_expected(key, active);
+        }
+        let row = self.cache.get(key)?;
+        if self.new_rows > 0 && !is_of_platform(key.bytes) {
+            self.new_rows = 0;
+        }
+        Some(row)
+    }
+
+    #[inline(never)]
     fn load_expected(&mut self, key: HashedKey<'_>, active: &Memtable) {
         let Some((rows, prefixes)) = self.lookahead.take_due(key.hash) else { return };
         self.bounds.preload(prefixes);
@@ -147,7 +164,21 @@ impl State {
         self.known.get_mut().bounds.add_surveyed(keys.iter_from(0).map(|(key, _)| key), next);
     }
 
-    /// Looks up a key, and passes its value to `read`.
+    /// Looks up a key for a request, and passes its value to `read`.
+    #[inline]
+    pub(super) fn read<T>(
+        &self,
+        key: &[u8],
+        read: impl FnOnce(&[u8]) -> T,
+    ) -> Result<Option<T>, Fault> {
+        let key = self.hasher.hash(key);
+        if let Some(row) = self.known.borrow_mut().cached(key, &self.active) {
+            return Ok(Some(read(row.value())));
+        }
+        Ok(self.look_up(key, Purpose::Read, read)?.value)
+    }
+
+    /// Looks up a key that is not cached, and passes its value to `read`.
     #[inline]
     pub(super) fn look_up<T>(
         &self,
@@ -156,39 +187,37 @@ impl State {
         read: impl FnOnce(&[u8]) -> T,
     ) -> Result<Found<T>, Fault> {
         let known = &mut *self.known.borrow_mut();
-        known.load_expected(key, &self.active);
-        let mut found =
-            Found { value: None, in_active: None, in_cache: None, is_proven_new: false };
-        if let Some((place, value, serial)) = known.cache.get(key) {
-            if known.new_rows > 0 && !is_of_platform(key.bytes) {
-                known.new_rows = 0;
-            }
-            let in_active = self.active.number_of(serial);
-            return Ok(Found {
-                value: Some(read(value)),
-                in_active,
-                in_cache: Some(place),
-                ..found
-            });
-        }
         let is_missing = known.is_missing(key);
-        found.is_proven_new = match purpose {
+        let is_proven_new = match purpose {
             Purpose::Read => !is_missing && known.bounds.excludes(key.bytes),
             Purpose::Write => {
-                known.forget_miss(key);
+                if is_missing {
+                    known.forget_miss(key);
+                }
                 known.bounds.add(key.bytes)
             }
         };
-        if is_missing || found.is_proven_new {
-            return Ok(found);
+        if is_missing || is_proven_new {
+            return Ok(Found { value: None, in_active: None, is_proven_new });
         }
-        found.in_active = self.active.find(key);
+        self.search(known, key, purpose, read)
+    }
+
+    #[inline(never)]
+    fn search<T>(
+        &self,
+        known: &mut KnownRows,
+        key: HashedKey<'_>,
+        purpose: Purpose,
+        read: impl FnOnce(&[u8]) -> T,
+    ) -> Result<Found<T>, Fault> {
+        let in_active = self.active.find(key);
         let in_previous = || {
             let previous = &self.previous.as_ref()?.rows;
             Some(previous.row(previous.find(key)?).1)
         };
         let stored;
-        let value = match found.in_active.map(|row| self.active.row(row).1).or_else(in_previous) {
+        let value = match in_active.map(|row| self.active.row(row).1).or_else(in_previous) {
             Some(value) => value,
             None => {
                 stored = self.look_up_stored(key.bytes, known)?;
@@ -200,28 +229,22 @@ impl State {
         }
         match value {
             Some(value) if purpose == Purpose::Read => {
-                let serial = found.in_active.map_or(0, |row| self.active.serial_of(row));
+                let serial = in_active.map_or(0, |row| self.active.serial_of(row));
                 self.add_to_cache(known, key, (value, serial));
             }
-            None if purpose == Purpose::Read && found.in_active.is_none() => known.add_miss(key),
+            None if purpose == Purpose::Read && in_active.is_none() => known.add_miss(key),
             Some(_) | None => {}
         }
-        Ok(Found { value: value.map(read), ..found })
+        Ok(Found { value: value.map(read), in_active, is_proven_new: false })
     }
 
-    /// Updates a cached row after a write to this row of the active memtable.
-    #[inline]
-    pub(super) fn update_cache(
-        &self,
-        (key, place): (HashedKey<'_>, Place),
-        value: Option<&[u8]>,
-        row: RowNumber,
-    ) {
+    /// Replaces a cached row that was deleted, or whose new value does not fit its place.
+    #[cold]
+    pub(super) fn cache_again(&self, key: HashedKey<'_>, value: Option<&[u8]>, serial: RowSerial) {
         let known = &mut *self.known.borrow_mut();
-        let Some(value) = value else { return known.cache.remove(key) };
-        let content = (value, self.active.serial_of(row));
-        if !mutant("a write misses the cache") && !known.cache.update((key, place), content) {
-            self.add_to_cache(known, key, content);
+        known.cache.remove(key);
+        if let Some(value) = value {
+            self.add_to_cache(known, key, (value, serial));
         }
     }
 

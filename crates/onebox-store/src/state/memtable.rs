@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use foldhash::fast::FixedState;
 use onebox_service::keyspace::is_of_platform;
 
+use super::group_map::GroupMap;
 use super::hash_index::HashIndex;
 use super::row_buffer::{Row, decode_row, decode_rows, encode_row, key_prefix};
 use super::sort::sort_positions;
@@ -87,7 +88,7 @@ pub(crate) struct Memtable {
     /// Only the writer uses it. The lock lets a flush share the memtable.
     index: Mutex<HashIndex>,
     hasher: KeyHasher,
-    groups: BTreeMap<u64, Group>,
+    groups: GroupMap<Group>,
     first_serial: RowSerial,
     sealed_bytes: usize,
 }
@@ -128,7 +129,7 @@ impl Memtable {
             rows: Vec::new(),
             index: Mutex::new(HashIndex::new(bytes_expected / (4 * ROW_OVERHEAD_BYTES))),
             hasher,
-            groups: BTreeMap::new(),
+            groups: GroupMap::new(),
             first_serial: 1,
             sealed_bytes: 0,
         }
@@ -147,7 +148,7 @@ impl Memtable {
 
     /// Returns the number of the row that has a value or tombstone at `key`.
     pub(crate) fn find(&self, key: HashedKey<'_>) -> Option<RowNumber> {
-        let Group { numbers, indexed, .. } = self.groups.get(&group_of(key.bytes))?;
+        let Group { numbers, indexed, .. } = self.groups.get(group_of(key.bytes))?;
         let mut index = self.index.lock().unwrap_or_else(PoisonError::into_inner);
         for number in &numbers[indexed.load(Ordering::Relaxed)..] {
             index.insert(self.hasher.hash(self.row(*number).0).hash, *number);
@@ -156,7 +157,7 @@ impl Memtable {
         index.find(key.hash, |number| self.row(number).0 == key.bytes)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn row(&self, number: RowNumber) -> Row<'_> {
         let Place { entry, offset } = self.rows[number as usize];
         let writes = self.sealed.get(entry as usize).map_or(&self.open[..], |writes| writes);
@@ -198,7 +199,7 @@ impl Memtable {
         let number = RowNumber::try_from(self.rows.len()).expect("a memtable is bounded");
         let place = self.append(row);
         self.rows.push(place);
-        let group = self.groups.entry(group_of(key)).or_default();
+        let group = self.groups.get_or_add(group_of(key));
         group.numbers.push(number);
         group.unproven += usize::from(!is_proven_new);
         if let Some(ordered) = group.ordered.get_mut() {
@@ -216,7 +217,7 @@ impl Memtable {
             self.rows.pop();
             assert_eq!(write.row as usize, self.rows.len(), "writes are undone from the newest");
             let (key, _) = decode_row(&mut &self.open[offset..]);
-            let group = self.groups.get_mut(&group_of(key)).expect("each row has a group");
+            let group = self.groups.get_or_add(group_of(key));
             group.numbers.pop();
             if *group.indexed.get_mut() > group.numbers.len() {
                 *group.indexed.get_mut() -= 1;
@@ -265,7 +266,7 @@ impl Memtable {
     /// Returns all rows in key order.
     pub(crate) fn sorted(&self) -> Vec<Row<'_>> {
         let mut all = Vec::with_capacity(self.rows.len());
-        for Group { numbers, .. } in self.groups.values() {
+        for Group { numbers, .. } in self.groups.range(..) {
             let rows = Vec::from_iter(numbers.iter().map(|number| self.row(*number)));
             sort_positions(&rows, &mut |position| all.push(rows[position]));
         }
@@ -274,7 +275,7 @@ impl Memtable {
 
     /// Returns true if almost all rows in the group of this key were proven to be new.
     pub(crate) fn is_appended(&self, key: &[u8]) -> bool {
-        let group = self.groups.get(&group_of(key));
+        let group = self.groups.get(group_of(key));
         group.is_some_and(|group| group.unproven * ROWS_PER_UNPROVEN_MIN <= group.numbers.len())
     }
 
@@ -287,7 +288,7 @@ impl Memtable {
         let bounds = (Bound::Included(from), Bound::Excluded(to));
         self.groups
             .range(group_of(from)..=group_of(to))
-            .flat_map(move |(_, group)| self.ordered(group).range::<[u8], _>(bounds))
+            .flat_map(move |group| self.ordered(group).range::<[u8], _>(bounds))
             .map(|(_, number)| self.row(*number))
     }
 
@@ -301,7 +302,7 @@ impl Memtable {
         self.rows.is_empty()
     }
 
-    #[inline]
+    #[inline(always)]
     fn append(&mut self, row: Row<'_>) -> Place {
         let entry = u32::try_from(self.sealed.len()).expect("a memtable is bounded");
         let offset = u32::try_from(self.open.len()).expect("an entry writes less than 4 GiB");

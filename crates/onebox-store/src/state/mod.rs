@@ -32,6 +32,7 @@ pub(crate) mod checkpoint;
 mod digest;
 mod filter;
 mod flush;
+mod group_map;
 mod hash_index;
 mod key_bounds;
 mod lifecycle;
@@ -157,7 +158,7 @@ pub struct State {
     /// The active memtable was full when the last flush ended.
     is_flush_late: bool,
     replaying: bool,
-    scratch: Vec<u8>,
+    scratch: RefCell<Vec<u8>>,
     /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
     changed_keys: Option<ChangedKeys>,
 }
@@ -207,7 +208,7 @@ impl State {
             flush_requested: false,
             is_flush_late: false,
             replaying: false,
-            scratch: Vec::new(),
+            scratch: RefCell::default(),
             changed_keys: None,
         };
         Ok((state, metadata))

@@ -86,6 +86,20 @@ pub(crate) fn key_prefix<const N: usize>(key: &[u8]) -> [u8; N] {
     })
 }
 
+/// Compares two keys. Most keys need no call of `memcmp`.
+#[inline(always)]
+pub(crate) fn are_equal(left: &[u8], right: &[u8]) -> bool {
+    fn ends<const N: usize>(key: &[u8]) -> Option<(&[u8; N], &[u8; N])> {
+        key.first_chunk().zip(key.last_chunk())
+    }
+    left.len() == right.len()
+        && match left.len() {
+            8..=16 => ends::<8>(left) == ends(right),
+            17..=32 => ends::<16>(left) == ends(right),
+            _ => left == right,
+        }
+}
+
 /// Returns the encoded size of a row with a short key and a short value.
 pub(crate) fn row_bytes((key, value): Row<'_>) -> usize {
     2 + key.len() + value.map_or(0, <[u8]>::len)
@@ -93,8 +107,13 @@ pub(crate) fn row_bytes((key, value): Row<'_>) -> usize {
 
 #[inline(always)]
 pub(crate) fn encode_row((key, value): Row<'_>, out: &mut Vec<u8>) {
-    encode_number(key.len() as u64, out);
-    encode_number(value.map_or(0, |value| value.len() as u64 + 1), out);
+    let value_code = value.map_or(0, |value| value.len() + 1);
+    if key.len() | value_code < 0x80 {
+        out.extend_from_slice(&[key.len() as u8, value_code as u8]);
+    } else {
+        encode_number(key.len() as u64, out);
+        encode_number(value_code as u64, out);
+    }
     out.extend_from_slice(key);
     out.extend_from_slice(value.unwrap_or_default());
 }
@@ -102,14 +121,31 @@ pub(crate) fn encode_row((key, value): Row<'_>, out: &mut Vec<u8>) {
 /// Decodes the first row and advances `bytes`. Bytes from the disk must have passed their checksum.
 #[inline(always)]
 pub(crate) fn decode_row<'a>(bytes: &mut &'a [u8]) -> Row<'a> {
-    let key_bytes = decode_number(bytes) as usize;
-    let value_bytes = (decode_number(bytes) as usize).checked_sub(1);
+    let (key_bytes, value_code) = match *bytes {
+        [key, value, rest @ ..] if key | value < 0x80 => {
+            *bytes = rest;
+            (usize::from(*key), usize::from(*value))
+        }
+        _ => (decode_number(bytes) as usize, decode_number(bytes) as usize),
+    };
+    let value_bytes = value_code.checked_sub(1);
     let mut take = |count| bytes.split_off(..count).expect("the row is complete");
     (take(key_bytes), value_bytes.map(take))
 }
 
-pub(crate) fn decode_rows(mut bytes: &[u8]) -> impl Iterator<Item = Row<'_>> {
-    std::iter::from_fn(move || (!bytes.is_empty()).then(|| decode_row(&mut bytes)))
+pub(crate) fn decode_rows(bytes: &[u8]) -> impl Iterator<Item = Row<'_>> {
+    DecodedRows(bytes)
+}
+
+struct DecodedRows<'a>(&'a [u8]);
+
+impl<'a> Iterator for DecodedRows<'a> {
+    type Item = Row<'a>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Row<'a>> {
+        if self.0.is_empty() { None } else { Some(decode_row(&mut self.0)) }
+    }
 }
 
 /// Appends a number as LEB128.

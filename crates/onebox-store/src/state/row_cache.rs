@@ -10,9 +10,11 @@ use std::hint::black_box;
 
 use onebox_service::keyspace::table_prefix;
 
+use super::digest::image_hash;
 use super::hash_index::HashIndex;
 use super::lookahead::LOADED_KEYS_MAX;
 use super::memtable::{HashedKey, KeyHasher, RowSerial};
+use super::row_buffer::are_equal;
 
 /// The bounds for the size of a chunk. A row that does not fit into a chunk is not cached.
 const CHUNK_BYTES_MIN: usize = 1 << 9;
@@ -32,9 +34,11 @@ const CHUNKS_MAX: usize = 1 << (u32::BITS - OFFSET_BITS);
 /// The size of a typical cached row, from which the index gets its number of shards.
 const ROW_BYTES_TYPICAL: usize = 64;
 
-/// A row consists of a [`Header`], the key, the value, and spare bytes for a longer value.
-const HEADER_BYTES: usize = 12;
-const SPARE_BYTES_NEW: usize = 16;
+/// A row consists of a [`Header`], the key, the value, and spare bytes for a longer value. The header
+/// ends with the length of the key, so that the row contains the bytes of its hash.
+const HEADER_BYTES: usize = 14;
+const KEY_LENGTH_OFFSET: usize = 10;
+const SPARE_BYTES_NEW: usize = 14;
 
 #[derive(Debug)]
 pub(super) struct RowCache {
@@ -52,7 +56,14 @@ pub(super) struct RowCache {
 
 /// The chunk and the offset of a row. It is valid until the next insertion or removal.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place(u32);
+struct Place(u32);
+
+/// A row that is read or changed in place.
+pub(super) struct CachedRow<'a> {
+    header: Header,
+    /// The chunk from the row on.
+    bytes: &'a mut [u8],
+}
 
 #[derive(Clone, Copy)]
 struct Header {
@@ -67,7 +78,7 @@ struct Header {
 const REMOVED: u8 = 0;
 const UNUSED: u8 = 1;
 const USED: u8 = 2;
-const USAGE_OFFSET: usize = 5;
+const USAGE_OFFSET: usize = 2;
 
 impl RowCache {
     /// Creates a cache for at most about this many bytes.
@@ -83,15 +94,11 @@ impl RowCache {
         }
     }
 
-    /// Returns the place of a row, its value, and its serial as of its last insertion or update.
-    #[inline]
-    pub(super) fn get(&mut self, key: HashedKey<'_>) -> Option<(Place, &[u8], RowSerial)> {
-        let place = self.find(key)?;
-        let row = self.row_mut(place);
-        row[USAGE_OFFSET] = USED;
-        let header = Header::read(row);
-        let value = &row[HEADER_BYTES + header.key_bytes..][..header.value_bytes];
-        Some((place, value, header.serial))
+    #[inline(always)]
+    pub(super) fn get(&mut self, key: HashedKey<'_>) -> Option<CachedRow<'_>> {
+        let bytes = self.row_mut(self.find(key)?);
+        bytes[USAGE_OFFSET] = USED;
+        Some(CachedRow { header: Header::read(bytes), bytes })
     }
 
     /// Adds a row that is not cached. Evicts rows if the cache would exceed `bytes_max`.
@@ -119,26 +126,6 @@ impl RowCache {
         chunk.resize(offset + row_bytes, 0);
         self.tables |= table_bit(key.bytes);
         self.index.insert(key.hash, Place::new(number, offset).0);
-    }
-
-    /// Replaces the value of a row. If it does not fit, removes the row and returns false.
-    #[inline]
-    pub(super) fn update(
-        &mut self,
-        (key, place): (HashedKey<'_>, Place),
-        (value, serial): (&[u8], RowSerial),
-    ) -> bool {
-        let row = self.row_mut(place);
-        let old = Header::read(row);
-        let spare_bytes = (old.value_bytes + old.spare_bytes).checked_sub(value.len());
-        let Some(spare_bytes) = spare_bytes.filter(|bytes| *bytes <= usize::from(u8::MAX)) else {
-            self.remove_at(key, place);
-            return false;
-        };
-        let header = Header { value_bytes: value.len(), spare_bytes, serial, ..old };
-        row[..HEADER_BYTES].copy_from_slice(&header.encode());
-        row[HEADER_BYTES + old.key_bytes..][..value.len()].copy_from_slice(value);
-        true
     }
 
     /// Removes a row, if it is cached.
@@ -178,14 +165,14 @@ impl RowCache {
         serials
     }
 
-    #[inline]
+    #[inline(always)]
     fn find(&self, key: HashedKey<'_>) -> Option<Place> {
         if !self.may_hold(key.bytes) {
             return None;
         }
         let is_match = |place| {
             let (number, offset) = Place(place).split();
-            key_of(&self.chunks[number][offset..]) == key.bytes
+            are_equal(key_of(&self.chunks[number][offset..]), key.bytes)
         };
         self.index.find(key.hash, is_match).map(Place)
     }
@@ -267,6 +254,38 @@ impl RowCache {
     }
 }
 
+impl CachedRow<'_> {
+    #[inline]
+    pub(super) fn value(&self) -> &[u8] {
+        &self.bytes[HEADER_BYTES + self.header.key_bytes..][..self.header.value_bytes]
+    }
+
+    /// Returns the serial as of the last insertion or update.
+    pub(super) fn serial(&self) -> RowSerial {
+        self.header.serial
+    }
+
+    #[inline]
+    pub(super) fn hash(&self) -> u128 {
+        let end = HEADER_BYTES + self.header.key_bytes + self.header.value_bytes;
+        image_hash(&self.bytes[KEY_LENGTH_OFFSET..end])
+    }
+
+    /// Replaces the value. Returns false, and changes nothing, if it does not fit.
+    #[inline]
+    pub(super) fn update(&mut self, value: &[u8], serial: RowSerial) -> bool {
+        let old = self.header;
+        let spare_bytes = (old.value_bytes + old.spare_bytes).wrapping_sub(value.len());
+        if spare_bytes > usize::from(u8::MAX) {
+            return false;
+        }
+        self.header = Header { value_bytes: value.len(), spare_bytes, serial, ..old };
+        self.bytes[..HEADER_BYTES].copy_from_slice(&self.header.encode());
+        self.bytes[HEADER_BYTES + old.key_bytes..][..value.len()].copy_from_slice(value);
+        true
+    }
+}
+
 impl Place {
     fn new(chunk: usize, offset: usize) -> Place {
         Place((chunk << OFFSET_BITS | (offset / ALIGNMENT)) as u32)
@@ -280,25 +299,27 @@ impl Place {
 impl Header {
     #[inline]
     fn read(row: &[u8]) -> Header {
-        let [k0, k1, v0, v1, spare, usage, s0, s1, s2, s3, s4, s5] =
-            *row.first_chunk().expect("a row has a header");
+        let [v0, v1, packed @ .., k0, k1, _, _] =
+            *row.first_chunk::<HEADER_BYTES>().expect("a row has a header");
         Header {
             key_bytes: u16::from_le_bytes([k0, k1]).into(),
             value_bytes: u16::from_le_bytes([v0, v1]).into(),
-            spare_bytes: spare.into(),
-            usage,
-            serial: u64::from_le_bytes([s0, s1, s2, s3, s4, s5, 0, 0]),
+            usage: packed[0],
+            spare_bytes: packed[1].into(),
+            serial: u64::from_le_bytes(packed) >> 16,
         }
     }
 
     /// Six bytes of serial last for nine years at a million rows per second, in one process.
     #[inline]
     fn encode(self) -> [u8; HEADER_BYTES] {
-        let ([k0, k1, ..], [v0, v1, ..]) =
-            (self.key_bytes.to_le_bytes(), self.value_bytes.to_le_bytes());
-        let [s0, s1, s2, s3, s4, s5, overflow, _] = self.serial.to_le_bytes();
-        assert_eq!(overflow, 0, "the serials of rows are used up; restart the node");
-        [k0, k1, v0, v1, self.spare_bytes as u8, self.usage, s0, s1, s2, s3, s4, s5]
+        assert!(self.serial >> 48 == 0, "the serials of rows are used up; restart the node");
+        let packed = self.serial << 16 | (self.spare_bytes as u64) << 8 | u64::from(self.usage);
+        let mut bytes = [0; HEADER_BYTES];
+        bytes[..USAGE_OFFSET].copy_from_slice(&(self.value_bytes as u16).to_le_bytes());
+        bytes[USAGE_OFFSET..KEY_LENGTH_OFFSET].copy_from_slice(&packed.to_le_bytes());
+        bytes[KEY_LENGTH_OFFSET..].copy_from_slice(&(self.key_bytes as u32).to_le_bytes());
+        bytes
     }
 
     fn row_bytes(self) -> usize {
@@ -309,7 +330,10 @@ impl Header {
 /// Returns a bit that is the same for the keys of a table in all tenants.
 #[inline]
 fn table_bit(key: &[u8]) -> u64 {
-    let last_byte = table_prefix(key).and_then(<[u8]>::last);
+    let last_byte = match key {
+        [0x15, 1..=255, 0x15, table, ..] => Some(table),
+        _ => table_prefix(key).and_then(<[u8]>::last),
+    };
     1 << last_byte.map_or(0, |byte| byte % 64)
 }
 
@@ -331,8 +355,8 @@ mod tests {
         cache.insert(hasher.hash(b"hot"), (b"value", 7), || BYTES_MAX);
         for number in 0..20_000u32 {
             cache.insert(hasher.hash(&number.to_be_bytes()), (&[1; 40], 0), || BYTES_MAX);
-            let (_, value, serial) = cache.get(hasher.hash(b"hot")).expect("it is used");
-            assert_eq!((value, serial), (&b"value"[..], 7));
+            let row = cache.get(hasher.hash(b"hot")).expect("it is used");
+            assert_eq!((row.value(), row.serial()), (&b"value"[..], 7));
             assert!(cache.memory() < BYTES_MAX * 5 / 4);
         }
         assert!(cache.get(hasher.hash(&0u32.to_be_bytes())).is_none());

@@ -66,15 +66,15 @@ pub(crate) struct RunStack {
     /// The inputs of the running merge job.
     merging: Vec<RunId>,
     pub(crate) was_read: WasRead,
-    /// No reader used the rows of the service during the previous memtable.
-    follows_unread: bool,
+    /// A reader used the rows of the service during the previous memtable.
+    follows_read: bool,
 }
 
 impl RunStack {
     /// Returns this stack, and replaces it by that of the next memtable.
     pub(crate) fn rotate(&mut self) -> RunStack {
-        let follows_unread = !self.was_read.load(Ordering::Relaxed);
-        std::mem::replace(self, RunStack { follows_unread, ..RunStack::default() })
+        let follows_read = self.was_read.load(Ordering::Relaxed);
+        std::mem::replace(self, RunStack { follows_read, ..RunStack::default() })
     }
 
     /// Adds the writes of a committed entry.
@@ -132,7 +132,7 @@ impl RunStack {
         });
         let runs = runs?.to_vec();
         self.merging = runs.iter().map(|run| run.id).collect();
-        let sorts = !self.follows_unread || self.was_read.load(Ordering::Relaxed);
+        let sorts = self.follows_read || self.was_read.load(Ordering::Relaxed);
         Some(MergeJob { id: ids.next(), runs, sorts })
     }
 

@@ -9,8 +9,9 @@ use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, Time, usage};
 
 use super::digest::{Chain, removal_hash, row_hash};
 use super::lookup::Purpose;
-use super::memtable::Write;
+use super::memtable::{HashedKey, Write};
 use super::merge_scan::{self, RowSource};
+use super::row_buffer::Row;
 use super::undo_log::{Savepoint, SealedEntry};
 use super::{ChangedKeys, Committed, State, StatePosition};
 use crate::{LogHash, LogIndex, Term};
@@ -191,62 +192,100 @@ impl State {
     }
 
     /// Writes a value, or removes the row if it exists. Updates digest, hashes and undo log.
+    #[inline(always)]
     fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
         let hashed = self.hasher.hash(key);
-        let mut scratch = std::mem::take(&mut self.scratch);
+        let Some(mut row) = self.known.get_mut().cached(hashed, &self.active) else {
+            return self.write_uncached(hashed, value);
+        };
+        let before = (row.value().len(), row.hash());
+        let write = match self.active.number_of(row.serial()) {
+            Some(number) => self.active.replace(number, (key, value)),
+            None => self.active.insert((key, value), false),
+        };
+        let serial = self.active.serial_of(write.row);
+        let hash = match value {
+            Some(_) if mutant("a write misses the cache") => self.hash_of((key, value)),
+            Some(value) if row.update(value, serial) => row.hash(),
+            Some(_) | None => {
+                self.cache_again(hashed, value, serial);
+                self.hash_of((key, value))
+            }
+        };
+        self.account_for(write, (key, value), hash, Some(before));
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn write_uncached(&mut self, hashed: HashedKey<'_>, value: Option<&[u8]>) -> Result<(), Fault> {
+        let row @ (key, _) = (hashed.bytes, value);
         let before = self
-            .look_up(hashed, Purpose::Write, |old| (old.len(), row_hash(key, old, &mut scratch)));
-        self.scratch = scratch;
-        let before = before?;
+            .look_up(hashed, Purpose::Write, |old| (old.len(), self.hash_of((key, Some(old)))))?;
         if before.value.is_none() && value.is_none() {
             return Ok(());
         }
         let write = match before.in_active {
-            Some(row) => self.active.replace(row, (key, value)),
-            None => self.active.insert((key, value), before.is_proven_new),
+            Some(number) => self.active.replace(number, row),
+            None => self.active.insert(row, before.is_proven_new),
         };
-        if let Some(place) = before.in_cache {
-            self.update_cache((hashed, place), value, write.row);
-        } else if let (None, Some(value)) = (before.value, value) {
+        if let (None, Some(value)) = (before.value, value) {
             self.cache_if_imported(hashed, value, write.row);
         }
-        if usage::is_counted(key) && (value.is_some() || !mutant("deleted rows stay counted")) {
-            let size = |bytes: Option<usize>| bytes.map_or(0, |bytes| (key.len() + bytes) as i64);
-            self.open.growth +=
-                size(value.map(<[u8]>::len)) - size(before.value.map(|(bytes, _)| bytes));
+        self.account_for(write, row, self.hash_of(row), before.value);
+        Ok(())
+    }
+
+    #[inline]
+    fn hash_of(&self, (key, value): Row<'_>) -> u128 {
+        let scratch = &mut self.scratch.borrow_mut();
+        match value {
+            Some(value) => row_hash(key, value, scratch),
+            None => removal_hash(key, scratch),
         }
-        if let Some((_, hash)) = before.value {
+    }
+
+    /// `hash` is that of the write. `before` has the length of the old value, and the old row's hash.
+    #[inline(always)]
+    fn account_for(
+        &mut self,
+        write: Write,
+        (key, value): Row<'_>,
+        hash: u128,
+        before: Option<(usize, u128)>,
+    ) {
+        let size = |bytes: Option<usize>| bytes.map_or(0, |bytes| (key.len() + bytes) as i64);
+        let growth = size(value.map(<[u8]>::len)) - size(before.map(|(bytes, _)| bytes));
+        if growth != 0
+            && usage::is_counted(key)
+            && (value.is_some() || !mutant("deleted rows stay counted"))
+        {
+            self.open.growth += growth;
+        }
+        if let Some((_, hash)) = before {
             self.totals.remove(hash);
         }
-        let hash = match value {
-            Some(value) => {
-                let hash = row_hash(key, value, &mut self.scratch);
-                self.totals.add(hash);
-                hash
-            }
-            None => removal_hash(key, &mut self.scratch),
-        };
+        if value.is_some() {
+            self.totals.add(hash);
+        }
         self.open.add_hash(hash);
         if !self.replaying {
             self.open.writes.push(write);
         }
-        Ok(())
     }
 }
 
 impl Keyspace for State {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        Ok(self.look_up(self.hasher.hash(key), Purpose::Read, |value| Bytes::from(value))?.value)
+        self.read(key, |value| Bytes::from(value))
     }
 
     fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
-        let found =
-            self.look_up(self.hasher.hash(key), Purpose::Read, |value| value.clone_into(out))?;
-        Ok(found.value.is_some())
+        out.clear();
+        Ok(self.read(key, |value| out.extend_from_slice(value))?.is_some())
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
-        if from >= to {
+        if from >= to || self.known.borrow().bounds.excludes_range(from, to) {
             return Ok(());
         }
         if self.previous.is_none() && self.checkpoint.is_empty() {
@@ -268,7 +307,7 @@ impl Keyspace for State {
     }
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
-        if from >= to {
+        if from >= to || self.known.borrow().bounds.excludes_range(from, to) {
             return Ok(());
         }
         let mut sources = vec![RowSource::new(self.active.range(from, to).rev())];

@@ -75,11 +75,16 @@ pub fn request_from_binary<M: Method<Request: Rules>>(body: &[u8]) -> Result<Vec
     Ok(encode_request_of::<M>(&request, body.len()))
 }
 
-pub(crate) fn decode_request_of<M: Method>(bytes: &[u8]) -> Result<M::Request, prost::DecodeError> { M::read_request(bytes).map_or_else(|| M::Request::decode(bytes), Ok) }
+pub(crate) fn decode_request_of<M: Method>(bytes: &[u8]) -> Result<M::Request, prost::DecodeError> {
+    M::read_request(bytes).map_or_else(|| M::Request::decode(bytes), Ok)
+}
 
 fn encode_request_of<M: Method>(request: &M::Request, bytes_expected: usize) -> Vec<u8> {
-// A codec needs a few spare bytes.
-let mut bytes = Vec::with_capacity(bytes_expected + 16); M::write_request(request, &mut bytes); bytes }
+    // A codec needs a few spare bytes.
+    let mut bytes = Vec::with_capacity(bytes_expected + 16);
+    M::write_request(request, &mut bytes);
+    bytes
+}
 
 /// Converts an encoded response of `M` to JSON.
 ///

@@ -141,7 +141,9 @@ impl FieldRules {
             Value::Given(value) => FieldRules { required: false, ..*self }.problem(*value),
             Value::Text(text) => {
                 // A text has no more characters than bytes.
-let is_short = self.max_length.is_none_or(|max| text.len() <= max); let characters = if is_short { 0 } else { text.chars().count() }; self.length_problem(characters, "characters").or_else(|| {
+                let is_short = self.max_length.is_none_or(|max| text.len() <= max);
+                let characters = if is_short { 0 } else { text.chars().count() };
+                self.length_problem(characters, "characters").or_else(|| {
                     let pattern = self.pattern.filter(|pattern| !pattern.is_match(text))?;
                     Some(format!("does not match the pattern {}", pattern.text))
                 })

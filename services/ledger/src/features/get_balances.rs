@@ -1,5 +1,6 @@
 //! Returns the balances of accounts.
 
+use onebox::Text;
 use onebox::prelude::*;
 
 use super::given;
@@ -10,7 +11,7 @@ use crate::{
 
 impl Query for GetBalances {
     fn run(reader: &Reader<'_>, request: GetBalancesRequest) -> Outcome<GetBalancesResponse> {
-        let balance = |id: &String| {
+        let balance = |id: &Text| {
             let Account { id: account, currency, balance, held, .. } = money::account(reader, id)?;
             Ok(Balance { account, currency, balance, held })
         };
@@ -40,7 +41,7 @@ impl Query for GetBalances {
                     TransferSent { id: "a".into(), amount: 5, ..given::sent() },
                     TransferSent { id: "b".into(), amount: 7, ..given::sent() },
                     TransferArrived { id: "a".into() },
-                    TransferRefunded { id: "b".into(), reason: String::new() },
+                    TransferRefunded { id: "b".into(), reason: Text::new() },
                 ])
                 .when(GetBalancesRequest {
                     accounts: ["ann", "@in-flight/EUR", "@tenant/acme/EUR"].map(Into::into).into(),

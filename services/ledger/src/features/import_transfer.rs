@@ -1,5 +1,6 @@
 //! Makes a transfer of another system, with its original time.
 
+use onebox::Text;
 use onebox::prelude::*;
 
 use super::given;
@@ -29,7 +30,7 @@ impl Feature for ImportTransfer {
             to: "bob".into(),
             amount: 30,
             at: Some(at),
-            note: String::new(),
+            note: Text::new(),
         };
         let (then, second) = (Timestamp::of("2019-05-01T09:30:00Z"), Duration::from_secs(1));
         let imported =

@@ -1,6 +1,7 @@
 //! Returns what has moved on an account.
 
 use onebox::PageTokens;
+use onebox::Text;
 use onebox::prelude::*;
 
 use super::given;
@@ -88,10 +89,10 @@ impl Query for ListTransfers {
                         line(5, "order", -30, 67),
                     ],
                     has_more: false,
-                    next_page_token: Some(String::new()),
+                    next_page_token: Some(Text::new()),
                 }),
             with_imports("a damaged page token is refused")
-                .when(ListTransfersRequest { page_token: damaged, ..ask.clone() })
+                .when(ListTransfersRequest { page_token: damaged.into(), ..ask.clone() })
                 .refused(Code::InvalidArgument),
             with_imports("a page token belongs to its account")
                 .when(ListTransfersRequest {
@@ -162,8 +163,8 @@ fn tokens(account: &str) -> PageTokens {
     PageTokens::new(format!("ListTransfers {account}"))
 }
 
-fn token_after(line: &Line) -> String {
-    tokens(&line.account).encode(&[line.number])
+fn token_after(line: &Line) -> Text {
+    tokens(&line.account).encode(&[line.number]).into()
 }
 
 fn line_of_token(reader: &Reader<'_>, account: &str, token: &str) -> Outcome<Line> {

@@ -51,7 +51,7 @@ mod given {
 
     pub(super) fn transfer(id: &str, from: &str, to: &str, amount: i64) -> TransferRequest {
         let (id, from, to) = (id.into(), from.into(), to.into());
-        TransferRequest { id, from, to, amount, hold: None, note: String::new() }
+        TransferRequest { id, from, to, amount, hold: None, note: "".into() }
     }
 
     /// The tenant `acme` may send this amount.

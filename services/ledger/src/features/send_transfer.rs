@@ -1,5 +1,6 @@
 //! Debits an account, and sends the amount to another tenant.
 
+use onebox::Text;
 use onebox::prelude::*;
 
 use super::given;
@@ -40,7 +41,7 @@ impl Feature for SendTransfer {
             &ReceiveTransferRequest { id: id.clone(), to, currency, amount },
             &SettleTransferRequest { id, ..Default::default() },
         );
-        Ok(SendTransferResponse { state: SentState::InFlight.into(), reason: String::new() })
+        Ok(SendTransferResponse { state: SentState::InFlight.into(), reason: Text::new() })
     }
 
     fn specs() -> Vec<Spec> {
@@ -49,7 +50,7 @@ impl Feature for SendTransfer {
             SendTransferRequest { id, from, tenant, to, amount }
         };
         let response =
-            |state: SentState| SendTransferResponse { state: state.into(), reason: String::new() };
+            |state: SentState| SendTransferResponse { state: state.into(), reason: Text::new() };
         let TransferSent { id, to, currency, amount, .. } = given::sent();
         vec![
             spec("an amount for another tenant is debited at once")
@@ -90,7 +91,7 @@ impl Apply for TransferSent {
     fn apply(self, rows: &mut Rows<'_>) {
         posting(&self).apply(rows);
         let TransferSent { id, from, tenant, to, currency, amount } = self;
-        let (state, reason) = (SentState::InFlight.into(), String::new());
+        let (state, reason) = (SentState::InFlight.into(), Text::new());
         rows.put(&SentTransfer { id, from, tenant, to, currency, amount, state, reason });
     }
 }

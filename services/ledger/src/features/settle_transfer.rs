@@ -2,6 +2,7 @@
 //!
 //! If a balance would exceed 64 bits, the feature refuses the reply. The amount stays in flight.
 
+use onebox::Text;
 use onebox::prelude::*;
 
 use super::given;
@@ -28,7 +29,7 @@ impl Feature for SettleTransfer {
     }
 
     fn specs() -> Vec<Spec> {
-        let (id, reason) = (|| "rent".to_owned(), || "account zoe does not exist".to_owned());
+        let (id, reason) = (|| Text::from("rent"), || Text::from("account zoe does not exist"));
         let refused = SettleTransferRequest {
             id: id(),
             response: None,

@@ -16,7 +16,7 @@ impl Feature for TransferBatch {
                 Ok(_) => TransferResult::default(),
                 Err(refusal) if request.all_or_nothing => return Err(refusal),
                 Err(Refusal { kind, message, .. }) => {
-                    TransferResult { refusal: kind.to_owned(), message }
+                    TransferResult { refusal: kind.into(), message: message.into() }
                 }
             });
         }

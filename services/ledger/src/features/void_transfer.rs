@@ -1,5 +1,6 @@
 //! Frees an amount that a transfer holds.
 
+use onebox::Text;
 use onebox::prelude::*;
 
 use super::given;
@@ -18,7 +19,7 @@ impl Feature for VoidTransfer {
     }
 
     fn specs() -> Vec<Spec> {
-        let id = || "order".to_owned();
+        let id = || Text::from("order");
         vec![
             spec("a held amount is free again")
                 .at(given::now())
