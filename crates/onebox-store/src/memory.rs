@@ -657,7 +657,7 @@ impl File {
             .filter(|change| !change.sync_failed)
             .map(|change| change.sector)
             .collect();
-        self.unsynced.retain(|change| !written.contains(&change.sector));
+        self.unsynced.retain(|change| change.sync_failed && !written.contains(&change.sector));
         for sector in written {
             if sector < self.durable.sectors.len() {
                 self.durable.sectors[sector] = self.live.sector(sector);

@@ -246,6 +246,7 @@ impl Access {
         });
     }
 
+    #[inline]
     fn put(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], value: &[u8]) {
         self.charge(Resource::RowsWritten, 1);
         self.charge(Resource::Bytes, value.len());
@@ -660,8 +661,9 @@ impl Ids {
 }
 
 fn stored_counter(access: &Access, keyspace: &dyn Keyspace) -> u64 {
-    let value = access.get(keyspace, PLATFORM_TABLE, ID_COUNTER, &|_| {});
-    value.map_or(0, |value| {
-        u64::from_be_bytes(value[..].try_into().expect("the id counter is 8 bytes"))
-    })
+    let mut counter = 0;
+    access.with_value(keyspace, (PLATFORM_TABLE, ID_COUNTER), &|_| {}, &mut |value| {
+        counter = u64::from_be_bytes(value.try_into().expect("the id counter is 8 bytes"))
+    });
+    counter
 }

@@ -127,13 +127,14 @@ fn append_escaped(code: u8, mut bytes: &[u8], out: &mut Vec<u8>) {
 /// Returns the position of the first zero.
 #[inline]
 pub(super) fn first_zero(bytes: &[u8]) -> Option<usize> {
-    let (words, rest) = bytes.as_chunks();
-    for (number, word) in words.iter().enumerate() {
+    let mut rest = bytes;
+    while let Some((word, later)) = rest.split_first_chunk() {
         if let zeros @ 1.. = zero_bytes(*word) {
-            return Some(8 * number + zeros.trailing_zeros() as usize / 8);
+            return Some(bytes.len() - rest.len() + zeros.trailing_zeros() as usize / 8);
         }
+        rest = later;
     }
-    Some(8 * words.len() + rest.iter().position(|byte| *byte == 0)?)
+    Some(bytes.len() - rest.len() + rest.iter().position(|byte| *byte == 0)?)
 }
 
 /// The lowest bit of the result is in the first byte that is zero.

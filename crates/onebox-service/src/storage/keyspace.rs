@@ -176,7 +176,15 @@ pub fn pack_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
 }
 
 fn pack_long_head(tenant: TenantId, table: u32, index: u32, out: &mut Vec<u8>) {
-    (tenant.0, table, index).append_to(out);
+    match (tenant.0.try_into(), table.try_into(), index.try_into()) {
+        (Ok(tenant @ 1..), Ok(0), Ok(index @ 1..)) => {
+            out.extend_from_slice(&[0x15, tenant, 0x14, 0x15, index])
+        }
+        (Ok(tenant @ 1..), Ok(table), Ok(index @ 1..)) => {
+            out.extend_from_slice(&[0x15, tenant, 0x15, table, 0x15, index])
+        }
+        _ => (tenant.0, table, index).append_to(out),
+    }
 }
 
 /// Returns the tenant in an encoded key, or `None` if the bytes are not a key.
@@ -228,26 +236,34 @@ pub fn is_of_platform(mut key: &[u8]) -> bool {
 #[must_use]
 #[inline]
 pub fn split_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
-    if !matches!(
-        key,
+    match key {
         [.., 0x15, _]
-            | [.., 0x14]
-            | [.., 0x16, _, _]
-            | [.., 0x17, _, _, _]
-            | [.., 0x18, _, _, _, _]
-    ) {
+        | [.., 0x14]
+        | [.., 0x16, _, _]
+        | [.., 0x17, _, _, _]
+        | [.., 0x18, _, _, _, _] => {}
+        _ => return None,
+    }
+    let mut element = last_element(key)?;
+    let prefix = &key[..key.len() - element.len()];
+    if element.get(1) == Some(&0) {
+        // With a leading zero, the number would not sort like its key.
         return None;
     }
-    let (mut last, mut next) = if let [0x15, _, 0x15, _, 0x14, ..] = key { (4, 5) } else { (0, 0) };
-    while let Some(&code) = key.get(next) {
-        last = next;
-        next += 1;
+    Some((prefix, take_number(&mut element)?.try_into().ok()?))
+}
+
+#[inline]
+fn last_element(key: &[u8]) -> Option<&[u8]> {
+    let mut element = if let [0x15, _, 0x15, _, 0x14, _, ..] = key { &key[5..] } else { key };
+    loop {
+        let (code, mut rest) = element.split_first()?;
         match code {
-            0x0c..=0x1c => next += usize::from(code.abs_diff(0x14)),
+            0x0c..=0x1c => rest = rest.get(usize::from(code.abs_diff(0x14))..)?,
             // Bytes and text end with a zero that no 0xff follows.
             0x01 | 0x02 => loop {
-                next += first_zero(key.get(next..)?)? + 1;
-                if key.get(next) != Some(&0xff) {
+                rest = rest.get(first_zero(rest)? + 1..)?;
+                if rest.first() != Some(&0xff) {
                     break;
                 }
             },
@@ -255,13 +271,11 @@ pub fn split_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
             0x26 | 0x27 => {}
             _ => return None,
         }
+        if rest.is_empty() {
+            return Some(element);
+        }
+        element = rest;
     }
-    let (prefix, mut element) = key.split_at(last);
-    if element.get(1) == Some(&0) {
-        // With a leading zero, the number would not sort like its key.
-        return None;
-    }
-    Some((prefix, take_number(&mut element)?.try_into().ok()?))
 }
 
 /// The parts of an encoded key.

@@ -107,6 +107,7 @@ impl PartialEq<str> for Text {
 }
 
 impl PartialEq<&str> for Text {
+    #[inline]
     fn eq(&self, other: &&str) -> bool {
         self.as_str() == *other
     }

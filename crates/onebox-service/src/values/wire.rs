@@ -120,8 +120,8 @@ macro_rules! strings {
 }
 strings! {
     Vec<u8>: |bytes| bytes;
-    String: |bytes| str::from_utf8(bytes).ok()?;
-    Text: |bytes| str::from_utf8(bytes).ok()?;
+    String: |bytes| text_of(bytes)?;
+    Text: |bytes| text_of(bytes)?;
 }
 
 impl<M: Codec> Encoding<M> for Nested {
@@ -168,6 +168,17 @@ macro_rules! times {
 }
 times!(Timestamp Duration);
 
+/// Most texts are short and in ASCII, for which `from_utf8` takes three times as long.
+#[inline(always)]
+fn text_of(bytes: &[u8]) -> Option<&str> {
+    if bytes.len() <= 24
+        && let Ok(text) = ascii::AsciiStr::from_ascii(bytes)
+    {
+        return Some(text.as_str());
+    }
+    str::from_utf8(bytes).ok()
+}
+
 fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
 }
@@ -187,23 +198,22 @@ fn put_pair(tag: u64, number: u64, out: &mut Vec<u8>) {
 }
 
 /// Appends a fixed number of bytes and removes the surplus, which needs no call of `memcpy`.
-fn put_long_pair(mut tag: u64, mut number: u64, out: &mut Vec<u8>) {
+fn put_long_pair(mut tag: u64, number: u64, out: &mut Vec<u8>) {
     while tag >= 0x80 {
         out.push(tag as u8 | 0x80);
         tag >>= 7;
     }
-    let start = out.len();
-    out.extend_from_slice(&[0; 16]);
-    let bytes = out.last_chunk_mut::<16>().expect("they were just added");
-    bytes[0] = tag as u8;
-    for (at, byte) in bytes.iter_mut().enumerate().skip(1) {
-        if number < 0x80 {
-            *byte = number as u8;
-            return out.truncate(start + at + 1);
-        }
-        *byte = number as u8 | 0x80;
-        number >>= 7;
-    }
+    // Each step halves the groups of bits, until each byte has seven.
+    let mut spread = number & 0x0fff_ffff | (number << 4) & 0x0fff_ffff_0000_0000;
+    spread = spread & 0x3fff_0000_3fff | (spread << 2) & 0x3fff_0000_3fff_0000;
+    spread = spread & 0x007f_007f_007f_007f | (spread << 1) & 0x7f00_7f00_7f00_7f00;
+    let continued = (number | 1).ilog2() / 7;
+    let marks = 0x8080_8080_8080_8080 & !u64::MAX.unbounded_shl(8 * continued);
+    let mut bytes = [tag as u8, 0, 0, 0, 0, 0, 0, 0, 0, (number >> 56) as u8, 1];
+    bytes[1..9].copy_from_slice(&(spread | marks).to_le_bytes());
+    let end = out.len() + 2 + continued as usize;
+    out.extend_from_slice(&bytes);
+    out.truncate(end);
 }
 
 /// Replaces the byte before `start` by the number of the following bytes.

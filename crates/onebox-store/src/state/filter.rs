@@ -17,6 +17,7 @@ pub(crate) struct FilterKey {
 }
 
 impl FilterKey {
+    #[inline]
     pub(crate) fn of(key: &[u8]) -> FilterKey {
         let hash = xxh3_64(key);
         let bits = (0..FILTER_BITS_PER_KEY).fold(0, |bits, n| bits | 1 << (hash >> (6 * n) & 63));

@@ -38,7 +38,7 @@ impl HashIndex {
     }
 
     /// Returns a number with this hash for which `is_match` returns true.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find(&self, hash: u64, is_match: impl Fn(u32) -> bool) -> Option<u32> {
         let shard = &self.shards[self.shard(hash)];
         Some(shard.slots[shard.position(tag_of(hash), is_match)?].number)
@@ -115,7 +115,7 @@ impl HashIndex {
 
     #[inline]
     fn shard(&self, hash: u64) -> usize {
-        (hash >> u32::BITS) as usize & (self.shards.len() - 1)
+        (hash >> u32::BITS) as usize & self.shards.len().wrapping_sub(1)
     }
 }
 
@@ -126,7 +126,7 @@ fn tag_of(hash: u64) -> u32 {
 }
 
 impl Shard {
-    #[inline]
+    #[inline(always)]
     fn position(&self, tag: u32, is_match: impl Fn(u32) -> bool) -> Option<usize> {
         let mask = self.slots.len().checked_sub(1)?;
         let mut position = tag as usize & mask;

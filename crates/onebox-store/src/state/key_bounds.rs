@@ -72,8 +72,12 @@ impl KeyBounds {
 
     /// Returns true only if no row has a key in `from..to`. `from` must not exceed `to`.
     pub(super) fn excludes_range(&self, from: &[u8], to: &[u8]) -> bool {
+        let is_below = |group: &GroupBounds| *from > *group.last_key;
         self.covers(to)
-            && self.groups.range(group_of(from)..=group_of(to)).all(|group| *from > *group.last_key)
+            && match (group_of(from), group_of(to)) {
+                (first, last) if first == last => self.groups.get(first).is_none_or(is_below),
+                (first, last) => self.groups.range(first..=last).all(is_below),
+            }
     }
 
     /// Raises the bounds for a row. Returns true if they have [excluded](Self::excludes) it.

@@ -30,7 +30,7 @@ pub(crate) type RowSerial = u64;
 /// The encoded writes of a sealed entry.
 #[derive(Debug, Clone)]
 pub(crate) struct EntryWrites {
-    pub(crate) encoded: Arc<[u8]>,
+    pub(crate) encoded: Arc<Vec<u8>>,
     pub(crate) rows: usize,
     /// The offset of the first write [of the platform](is_of_platform).
     pub(crate) platform_from: Option<usize>,
@@ -40,7 +40,7 @@ pub(crate) struct EntryWrites {
 const ROW_OVERHEAD_BYTES: usize = 32;
 const ENTRY_OVERHEAD_BYTES: usize = 32;
 
-/// The buffer of the open entry keeps at most this much memory for the next entry.
+/// The buffer of the next entry begins with at most this much memory.
 const OPEN_BYTES_KEPT_MAX: usize = 8 << 20;
 
 /// Keys with this many equal first bytes form a group. These bytes usually hold tenant and table.
@@ -79,7 +79,7 @@ impl KeyHasher {
 #[derive(Debug)]
 pub(crate) struct Memtable {
     /// The entries that have writes, without the open one.
-    sealed: Vec<Arc<[u8]>>,
+    sealed: Vec<Arc<Vec<u8>>>,
     open: Vec<u8>,
     /// See [`EntryWrites::platform_from`].
     platform_from: Option<usize>,
@@ -194,7 +194,7 @@ impl Memtable {
     }
 
     /// Writes a row that the memtable does not contain.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn insert(&mut self, row @ (key, _): Row<'_>, is_proven_new: bool) -> Write {
         let number = RowNumber::try_from(self.rows.len()).expect("a memtable is bounded");
         let place = self.append(row);
@@ -203,9 +203,14 @@ impl Memtable {
         group.numbers.push(number);
         group.unproven += usize::from(!is_proven_new);
         if let Some(ordered) = group.ordered.get_mut() {
-            ordered.insert(key.into(), number);
+            Self::add_ordered(ordered, key, number);
         }
         Write { row: number, before: None }
+    }
+
+    #[inline(never)]
+    fn add_ordered(ordered: &mut BTreeMap<Box<[u8]>, RowNumber>, key: &[u8], number: RowNumber) {
+        ordered.insert(key.into(), number);
     }
 
     /// Undoes the newest write of the open entry.
@@ -237,9 +242,12 @@ impl Memtable {
         if self.open.is_empty() {
             return None;
         }
-        let encoded = Arc::<[u8]>::from(&self.open[..]);
-        self.open.clear();
-        self.open.shrink_to(OPEN_BYTES_KEPT_MAX);
+        // Entries of similar size fill their buffers, and then need no copy.
+        let bytes = self.open.len();
+        let next_bytes = (bytes + bytes / 16).min(OPEN_BYTES_KEPT_MAX);
+        let full = std::mem::replace(&mut self.open, Vec::with_capacity(next_bytes));
+        let encoded =
+            Arc::new(if full.capacity() <= bytes + bytes / 8 { full } else { full.clone() });
         self.sealed_bytes += encoded.len() + ENTRY_OVERHEAD_BYTES;
         self.sealed.push(encoded.clone());
         Some(EntryWrites { encoded, rows, platform_from: self.platform_from.take() })
@@ -255,7 +263,7 @@ impl Memtable {
 
     /// Returns the writes of all sealed entries, from the oldest to the newest.
     pub(crate) fn sealed_writes(&self) -> Vec<EntryWrites> {
-        let describe = |encoded: &Arc<[u8]>| EntryWrites {
+        let describe = |encoded: &Arc<Vec<u8>>| EntryWrites {
             encoded: encoded.clone(),
             rows: decode_rows(encoded).count(),
             platform_from: Some(0),
@@ -322,5 +330,6 @@ impl Memtable {
 /// Returns the group of a key. A greater key never has a smaller group.
 #[inline]
 pub(crate) fn group_of(key: &[u8]) -> u64 {
-    u64::from_be_bytes(key_prefix(key)) >> (64 - 8 * GROUP_PREFIX_BYTES)
+    let [a, b, c, d, e] = key_prefix::<GROUP_PREFIX_BYTES>(key);
+    u64::from(u32::from_be_bytes([a, b, c, d])) << 8 | u64::from(e)
 }

@@ -5,9 +5,6 @@
 /// A key with its value, or with `None` as the tombstone of a removed row.
 pub(crate) type Row<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// The rows that one call of [`preload`] should get.
-pub(crate) const PRELOADED_ROWS: usize = 256;
-
 /// Encoded rows that can be read by their number.
 #[derive(Debug, Default)]
 pub(crate) struct RowBuffer {

@@ -328,13 +328,18 @@ impl Header {
 }
 
 /// Returns a bit that is the same for the keys of a table in all tenants.
-#[inline]
+#[inline(always)]
 fn table_bit(key: &[u8]) -> u64 {
     let last_byte = match key {
-        [0x15, 1..=255, 0x15, table, ..] => Some(table),
-        _ => table_prefix(key).and_then(<[u8]>::last),
+        [0x15, _, 0x15, table, ..] => *table,
+        _ => last_byte_of_table(key),
     };
-    1 << last_byte.map_or(0, |byte| byte % 64)
+    1 << (last_byte % 64)
+}
+
+#[inline(never)]
+fn last_byte_of_table(key: &[u8]) -> u8 {
+    *table_prefix(key).and_then(<[u8]>::last).unwrap_or(&0)
 }
 
 #[inline]

@@ -1,7 +1,9 @@
 //! Sorts rows by key. Each pass sorts integers that hold a few bytes of the keys, so comparisons
 //! follow no pointers. The sort detects sorted parts of its input, so it is also a merge.
 
-use super::row_buffer::{Row, key_prefix};
+use std::cmp::Ordering;
+
+use super::row_buffer::{Row, are_equal, key_prefix};
 
 /// The bytes of a key that one pass compares.
 const DIGIT_BYTES: usize = 11;
@@ -17,9 +19,39 @@ pub(crate) fn sorted<'a>(rows: &[Row<'a>]) -> Vec<Row<'a>> {
     sorted
 }
 
+/// Merges sorted lists, given from the oldest to the newest. Keeps the newest row of each key.
+pub(crate) fn merged<'a>(lists: &mut [Vec<Row<'a>>]) -> Vec<Row<'a>> {
+    if let [only] = lists {
+        return std::mem::take(only);
+    }
+    // An old list is usually larger than all newer ones, and is then copied only once.
+    let newer_rows = lists[1..].iter().map(Vec::len).sum();
+    let middle = if lists[0].len() >= newer_rows { 1 } else { lists.len() / 2 };
+    let older = merged(&mut lists[..middle]);
+    let newer = merged(&mut lists[middle..]);
+    let mut all = Vec::with_capacity(older.len() + newer.len());
+    let mut rest = &older[..];
+    for row in newer {
+        while let [first, later @ ..] = rest {
+            match first.0.cmp(row.0) {
+                Ordering::Less => all.push(*first),
+                Ordering::Equal => {}
+                Ordering::Greater => break,
+            }
+            rest = later;
+        }
+        all.push(row);
+    }
+    all.extend_from_slice(rest);
+    all
+}
+
 /// Like [`sorted`]. Passes the positions of the rows to `out`.
 pub(crate) fn sort_positions(rows: &[Row<'_>], out: &mut impl FnMut(usize)) {
     let count = u32::try_from(rows.len()).expect("the rows of a sort are bounded");
+    if rows.is_sorted_by(|left, right| left.0 < right.0) {
+        return (0..rows.len()).for_each(out);
+    }
     sort_from(0, &mut Vec::from_iter((0..count).map(Item::from)), rows, out);
 }
 
@@ -32,7 +64,7 @@ fn sort_from(depth: usize, items: &mut [Item], rows: &[Row<'_>], out: &mut impl 
         let rest = &row(*item).0[depth..];
         if shared.is_empty() {
             break;
-        } else if !rest.starts_with(shared) {
+        } else if !rest.get(..shared.len()).is_some_and(|start| are_equal(start, shared)) {
             shared = &shared[..shared.iter().zip(rest).take_while(|(a, b)| a == b).count()];
         }
     }

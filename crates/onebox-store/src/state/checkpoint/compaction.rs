@@ -22,7 +22,7 @@ use super::regions::{Region, RegionIndex};
 use crate::keys::owner_of;
 
 use crate::state::row_buffer::{Row, decode_rows, preload, row_bytes};
-use crate::state::sort::sorted;
+use crate::state::sort;
 
 /// A layer is merged when the newer layers together have this many percent of its bytes.
 const MERGE_AT_PERCENT: Range<u64> = 80..240;
@@ -168,14 +168,21 @@ impl Compaction<'_> {
         let merged = self.merged_layers();
         let blocks = merged.iter().map(|layer| checkpoint.all_blocks(layer, self.rows[0].0));
         let blocks = blocks.collect::<Result<Vec<_>, _>>()?;
-        let count = self.rows.len() + merged.iter().map(|layer| layer.rows as usize).sum::<usize>();
+
         let mut rows = Cow::Borrowed(&self.rows[..]);
         if !merged.is_empty() {
-            let mut all = Vec::with_capacity(count);
-            blocks.iter().flatten().for_each(|block| all.extend(decode_rows(block)));
+            let mut lists = Vec::from_iter(merged.iter().zip(&blocks).map(|(layer, blocks)| {
+                let mut rows = Vec::with_capacity(layer.rows as usize);
+                blocks.iter().for_each(|block| rows.extend(decode_rows(block)));
+                if checkpoint.keys().is_enabled() {
+                    // Each unreadable section of a tenant has become the same tombstone.
+                    rows.dedup_by(|next, row| next.1.is_none() && next.0 == row.0);
+                }
+                rows
+            }));
             preload(&self.rows);
-            all.extend_from_slice(&self.rows);
-            let mut all = sorted(&all);
+            lists.push(self.rows.to_vec());
+            let mut all = sort::merged(&mut lists);
             if mutant("compaction loses a row") && all.len() > 1 {
                 all.pop();
             }

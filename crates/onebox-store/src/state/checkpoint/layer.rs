@@ -12,8 +12,7 @@ use super::storage::Transaction;
 use crate::keys::{Context, Keys};
 use crate::state::filter::{FilterKey, empty_filter};
 use crate::state::row_buffer::{
-    PRELOADED_ROWS, Row, RowBuffer, decode_number, decode_rows, encode_number, encode_row, preload,
-    row_bytes,
+    Row, RowBuffer, decode_number, decode_rows, encode_number, encode_row, preload, row_bytes,
 };
 
 /// The size of a data block, unless its only row is larger.
@@ -21,6 +20,8 @@ pub(crate) const BLOCK_BYTES_MAX: usize = 4_000;
 
 /// The same for rows that are rarely looked up. Their index is smaller.
 pub(crate) const SCANNED_BLOCK_BYTES_MAX: usize = 16_200;
+
+const LAYER_BYTES_TYPICAL: usize = 2 << 20;
 
 /// The description of a layer.
 #[derive(Clone, Default)]
@@ -70,7 +71,12 @@ impl<'a> LayerWriter<'a> {
         keys: &'a Keys,
         next_number: u64,
     ) -> Self {
-        LayerWriter { next_number, keys, transaction, stored: Vec::new() }
+        LayerWriter {
+            next_number,
+            keys,
+            transaction,
+            stored: Vec::with_capacity(LAYER_BYTES_TYPICAL),
+        }
     }
 
     /// Writes sorted rows as a new layer. There must be at least one row.
@@ -82,27 +88,29 @@ impl<'a> LayerWriter<'a> {
         let mut filter = empty_filter(rows.len());
         let first_block = self.next_number;
         let mut layer = Layer { rows: rows.len() as u64, ..Layer::default() };
-        let (mut last_keys, mut ends, mut start) = (Vec::new(), Vec::new(), 0);
+        let (mut last_keys, mut ends) = (Vec::new(), Vec::new());
         let stored = &mut self.stored;
         stored.clear();
-        stored.reserve(rows.iter().copied().map(row_bytes).sum::<usize>() / 8 * 9 + block_bytes);
-        for (number, &(key, value)) in rows.iter().enumerate() {
-            if number % PRELOADED_ROWS == 0 {
-                preload(&rows[number..rows.len().min(number + PRELOADED_ROWS)]);
-            }
-            assert!(number == 0 || rows[number - 1].0 < key, "the keys of a layer ascend");
-            FilterKey::of(key).add_to(&mut filter);
-            layer.tombstones += u64::from(value.is_none());
-            encode_row((key, value), stored);
-            let bytes = stored.len() - start;
-            if rows.get(number + 1).is_none_or(|next| bytes + row_bytes(*next) > block_bytes) {
-                encode_row((key, None), &mut last_keys);
-                layer.bytes += bytes as u64;
-                seal(self.keys, Context::Block(self.next_number), Layout::Rows, stored, start);
-                self.next_number += 1;
-                start = stored.len();
-                ends.push(start);
-            }
+        let mut rest = rows;
+        while !rest.is_empty() {
+            let start = stored.len();
+            let block;
+            (block, rest) = rest.split_at(rows_of_block(rest, block_bytes));
+            let last = block[block.len() - 1].0;
+            preload(block);
+            assert!(
+                block.is_sorted_by(|left, right| left.0 < right.0),
+                "the keys of a block ascend"
+            );
+            assert!(rest.first().is_none_or(|next| last < next.0), "the blocks of a layer ascend");
+            block.iter().for_each(|(key, _)| FilterKey::of(key).add_to(&mut filter));
+            block.iter().for_each(|row| encode_row(*row, stored));
+            layer.tombstones += block.iter().filter(|(_, value)| value.is_none()).count() as u64;
+            layer.bytes += (stored.len() - start) as u64;
+            encode_row((last, None), &mut last_keys);
+            seal(self.keys, Context::Block(self.next_number), Layout::Rows, stored, start);
+            self.next_number += 1;
+            ends.push(stored.len());
         }
         layer.blocks = first_block..self.next_number;
         self.next_number += 1;
@@ -130,6 +138,13 @@ impl<'a> LayerWriter<'a> {
         self.transaction.add(self.keys, &mut layer, &index, &mut self.stored)?;
         Ok(layer)
     }
+}
+
+/// Returns the number of rows in the next block.
+fn rows_of_block(rows: &[Row<'_>], mut room: usize) -> usize {
+    let fits =
+        |row: &&Row<'_>| room.checked_sub(row_bytes(**row)).map(|left| room = left).is_some();
+    rows.iter().take_while(fits).count().max(1)
 }
 
 impl Layer {
