@@ -100,6 +100,8 @@ func (l *Load) awaitEnd(o *order) bool {
 	}
 	// A failed step that nobody awaits is a bug of the program, which may park its run.
 	l.report.Check(report.RunsEnd, expect(slices.Contains(o.Actions, model.Stray)))
+	// The journal of the plan then shows what the run waits for.
+	l.cluster.Run("workflows show", o.number, "--tenant", o.Tenant)
 	l.cluster.Run("workflows abandon", o.number, "--tenant", o.Tenant)
 	return false
 }
