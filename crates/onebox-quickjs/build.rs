@@ -1,6 +1,7 @@
-//! Compiles `src/escape.c`.
+//! Compiles the files in C.
 
 fn main() {
-    println!("cargo::rerun-if-changed=src/escape.c");
-    cc::Build::new().file("src/escape.c").compile("onebox_escape");
+    let files = ["src/escape.c", "src/written_pages.c"];
+    files.iter().for_each(|file| println!("cargo::rerun-if-changed={file}"));
+    cc::Build::new().files(files).compile("onebox_signals");
 }

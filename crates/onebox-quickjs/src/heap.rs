@@ -10,9 +10,13 @@ use std::alloc::{GlobalAlloc, Layout, System, handle_alloc_error};
 use std::ops::Range;
 use std::ptr;
 
+use crate::written_pages::WrittenPages;
+
 /// The address space of a machine. The system provides a page at its first use.
 const REGION_BYTES: usize = 256 << 20;
 const PAGE_BYTES: usize = 4_096;
+/// A smaller image is copied as a whole. A request writes to most of its pages.
+const WATCHED_BYTES_MIN: usize = 512 << 10;
 const HEADER_BYTES: usize = size_of::<Header>();
 /// Four size classes for each power of two.
 const CLASSES: usize = 4 * (REGION_BYTES.ilog2() as usize + 1);
@@ -41,6 +45,7 @@ pub(crate) struct Heap {
     saved: Vec<Range<usize>>,
     image: Vec<u8>,
     saved_top: usize,
+    written: Option<WrittenPages>,
 }
 
 impl Heap {
@@ -59,6 +64,7 @@ impl Heap {
             saved,
             image,
             saved_top: 0,
+            written: None,
         }
     }
 
@@ -122,6 +128,7 @@ impl Heap {
     /// Makes the allocated blocks the image. The free blocks between them are never used again.
     pub(crate) fn save(&mut self) {
         self.saved.clear();
+        self.written = None;
         let mut offset = 0;
         while offset < self.top {
             // SAFETY: The blocks tile the region up to `top`.
@@ -146,18 +153,26 @@ impl Heap {
             };
         }
         (self.saved_top, self.free) = (self.top, [NONE; CLASSES]);
+        if self.image_bytes() >= WATCHED_BYTES_MIN {
+            let start = self.region.addr();
+            // SAFETY: The region outlives the watch.
+            self.written = unsafe { WrittenPages::watch(start..start + self.top) };
+        }
     }
 
     /// Returns to the image. All later blocks become invalid.
     pub(crate) fn restore(&mut self) {
         let image = self.image_start();
-        for part in &self.saved {
-            // SAFETY: `save` has copied the same part.
-            unsafe {
-                self.region
-                    .add(part.start)
-                    .copy_from_nonoverlapping(image.add(part.start), part.len())
-            };
+        let region = self.region;
+        // SAFETY: Both allocations have `saved_top` bytes, and nothing reads the free blocks.
+        let copy = |part: Range<usize>| unsafe {
+            region.add(part.start).copy_from_nonoverlapping(image.add(part.start), part.len())
+        };
+        match &mut self.written {
+            Some(written) => {
+                written.restore(|it| copy(it.start - region.addr()..it.end - region.addr()))
+            }
+            None => self.saved.iter().cloned().for_each(copy),
         }
         (self.top, self.free) = (self.saved_top, [NONE; CLASSES]);
     }
@@ -176,6 +191,8 @@ impl Heap {
 
 impl Drop for Heap {
     fn drop(&mut self) {
+        self.written = None;
+
         // SAFETY: `new` has allocated the region with this layout.
         unsafe { System.dealloc(self.region, LAYOUT) };
     }
@@ -224,5 +241,34 @@ mod tests {
                 assert_eq!((*first, *last, Heap::capacity(last)), (1, 2, 112));
             }
         }
+    }
+
+    #[test]
+    #[cfg(all(target_os = "linux", not(miri)))]
+    fn a_large_heap_restores_each_written_page_and_no_other() {
+        const BYTES: usize = 4 << 20;
+        let mut heap = Heap::new();
+        let block = heap.allocate(BYTES);
+        // SAFETY: The test stays within the block.
+        unsafe {
+            block.write_bytes(1, BYTES);
+            heap.save();
+            for round in 0..100 {
+                // The third round writes too many pages for the list.
+                let step = if round == 2 { 1_000 } else { BYTES / 4 };
+                let offsets = || (round..BYTES).step_by(step).chain([BYTES - 1]);
+                offsets().for_each(|at| block.add(at).write_volatile(7));
+                heap.restore();
+                assert!(offsets().all(|at| *block.add(at) == 1), "round {round}");
+            }
+        }
+        let mut parts = Vec::new();
+        heap.written.as_mut().unwrap().restore(|part| parts.push(part.len()));
+        let is_small = parts.iter().sum::<usize>() < BYTES / 8;
+        // With larger pages, the list holds all pages of the third round.
+        assert!(
+            is_small || parts.contains(&(16 << 10)) || parts.contains(&(64 << 10)),
+            "{parts:?}"
+        );
     }
 }

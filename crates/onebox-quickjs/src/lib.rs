@@ -21,6 +21,7 @@ mod meters;
 #[cfg(test)]
 mod tests;
 mod value;
+mod written_pages;
 
 pub use machine::{Bytecode, Cause, Host, Idle, Limits, Machine, Stop, Stopped};
 pub use value::{Kind, Name, Value};

@@ -110,7 +110,7 @@ impl Idle {
         self.0
     }
 
-    /// Returns the number of bytes that each [`Machine::reset`] copies.
+    /// Returns the size of the saved state.
     pub fn image_bytes(&self) -> usize {
         self.0.shared.heap.borrow().image_bytes()
     }

@@ -9,9 +9,13 @@ const LIMITS: Limits =
 
 /// Starts a machine whose only function evaluates its argument.
 fn start() -> Idle {
+    start_after("")
+}
+
+fn start_after(prelude: &str) -> Idle {
     let machine = Machine::new(["run"].into_iter(), LIMITS);
     let script = "let count = 0; const kept = new Map(); ({ run: (code, host) => eval(code) })";
-    let code = machine.compile(c"test", script).unwrap();
+    let code = machine.compile(c"test", &format!("{prelude}{script}")).unwrap();
     machine.set_root(machine.run(&code, &mut |_, _| unreachable!()).unwrap());
     machine.reset()
 }
@@ -33,8 +37,14 @@ fn run(idle: Idle, limits: Limits, code: &str) -> (Idle, String) {
 
 #[test]
 fn nothing_outlives_a_use_however_it_ends() {
+    end_uses(start());
+    let large = start_after("const all = Array.from({ length: 20000 }, (_, n) => ({ n }));");
+    assert!(large.image_bytes() > 1 << 20);
+    end_uses(large);
+}
+
+fn end_uses(mut idle: Idle) {
     let change = "count++; kept.set(kept.size, 1); Array.prototype.n = ([].n ?? 0) + 1;";
-    let mut idle = start();
     for (code, expected) in [
         ("for (;;);", "Steps"),
         ("for (;;) try { for (;;); } catch {}", "Steps"),

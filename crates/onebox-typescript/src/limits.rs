@@ -16,7 +16,7 @@ const TIME_MAX: Duration = Duration::from_millis(500);
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 /// Bytes of stack for one request.
 const STACK_BYTES_MAX: usize = 512 << 10;
-/// Bytes that the top level of a script leaves on the heap. Each request copies them.
+/// Bytes that the top level of a script leaves on the heap. Each engine holds them twice.
 pub(crate) const IMAGE_BYTES_MAX: usize = 8 << 20;
 /// Bytes of heap above which an engine is dropped after its request.
 pub(crate) const KEPT_HEAP_BYTES_MAX: usize = 8 << 20;
