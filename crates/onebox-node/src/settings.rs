@@ -149,8 +149,11 @@ declare_settings! {
         interpret_functions: bool = false,
         /// size of a log segment
         segment_bytes: u64 = 64 << 20,
-        /// caches for rows, blocks and indexes; the default shrinks in a container below 1 GiB
+        /// caches for rows, blocks and indexes; the default grows with cache_percent, and shrinks
+        /// in a container below 1 GiB
         cache_bytes: usize = 256 << 20,
+        /// share of the machine's or container's memory to which an unset cache_bytes grows
+        cache_percent: u8 = 12,
         /// bytes of changed rows that start a flush to the checkpoint; shrinks like cache_bytes
         flush_bytes: usize = 64 << 20,
         /// bytes of changed rows at which writes wait for a flush; shrinks like cache_bytes

@@ -180,6 +180,7 @@ const SETTINGS: [&str; 59] = [
     "gateway.oidc_scope",
     "segment_bytes",
     "cache_bytes",
+    "cache_percent",
     "flush_bytes",
     "dirty_bytes_max",
     "log_replay_bytes_max",

@@ -41,6 +41,12 @@ impl Settings {
             ));
         }
         self.replicas_by_partition(PARTITIONS_MAX).map_err(SettingsError)?;
+        if self.cache_percent > 80 {
+            return refuse(format!(
+                "cache_percent is {}; it must be at most 80",
+                self.cache_percent
+            ));
+        }
         if self.partitions > PARTITIONS_MAX {
             return refuse(format!(
                 "partitions is {}; it must be at most {PARTITIONS_MAX}",

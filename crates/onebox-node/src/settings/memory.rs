@@ -1,4 +1,4 @@
-//! Lowers the default sizes of the caches if the process has a memory limit.
+//! Fits the default sizes of the caches to the memory of the machine, and to the limit of the process.
 
 use crate::settings::Settings;
 
@@ -9,6 +9,13 @@ const OTHER_BYTES: u64 = 256 << 20;
 const CACHE_BYTES_MIN: usize = 16 << 20;
 
 impl Settings {
+    /// Returns the size of the caches in a process that can use so many bytes.
+    pub(crate) fn cache_bytes_in(&self, memory: u64) -> usize {
+        let share = usize::try_from(memory / 100 * u64::from(self.cache_percent)).unwrap_or(0);
+        let is_default = self.cache_bytes == Settings::default().cache_bytes;
+        if is_default { self.cache_bytes.max(share) } else { self.cache_bytes }
+    }
+
     /// Returns these settings with defaults that fit into `limit` bytes. Other values stay.
     pub(crate) fn fitted(&self, limit: Option<u64>, partitions: u32) -> Settings {
         let (mut fitted, defaults) = (self.clone(), Settings::default());
@@ -39,6 +46,17 @@ mod tests {
         let fitted = settings.fitted(Some(limit_mib << 20), partitions);
         assert!(fitted.flush_bytes <= fitted.dirty_bytes_max / 2);
         [fitted.cache_bytes, fitted.flush_bytes, fitted.dirty_bytes_max].map(|it| it >> 20)
+    }
+
+    #[test]
+    fn only_an_unset_cache_grows_with_the_memory() {
+        let cache_mib = |variables: &[(&str, &str)], memory_mib: u64| {
+            let variables = variables.iter().map(|it| (it.0.to_owned(), it.1.to_owned()));
+            Settings::from_sources(None, variables).unwrap().cache_bytes_in(memory_mib << 20) >> 20
+        };
+        assert_eq!([0, 1_000, 20_000].map(|memory| cache_mib(&[], memory)), [256, 256, 2_400]);
+        assert_eq!(cache_mib(&[("ONEBOX_CACHE_PERCENT", "4")], 20_000), 800);
+        assert_eq!(cache_mib(&[("ONEBOX_CACHE_BYTES", "256MiB")], 20_000), 256);
     }
 
     #[test]

@@ -47,6 +47,9 @@ impl Settings {
         for (name, value) in variables {
             merge(&mut table, convert(table_of_variable(&name, &value)?, &name)?);
         }
+        if table.contains_key("cache_bytes") {
+            table.insert("cache_percent".to_owned(), 0.into());
+        }
         Settings::deserialize(table).map_err(|error| SettingsError(format!("settings: {error}")))
     }
 }

@@ -31,7 +31,7 @@ use crate::directory::partition_count::{
 use crate::directory::usage::Usage;
 use crate::exit::{Exit, StartError};
 use crate::machine::clocks::{Clocks, TurnStopwatch};
-use crate::machine::memory_limit::memory_limit;
+use crate::machine::memory_limit::{memory_limit, usable_memory};
 use crate::partition::handle::PartitionHandle;
 use crate::partition::queries::Readers;
 use crate::partition::slow_request_file::SlowRequestFile;
@@ -326,7 +326,7 @@ pub(crate) fn replica_config(
         node,
         seed,
         segment_bytes: settings.segment_bytes,
-        cache_bytes: settings.cache_bytes / partitions as usize,
+        cache_bytes: settings.cache_bytes_in(usable_memory()) / partitions as usize,
         // With 0, an empty memtable would be due for a flush, too.
         flush_bytes_target: settings.flush_bytes.max(1),
         election_ticks: ELECTION_TICKS,

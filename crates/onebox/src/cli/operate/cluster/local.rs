@@ -64,8 +64,10 @@ pub(super) fn run(
     let is_stopped = Arc::new(AtomicBool::new(false));
     set_at_signal(&is_stopped)?;
     let (problems, mut running) = (Arc::new(Problems::at_start()), Vec::new());
+    let cache_percent = settings.cache_percent / nodes.len() as u8;
+    let shared = Settings { cache_percent, ..settings.clone() };
     for node in nodes {
-        let process = spawn(&node, settings, &problems).inspect_err(|_| stop(&mut running))?;
+        let process = spawn(&node, &shared, &problems).inspect_err(|_| stop(&mut running))?;
         running.push(RunningNode { node, process });
     }
     print(&describe(&running, settings));
@@ -137,13 +139,16 @@ fn spawn(
     settings: &Settings,
     problems: &Arc<Problems>,
 ) -> Result<Process, String> {
+    let share_memory = |command: &mut std::process::Command| {
+        command.env("ONEBOX_CACHE_PERCENT", settings.cache_percent.to_string());
+    };
     let default = Settings::default();
     if settings.log_level != default.log_level || settings.log_format != default.log_format {
-        return node.spawn(|_| {});
+        return node.spawn(share_memory);
     }
     // Without a terminal, the default format is JSON.
     let (name, problems) = (node.name(), Arc::clone(problems));
-    node.spawn_with_log(|_| {}, move |line| problems.forward(&name, &line))
+    node.spawn_with_log(share_memory, move |line| problems.forward(&name, &line))
 }
 
 fn describe(running: &[RunningNode], settings: &Settings) -> String {
