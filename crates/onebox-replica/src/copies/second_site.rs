@@ -15,7 +15,9 @@ use onebox_store::history::{ArchivedRange, History, HistoryName, HistoryTrim, Hi
 use onebox_store::log::{
     self, Batch, HardState, HistoryCopy, LogEntry, LogOptions, Reset, SegmentNumber,
 };
-use onebox_store::state::{CHECKPOINT_FILE, ScrubProgress, SnapshotSource, StatePosition, View};
+use onebox_store::state::{
+    CHECKPOINT_FILE, DiskReserve, ScrubProgress, SnapshotSource, StatePosition, View,
+};
 use onebox_store::{Disk, LogIndex};
 
 use self::scrub::Scrub;
@@ -182,7 +184,14 @@ impl Follower {
     pub fn step(&mut self, now: Time, primary: &mut dyn Primary) -> Result<bool, Fault> {
         self.disk_space.update(self.disk.free_bytes()?, self.replica.limits.disk_free_min);
         self.lag.is_disk_low = self.disk_space.is_low();
+        let state = self.state.executor.state_mut();
+        state.set_reserve(DiskReserve {
+            bytes: self.replica.limits.disk_free_min,
+            is_missing: self.lag.is_disk_low,
+        });
+        self.scrub.follow(state);
         if self.lag.is_disk_low {
+            state.release_space()?;
             return self.trim_history();
         }
         let mut scrub = std::mem::take(&mut self.scrub);

@@ -198,8 +198,7 @@ impl BackgroundJobs {
             return None;
         }
         let is_idle = ticks >= *self.flush.written_at.get_or_insert(ticks) + IDLE_TICKS;
-        if is_idle && (state.dirty_bytes() >= IDLE_FLUSH_BYTES_MIN || state.has_space_to_release())
-        {
+        if is_idle && (state.dirty_bytes() >= IDLE_FLUSH_BYTES_MIN || state.needs_upkeep()) {
             state.request_flush();
         }
         let job = state.begin_flush()?;
@@ -404,7 +403,7 @@ impl BackgroundJobs {
             scrub.paused = Some(Box::new(state.scrub_job()));
         }
         if let Some(job) = &mut scrub.paused {
-            job.follow(state, self.flush.postponed);
+            job.follow(state);
         }
         let scrub = &mut self.log_scrub;
         if !scrub.running

@@ -3,6 +3,7 @@
 use onebox_service::FaultKind;
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
+use onebox_store::state::DiskReserve;
 
 use super::job::{Job, JobDone};
 use super::{Replica, Role};
@@ -34,6 +35,7 @@ impl Replica {
         let is_disk_low = self.is_disk_low();
         let (jobs, due) = (&mut self.jobs, &mut self.effects.jobs);
         let (state, limits, ticks) = (&mut self.executor.writer.state, &self.limits, self.ticks);
+        state.set_reserve(DiskReserve { bytes: limits.disk_free_min, is_missing: is_disk_low });
         due.extend(jobs.flush(state, flushable, limits, ticks));
         due.extend(jobs.merge(state));
         due.extend(jobs.survey(state));

@@ -313,3 +313,32 @@ fn read_directory(file: &RedbFile, keys: &Keys) -> Result<Directory, Fault> {
     }
     Err(corruption("open", "checksum mismatch in the directory of regions".to_owned()))
 }
+
+/// Writes one layer, and returns its blocks and its region as redb has them.
+#[cfg(test)]
+pub(crate) fn stored_layer(
+    rows: &[crate::state::row_buffer::Row<'_>],
+    number: u64,
+) -> ([Vec<u8>; 2], Vec<u8>) {
+    use crate::state::checkpoint::{encoding::encode_record, layer::LayerWriter};
+    use crate::{Disk, NodeId, OpenMode};
+
+    let file = crate::memory::MemoryDisk::new().open("file", OpenMode::Create).unwrap();
+    let twin = || TwinHeader::open(file.clone()).unwrap();
+    {
+        let keys = Keys::default();
+        let record = encode_record(NodeId(0), &Default::default());
+        let storage = create(twin(), 0, &keys, &record).unwrap().storage;
+        let mut transaction = storage.begin().unwrap();
+        let (layer, _) =
+            LayerWriter::new(&mut *transaction, &keys, number).write(rows, 100).unwrap();
+        let directory = Directory::new(vec![Region::new(rows[0].0, 0, vec![layer])], number + 2);
+        transaction.commit(&keys, &Arc::new(directory), &record).unwrap();
+    }
+    let file = RedbFile::open(twin(), 0).unwrap();
+    let read = file.database().begin_read().unwrap();
+    let get = |table: TableDefinition<'_, u64, &'static [u8]>, number: u64| {
+        read.open_table(table).unwrap().get(number).unwrap().unwrap().value().to_vec()
+    };
+    ([get(BLOCKS, number), get(BLOCKS, number + 1)], get(REGIONS, number))
+}

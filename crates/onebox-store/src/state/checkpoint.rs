@@ -97,7 +97,11 @@ impl CheckpointReader {
             let reader = CheckpointReader::create(disk, NEW_FILE, cache_bytes, (node, Format::V3))?;
             disk.rename(NEW_FILE, CHECKPOINT_FILE)?;
             disk.sync_folder(FOLDER)?;
-            return Ok(reader);
+            // The faults of an open file have the name under which it was opened.
+            return match reader.storage.is_legacy() {
+                true => Ok(reader),
+                false => CheckpointReader::open_file(disk, CHECKPOINT_FILE, cache_bytes),
+            };
         }
         let reader = CheckpointReader::open_file(disk, CHECKPOINT_FILE, cache_bytes)?;
         if reader.node != node {

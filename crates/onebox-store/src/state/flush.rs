@@ -30,6 +30,32 @@ const REGION_RESERVE_BYTES: u64 = 16 << 10;
 /// of two, and a small block next to it can take a whole page.
 const SPACE_PER_BYTE_MAX: u64 = 3;
 
+/// The free space that a node needs to accept writes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DiskReserve {
+    /// A conversion of the checkpoint leaves so many bytes free.
+    pub bytes: u64,
+    /// The disk lacks them, or a flush has failed for lack of space.
+    pub is_missing: bool,
+}
+
+impl DiskReserve {
+    /// Returns the space that the checkpoint does not need to the file system.
+    pub(super) fn restore(
+        self,
+        checkpoint: &CheckpointReader,
+        disk: &dyn Disk,
+    ) -> Result<(), Fault> {
+        if self.is_missing {
+            conversion::abandon(checkpoint, disk)?;
+        }
+        match checkpoint.storage().has_space_to_release(self.is_missing) {
+            true => checkpoint.storage().release_space().map_err(without_retry),
+            false => Ok(()),
+        }
+    }
+}
+
 /// A frozen memtable to write to the checkpoint.
 pub struct FlushJob {
     pub(crate) disk: Arc<dyn Disk>,
@@ -38,6 +64,7 @@ pub struct FlushJob {
     pub(crate) metadata: CheckpointMetadata,
     /// The flushes do not keep up with the writer.
     pub(crate) is_late: bool,
+    pub(crate) reserve: DiskReserve,
 }
 
 impl FlushJob {
@@ -54,6 +81,7 @@ impl FlushJob {
     /// faults are final. The checkpoint is intact after any fault and contains either all of the
     /// rows or none.
     pub fn run(self) -> Result<Flushed, Fault> {
+        self.reserve.restore(&self.checkpoint, &*self.disk)?;
         let free = self.disk.free_bytes()?;
         let merge_bytes_max = free.saturating_sub(FLUSH_RESERVE_BYTES) / (2 * SPACE_PER_BYTE_MAX);
         let is_appended = |key: &[u8]| self.rows.is_appended(key);
@@ -63,10 +91,7 @@ impl FlushJob {
         let needed = SPACE_PER_BYTE_MAX * flush_bytes
             + REGION_RESERVE_BYTES * plan.len() as u64
             + FLUSH_RESERVE_BYTES;
-        let step = Step { flush_bytes, free_bytes: free.saturating_sub(needed) };
         if free < needed {
-            // Without free space, this only removes the file of an unfinished conversion.
-            self.convert(step)?;
             let detail = format!(
                 "{free} bytes are free, but flushing {} bytes of rows needs {needed}; \
                  free some space",
@@ -77,7 +102,8 @@ impl FlushJob {
         if self.metadata.format > self.checkpoint.metadata().format {
             format_file::raise(&*self.disk, self.metadata.format)?;
         }
-        let converted = self.convert(step)?;
+        let free_bytes = (free - needed).saturating_sub(self.reserve.bytes);
+        let converted = self.convert(Step { flush_bytes, free_bytes })?;
         if let Some(converted) = &converted {
             plan = compaction::plan(converted, &rows, &is_appended, merge_bytes_max)?;
         }
@@ -90,7 +116,10 @@ impl FlushJob {
     }
 
     fn convert(&self, step: Step) -> Result<Option<CheckpointReader>, Fault> {
-        if self.metadata.format < Format::V5 || !self.checkpoint.storage().is_legacy() {
+        if self.metadata.format < Format::V5
+            || self.reserve.is_missing
+            || !self.checkpoint.storage().is_legacy()
+        {
             return Ok(None);
         }
         conversion::advance(&self.checkpoint, &*self.disk, step).map_err(without_retry)

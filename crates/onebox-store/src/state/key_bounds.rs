@@ -121,7 +121,7 @@ impl KeyBounds {
     }
 
     /// Returns true if the key was above a bound.
-    #[inline]
+    #[inline(always)]
     fn raise(&mut self, key: &[u8], may_be_counter: bool) -> bool {
         let group = self.groups.get_or_add(group_of(key));
         let is_last = *key > *group.last_key;

@@ -11,9 +11,10 @@
 
 use std::sync::Arc;
 
-use onebox_service::{Format, format};
+use onebox_service::{Fault, Format, format};
 
-use super::flush::{FlushJob, Flushed, Retired};
+use super::checkpoint::conversion;
+use super::flush::{DiskReserve, FlushJob, Flushed, Retired};
 use super::memtable::{KeyHasher, Memtable};
 use super::runs::{MergeJob, Merged, RunStack};
 use super::{CheckpointMetadata, State, StatePosition, View};
@@ -83,14 +84,28 @@ impl State {
     #[must_use]
     pub fn flush_due(&self) -> bool {
         let requested =
-            self.flush_requested && (self.has_unflushed_entries() || self.has_space_to_release());
+            self.flush_requested && (self.has_unflushed_entries() || self.needs_upkeep());
         requested || self.is_active_full()
     }
 
-    /// Returns true if a flush would return much space to the file system, even without new rows.
+    /// Returns true if even a flush without rows would free space or continue a conversion.
     #[must_use]
-    pub fn has_space_to_release(&self) -> bool {
-        self.checkpoint.storage().has_space_to_release()
+    pub fn needs_upkeep(&self) -> bool {
+        self.checkpoint.storage().has_space_to_release(self.reserve.is_missing)
+            || conversion::is_unfinished(&self.checkpoint)
+    }
+
+    /// Sets the reserve for the following flushes and scrubs.
+    pub fn set_reserve(&mut self, reserve: DiskReserve) {
+        self.reserve = reserve;
+    }
+
+    /// Frees space like the beginning of a flush. Does nothing while a flush is running.
+    ///
+    /// # Errors
+    /// Returns the disk's fault.
+    pub fn release_space(&self) -> Result<(), Fault> {
+        if self.flushing() { Ok(()) } else { self.reserve.restore(&self.checkpoint, &*self.disk) }
     }
 
     fn is_active_full(&self) -> bool {
@@ -135,6 +150,7 @@ impl State {
                     rows: previous.rows.clone(),
                     metadata: metadata.clone(),
                     is_late: previous.is_late,
+                    reserve: self.reserve,
                 })
             }
         }

@@ -13,7 +13,7 @@ use super::key_bounds::KeyBounds;
 use super::lookahead::Lookahead;
 use super::memtable::{HashedKey, KeyHasher, Memtable, RowNumber, RowSerial};
 use super::row_cache::{CachedRow, RowCache};
-use super::survey::{SurveyJob, Surveyed};
+use super::survey::{KEYS_MAX, SurveyJob, Surveyed};
 use super::{State, cache_shares};
 
 /// The number of recent misses. They spare a second lookup when a missing row is then written.
@@ -33,6 +33,8 @@ pub(super) struct KnownRows {
     misses: Vec<Option<(u64, Vec<u8>)>>,
     pub(super) bounds: KeyBounds,
     lookahead: Lookahead,
+    /// A result of the survey, and the number of its keys that the bounds have.
+    surveyed: Option<(Surveyed, usize)>,
     /// The new rows of the service since it last used an existing row.
     new_rows: usize,
     /// The misses in the checkpoint since the last step of the survey.
@@ -68,9 +70,22 @@ impl KnownRows {
             bounds: KeyBounds::new(cache_shares::bounds(cache_bytes), hasher.clone(), has_rows),
             lookahead: Lookahead::default(),
             new_rows: 0,
+            surveyed: None,
             checkpoint_misses: 0,
             checkpoint_reads: 0,
         }
+    }
+
+    /// Adds the next part of a result of the survey. Returns true if nothing is left.
+    fn add_surveyed(&mut self) -> bool {
+        let Some((surveyed, added)) = self.surveyed.take() else { return true };
+        let is_last = added + KEYS_MAX >= surveyed.keys.len();
+        let next = if is_last { surveyed.next.as_deref() } else { self.bounds.surveyed_below() }
+            .map(<[u8]>::to_vec);
+        let rows = surveyed.keys.iter_from(added).take(KEYS_MAX);
+        self.bounds.add_surveyed(rows.map(|(key, _)| key), next);
+        self.surveyed = (!is_last).then_some((surveyed, added + KEYS_MAX));
+        is_last
     }
 
     /// Removes what is known about a key, because its row changes.
@@ -151,6 +166,9 @@ impl State {
     /// caller must wait for its result before it starts another step.
     pub fn survey_job(&mut self) -> Option<SurveyJob> {
         let known = self.known.get_mut();
+        if !known.add_surveyed() {
+            return None;
+        }
         let from = known.bounds.surveyed_below()?;
         if known.checkpoint_misses < MISSES_PER_SURVEY_STEP {
             return None;
@@ -159,9 +177,12 @@ impl State {
         Some(SurveyJob { checkpoint: self.checkpoint.clone(), from: from.to_vec() })
     }
 
-    /// Installs the result of a step of the survey.
-    pub fn surveyed(&mut self, Surveyed { keys, next }: Surveyed) {
-        self.known.get_mut().bounds.add_surveyed(keys.iter_from(0).map(|(key, _)| key), next);
+    /// Installs the result of a step of the survey. Calls of [`State::survey_job`] install the rest of
+    /// a large one.
+    pub fn surveyed(&mut self, surveyed: Surveyed) {
+        let known = self.known.get_mut();
+        known.surveyed = Some((surveyed, 0));
+        known.add_surveyed();
     }
 
     /// Looks up a key for a request, and passes its value to `read`.
@@ -179,7 +200,7 @@ impl State {
     }
 
     /// Looks up a key that is not cached, and passes its value to `read`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn look_up<T>(
         &self,
         key: HashedKey<'_>,

@@ -62,7 +62,7 @@ use onebox_service::{Fault, Format, Time};
 pub use self::changed_keys::ChangedKeys;
 pub use self::checkpoint::encoding::CHECKPOINT_FILE;
 pub use self::digest::{Chain, StateDigest};
-pub use self::flush::{FlushJob, Flushed, Retired};
+pub use self::flush::{DiskReserve, FlushJob, Flushed, Retired};
 pub use self::runs::{MergeJob, Merged};
 pub use self::scrub::{ScrubJob, ScrubProgress};
 pub use self::snapshot::{
@@ -155,6 +155,7 @@ pub struct State {
     log_hash: LogHash,
     view: View,
     flush_requested: bool,
+    reserve: DiskReserve,
     /// The active memtable was full when the last flush ended.
     is_flush_late: bool,
     replaying: bool,
@@ -206,6 +207,7 @@ impl State {
             membership: metadata.membership.clone(),
             log_hash: metadata.log_hash,
             flush_requested: false,
+            reserve: DiskReserve::default(),
             is_flush_late: false,
             replaying: false,
             scratch: RefCell::default(),

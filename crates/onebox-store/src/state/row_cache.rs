@@ -170,11 +170,15 @@ impl RowCache {
         if !self.may_hold(key.bytes) {
             return None;
         }
-        let is_match = |place| {
-            let (number, offset) = Place(place).split();
-            are_equal(key_of(&self.chunks[number][offset..]), key.bytes)
-        };
-        self.index.find(key.hash, is_match).map(Place)
+        let found = self.index.find(
+            key.hash,
+            #[inline(always)]
+            |place| {
+                let (number, offset) = Place(place).split();
+                are_equal(key_of(&self.chunks[number][offset..]), key.bytes)
+            },
+        );
+        found.map(Place)
     }
 
     fn row_mut(&mut self, place: Place) -> &mut [u8] {

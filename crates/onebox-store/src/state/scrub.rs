@@ -69,12 +69,12 @@ impl ScrubJob {
 
     /// Continues in the newest commit, if the space of the scrub's own is needed. The scrub then
     /// verifies all checksums, but not the digest.
-    pub fn follow(&mut self, state: &State, is_disk_full: bool) {
+    pub fn follow(&mut self, state: &State) {
         let newest = state.checkpoint_applied().index;
         self.flushes += u32::from(std::mem::replace(&mut self.newest, newest) != newest);
         let blocks_reuse =
             self.flushes >= LEGACY_FLUSHES_MAX && self.checkpoint.storage().is_legacy();
-        if blocks_reuse || (is_disk_full && self.flushes > 0) {
+        if blocks_reuse || (state.reserve.is_missing && self.flushes > 0) {
             self.checkpoint = state.checkpoint.uncached();
             self.regions = self.checkpoint.directory().position(&self.last);
             (self.flushes, self.has_moved) = (0, true);

@@ -19,7 +19,7 @@ use super::sort::sorted;
 const BYTES_MAX: u64 = 4 << 20;
 
 /// The same for the keys of its result. The writer adds them in about 0.3 ms.
-const KEYS_MAX: usize = 4_096;
+pub(super) const KEYS_MAX: usize = 4_096;
 
 /// A step of the survey, for a background thread.
 #[derive(Debug)]

@@ -235,7 +235,7 @@ impl State {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn hash_of(&self, (key, value): Row<'_>) -> u128 {
         let scratch = &mut self.scratch.borrow_mut();
         match value {

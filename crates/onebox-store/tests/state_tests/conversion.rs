@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use onebox_service::{Fault, Format, format};
+use onebox_service::{Fault, Format, Keyspace, format};
 use onebox_store::Disk;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::state::{State, StateOptions};
@@ -40,6 +40,8 @@ fn open(disk: &MemoryDisk) -> Result<State, Fault> {
 
 fn flush_up_to(state: &mut State, last: u64) -> Result<(), Fault> {
     (state.applied().index.0 + 1..=last).try_for_each(|index| {
+        // The disk may have failed while the old file was closed.
+        entry(index).iter().try_for_each(|(key, _)| state.get(key).map(drop))?;
         fixture::commit(state, &entry(index), index);
         fixture::flush_all(state)
     })

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use onebox_service::{Format, Keyspace, TenantId, keyspace};
+use onebox_store::Disk;
 use onebox_store::memory::MemoryDisk;
-use onebox_store::state::{ScrubProgress, State, StateOptions};
+use onebox_store::state::{DiskReserve, ScrubProgress, State, StateOptions};
 
 use crate::fixture::{self, Writes};
 
@@ -62,9 +63,9 @@ fn the_space_of_deleted_rows_returns_after_their_last_reader() {
     assert_eq!(fixture::scan(&reader, &[], &[0xff]).unwrap().len(), 40_000);
 
     drop(reader);
-    assert!(state.has_space_to_release());
+    assert!(state.needs_upkeep());
     fixture::flush_all(&mut state).unwrap();
-    assert!(used() < full / 10 && !state.has_space_to_release(), "{} of {full}", used());
+    assert!(used() < full / 10 && !state.needs_upkeep(), "{} of {full}", used());
     drop(state);
     assert_eq!(fixture::scrub(open(&disk, 0).scrub_job(), 100), Ok(1_000));
 }
@@ -80,9 +81,28 @@ fn a_scrub_reaches_the_last_row_during_many_flushes() {
         while let ScrubProgress::Ongoing { rows_read, .. } = job.step(20).unwrap() {
             rows_seen = rows_read;
             flush(&mut state, &random_rows(&mut rng, 2));
-            job.follow(&state, false);
+            job.follow(&state);
         }
         // Only in the legacy layout does the scrub move to a commit with further rows.
         assert_eq!(rows_seen.cmp(&2_000), Format::V5.cmp(&format), "{rows_seen}");
     }
+}
+
+#[test]
+fn a_full_disk_gets_the_space_that_a_scrub_has_held() {
+    let disk = fixture::disk_in(Format::V5);
+    let mut state = open(&disk, 32 << 20);
+    let mut rng = Rng::with_seed(4);
+    let rows = Writes::from_iter((0..200).map(|number| (vec![number], Some(vec![7; 50_000]))));
+    let deletions = Writes::from_iter(rows.iter().map(|(key, _)| (key.clone(), None)));
+    flush(&mut state, &rows);
+    let mut job = state.scrub_job();
+    flush(&mut state, &deletions);
+    disk.set_capacity(u64::MAX - disk.free_bytes().unwrap());
+    fixture::commit(&mut state, &random_rows(&mut rng, 1), 3);
+    assert!(fixture::flush_all(&mut state).is_err());
+    state.flush_failed();
+    state.set_reserve(DiskReserve { bytes: 0, is_missing: true });
+    job.follow(&state);
+    fixture::flush_all(&mut state).expect("the file has become shorter");
 }

@@ -8,7 +8,7 @@ use onebox_service::{Fault, FaultKind, Time};
 
 use onebox_store::history::{HistoryName, HistoryRepair, HistoryScrub, RepairProgress};
 use onebox_store::log::LogScrub;
-use onebox_store::state::{ScrubJob, ScrubProgress};
+use onebox_store::state::{ScrubJob, ScrubProgress, State};
 
 use super::{Follower, Primary};
 
@@ -55,6 +55,13 @@ enum Target {
 }
 
 impl Scrub {
+    /// See [`ScrubJob::follow`].
+    pub(super) fn follow(&mut self, state: &State) {
+        if let Stage::Rows(rows) = &mut self.stage {
+            rows.follow(state);
+        }
+    }
+
     /// Returns a damaged file that is not repaired yet.
     pub(super) fn damage(&self) -> Option<&Fault> {
         [&self.found, &self.unrepaired, &self.earlier, &self.gap].into_iter().flatten().next()
@@ -129,7 +136,6 @@ impl Scrub {
     }
 
     fn verify_rows(&mut self, mut rows: Box<ScrubJob>, copy: &Follower) -> Stage {
-        rows.follow(copy.state.executor.state(), false);
         match rows.step(ROWS_PER_STEP) {
             Ok(ScrubProgress::Ongoing { .. }) => Stage::Rows(rows),
             Ok(_) => file_after(None, copy),

@@ -5,7 +5,7 @@
 //! checkpoint. After a crash before that rename, the conversion starts over.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use onebox_service::Fault;
 use onebox_service::buggify::buggify;
@@ -14,15 +14,14 @@ use super::encoding::{CHECKPOINT_FILE, encode_record};
 use super::layer::{Layer, LayerWriter};
 use super::layer_file::LayerFile;
 use super::regions::{Directory, Region};
-use super::storage::{Opened, Transaction};
+use super::storage::Transaction;
 use super::twin_header::TwinHeader;
 use super::{CheckpointReader, FOLDER, NEW_FILE, spare_bytes};
 use crate::disk::SECTOR_BYTES;
-use crate::{Disk, DiskFile, OpenMode};
+use crate::{Disk, OpenMode};
 
 /// The new file, and its layers by their first blocks.
 pub(super) struct Conversion {
-    file: Arc<dyn DiskFile>,
     target: LayerFile,
     copies: BTreeMap<u64, Layer>,
 }
@@ -43,28 +42,43 @@ pub(crate) fn advance(
     disk: &dyn Disk,
     step: Step,
 ) -> Result<Option<CheckpointReader>, Fault> {
-    let mut current = old.shared.conversion.lock().unwrap_or_else(PoisonError::into_inner);
+    let current = lock(old).take();
     let is_missing = |layer: &&Layer| {
         current.as_ref().is_none_or(|it| !it.copies.contains_key(&layer.blocks.start))
     };
     let missing = old.directory.layers().filter(is_missing);
     if missing.map(|layer| 2 * layer.bytes + SECTOR_BYTES).sum::<u64>() >= step.free_bytes {
-        return current.take().map_or(Ok(()), |_| disk.remove(NEW_FILE)).map(|()| None);
+        return current.map_or(Ok(()), |_| disk.remove(NEW_FILE)).map(|()| None);
     }
     let spare_bytes = spare_bytes(old.shared.cache_bytes);
-    let mut conversion = current.take().map_or_else(|| Conversion::begin(disk, spare_bytes), Ok)?;
+    let mut conversion = current.map_or_else(|| Conversion::begin(disk, spare_bytes), Ok)?;
     if conversion.copy(old, 2 * step.flush_bytes + spare_bytes)? {
         return conversion.finish(old, disk).map(Some);
     }
-    *current = Some(conversion);
+    *lock(old) = Some(conversion);
     Ok(None)
+}
+
+/// Returns true between two steps of a conversion.
+pub(crate) fn is_unfinished(old: &CheckpointReader) -> bool {
+    lock(old).is_some()
+}
+
+/// Removes the file of an unfinished conversion.
+pub(crate) fn abandon(old: &CheckpointReader, disk: &dyn Disk) -> Result<(), Fault> {
+    let current = lock(old).take();
+    current.map_or(Ok(()), |_| disk.remove(NEW_FILE))
+}
+
+fn lock(old: &CheckpointReader) -> MutexGuard<'_, Option<Conversion>> {
+    old.shared.conversion.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Conversion {
     fn begin(disk: &dyn Disk, spare_bytes: u64) -> Result<Conversion, Fault> {
         let file = disk.open(NEW_FILE, OpenMode::Create)?;
-        let target = LayerFile::new(TwinHeader::open(file.clone())?, spare_bytes)?;
-        Ok(Conversion { file, target, copies: BTreeMap::new() })
+        let target = LayerFile::new(TwinHeader::open(file)?, spare_bytes)?;
+        Ok(Conversion { target, copies: BTreeMap::new() })
     }
 
     /// Returns true if the new file has all layers.
@@ -82,7 +96,12 @@ impl Conversion {
                 }
                 bytes_left = bytes_left.saturating_sub(layer.bytes);
                 let index = old.storage.index(&old.keys, layer, &region.first_key)?;
-                let blocks = old.all_blocks(layer, &region.first_key)?;
+                let blocks = old.storage.blocks(
+                    &old.keys,
+                    (layer, &index.list),
+                    layer.blocks.clone(),
+                    &region.first_key,
+                )?;
                 self.copies.insert(layer.blocks.start, writer.copy(layer.clone(), index, &blocks)?);
             }
         }
@@ -100,10 +119,10 @@ impl Conversion {
         });
         let directory = Arc::new(Directory::new(regions.collect(), old.directory.next_block));
         let record = encode_record(old.node, &old.metadata);
-        let storage = self.target.commit(&old.keys, &directory, &record)?;
+        self.target.commit(&old.keys, &directory, &record)?;
         disk.rename(NEW_FILE, CHECKPOINT_FILE)?;
         disk.sync_folder(FOLDER)?;
-        let opened = Opened { storage, directory, node: old.node, metadata: old.metadata.clone() };
-        Ok(CheckpointReader::new(opened, self.file, old.keys.clone(), old.shared.cache_bytes))
+        // The faults of an open file have the name under which it was opened.
+        CheckpointReader::open_file(disk, CHECKPOINT_FILE, old.shared.cache_bytes)
     }
 }

@@ -150,8 +150,7 @@ fn unpack_number(rest: &mut &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::layer::{Layer, NewBlocks};
-    use super::super::regions::Region;
+
     use super::*;
     use onebox_service::{TenantId, keyspace};
 
@@ -184,12 +183,10 @@ mod tests {
         let some = CheckpointMetadata { membership: Some(vec![0xaa, 0xbb]), ..none.clone() };
         let records = [encode_record(node, &none), encode_record(node, &some)];
         let key = keyspace::key(TenantId(1), 300, 0, &("name",));
-        let mut new = NewBlocks { next_number: 300, blocks: Vec::new() };
-        let (layer, _) = Layer::build(&[(&key, Some(b"value")), (b"removed", None)], 100, &mut new);
-        let blocks: Vec<_> =
-            new.blocks.into_iter().map(|(number, _, block)| with_checksum(number, block)).collect();
+        let rows = [(&key[..], Some(&b"value"[..])), (b"removed", None)];
+        let (blocks, region) = crate::legacy::checkpoint::stored_layer(&rows, 300);
         assert!(verified(300, &blocks[0]).is_some() && verified(301, &blocks[0]).is_none());
-        let region = with_checksum(300, Region::new(&key, 0, vec![layer]).encode().1);
+
         let written = format!(
             "key {}\nblock {}\nindex {}\nregion {}\nrecord {}\nrecord {}\n",
             hex(&key),

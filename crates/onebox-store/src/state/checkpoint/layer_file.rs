@@ -195,18 +195,22 @@ impl Storage for LayerFile {
         self.read_manifest().map(drop)
     }
 
-    fn has_space_to_release(&self) -> bool {
-        self.space.unreleased_bytes() > self.spare_bytes.max(self.directory.bytes / 2)
+    fn has_space_to_release(&self, is_disk_low: bool) -> bool {
+        let kept = if is_disk_low { 0 } else { self.spare_bytes.max(self.directory.bytes / 2) };
+        // Each commit frees a manifest, which must not cause another commit.
+        self.space.unreleased_bytes() > kept + 2 * self.header.bytes + RELEASED_GAP_BYTES_MIN
+    }
+
+    fn release_space(&self) -> Result<(), Fault> {
+        self.file.complete_copies()?;
+        let gaps = self.space.release().into_iter();
+        gaps.filter(|gap| gap.end - gap.start >= RELEASED_GAP_BYTES_MIN)
+            .for_each(|gap| self.file.discard(gap));
+        self.file.set_len(self.space.end())
     }
 
     fn begin(&self) -> Result<Box<dyn Transaction + '_>, Fault> {
         self.file.complete_copies()?;
-        if self.has_space_to_release() {
-            let gaps = self.space.release().into_iter();
-            gaps.filter(|gap| gap.end - gap.start >= RELEASED_GAP_BYTES_MIN)
-                .for_each(|gap| self.file.discard(gap));
-            self.file.set_len(self.space.end())?;
-        }
         Ok(Box::new(self.clone()))
     }
 }

@@ -150,12 +150,13 @@ impl IndexCache {
         }
     }
 
-    /// Stops counting the regions that a flush has replaced. Their successors share most of their
-    /// indexes, and the rest is freed with the last view of the old checkpoint.
+    /// Evicts the regions that a flush has replaced. A scrub may keep them alive for a long time.
     pub(crate) fn retain(&self, directory: &Directory) {
         let is_current = |region: Arc<Region>| {
             let current = directory.regions.get(directory.position(&region.first_key));
-            current.is_some_and(|current| Arc::ptr_eq(current, &region))
+            let is_current = current.is_some_and(|current| Arc::ptr_eq(current, &region));
+            lock(&region.cached_index).take_if(|_| !is_current);
+            is_current
         };
         let mut cached = lock(&self.cached);
         cached.regions.retain(|(region, _)| region.upgrade().is_some_and(is_current));

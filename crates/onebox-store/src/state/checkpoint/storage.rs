@@ -52,9 +52,14 @@ pub(crate) trait Storage: Send + Sync {
         Ok(())
     }
 
-    /// Returns true if the next transaction will return space to the file system.
-    fn has_space_to_release(&self) -> bool {
+    /// Returns true if the file has more free space than it should keep.
+    fn has_space_to_release(&self, _is_disk_low: bool) -> bool {
         false
+    }
+
+    /// Returns all free space to the file system. No transaction may be running.
+    fn release_space(&self) -> Result<(), Fault> {
+        Ok(())
     }
 
     /// Begins the next commit. This value must be the result of the last one.
