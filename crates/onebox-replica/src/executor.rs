@@ -149,7 +149,7 @@ impl Executor {
     /// The fault of reading a row.
     pub fn begin_entry(&mut self, time: Time, secret: u64) -> Result<(), Fault> {
         self.writer.begin_entry(time, secret)?;
-        self.memory.timers.begin_entry();
+        self.memory.timers.search_again();
         self.memory.timelines.is_fenced(&self.writer.state).map(drop)
     }
 
@@ -159,6 +159,7 @@ impl Executor {
     /// The fault of reading a row.
     pub fn seal_entry(&mut self) -> Result<Vec<u8>, Fault> {
         self.memory.moves.end_entry(&self.writer.state);
+        self.memory.timers.search_again();
         self.writer.seal_entry()
     }
 

@@ -45,7 +45,7 @@ impl Executor {
         index: LogIndex,
         data: &[u8],
     ) -> Result<(Time, Option<String>), StopReason> {
-        self.memory.timers.begin_entry();
+        self.memory.timers.search_again();
         let data = self.begin_applying(index, data)?;
         let entry =
             Entry::decode(&data).map_err(|what| StopReason::CannotApply { at: index, what })?;

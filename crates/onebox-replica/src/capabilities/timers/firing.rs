@@ -35,7 +35,7 @@ pub(crate) struct TimerSearch {
     /// No list is empty, and the queue of the leader has a task for each.
     waiting: BTreeMap<TenantId, VecDeque<DueTimer>>,
     waiting_count: usize,
-    /// No timer is due at this time. Only valid until the next entry.
+    /// No timer is due at this time. Only valid until an entry adds timers.
     checked: Time,
     /// A timer is due in the first entry after this time, and should not wait for a tick.
     expected_after: Time,
@@ -55,8 +55,9 @@ impl Default for TimerSearch {
 }
 
 impl TimerSearch {
-    /// Records that an entry begins, which may add timers.
-    pub(crate) fn begin_entry(&mut self) {
+    /// Records that an entry begins or is sealed. An open entry keeps its time, so its timers can be
+    /// earlier than a search that has run meanwhile.
+    pub(crate) fn search_again(&mut self) {
         self.checked = Time(0);
     }
 

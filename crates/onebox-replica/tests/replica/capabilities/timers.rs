@@ -9,7 +9,7 @@ use onebox_service::timer::TimerId;
 use prost::Message;
 
 use crate::capabilities::time_reset;
-use crate::harness::{Harness, SECOND, START, assert_refused, call, was_repeated};
+use crate::harness::{Harness, SECOND, START, assert_refused, call, set, was_repeated};
 use crate::requests::slow_requests::{REFUSAL_TIME, refuse_last_request};
 use crate::service::{PANICS, REFUSED, Replay, Request, SCHEDULE};
 
@@ -64,6 +64,26 @@ fn a_timer_fires_once_at_its_time() {
     let mut harness = harness.restarted(Limits::default());
     pass(&mut harness, 60 * SECOND);
     assert_eq!(events(&harness), 3);
+}
+
+#[test]
+fn a_timer_fires_although_its_entry_was_open_during_a_search_and_no_entry_follows() {
+    let mut harness = Harness::new(Limits { entries_in_flight_max: 1, ..Limits::default() });
+    let session = harness.session();
+    // The first entry waits for its sync, so the second one stays open.
+    for sequence in [1, 2] {
+        harness.send(set(session, sequence, "other", &[sequence as u8]));
+        harness.turn();
+    }
+    harness.advance_clock(SECOND / 10);
+    harness.tick();
+    harness.turn();
+    let request = Request { key: "cell".to_owned(), steps: 1, ..Request::default() };
+    harness.send(call(session, 3, SCHEDULE, &request));
+    harness.turn();
+    harness.run_until_idle();
+    pass(&mut harness, SECOND / 10);
+    assert_eq!((events(&harness), harness.timers().len()), (5, 0));
 }
 
 #[test]
