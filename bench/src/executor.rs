@@ -42,9 +42,11 @@ pub(crate) fn run() {
             );
         }
     }
-    match costs::measure("stock") {
-        Ok(costs) => println!("one request in entries of 100: {costs}"),
-        Err(error) => println!("allocations and instructions: {error}"),
+    for (load, request) in [("stock", "request"), ("reserve", "reservation")] {
+        match costs::measure(load) {
+            Ok(costs) => println!("one {request} in entries of 100: {costs}"),
+            Err(error) => println!("allocations and instructions: {error}"),
+        }
     }
 }
 

@@ -87,7 +87,7 @@ impl Partition {
         let Reply::Opened(session) = partition.execute(&open) else { panic!("no session") };
         (partition.session, partition.sequence) = (session, 0);
         let account = |number| NewAccount {
-            id: format!("account-{number}"),
+            id: format!("account-{number}").into(),
             currency: "EUR".into(),
             may_be_negative: true,
         };
@@ -108,9 +108,10 @@ impl Partition {
     /// Returns the microseconds per transfer.
     fn measure_round(&mut self) -> f64 {
         let attempts = Vec::from_iter((0..TRANSFERS_PER_ROUND).map(|_| {
-            let (number, account) = (self.sequence, |at| format!("account-{}", at % ACCOUNTS));
+            let (number, account) =
+                (self.sequence, |at| format!("account-{}", at % ACCOUNTS).into());
             let (id, from, to) =
-                (format!("order-{number}"), account(7 * number), account(7 * number + 1));
+                (format!("order-{number}").into(), account(7 * number), account(7 * number + 1));
             self.call::<Transfer>(&TransferRequest {
                 id,
                 from,
@@ -171,11 +172,12 @@ impl Service for Scripted {
         let [payer, payee] = [&from, &to].map(|id| {
             let ::ledger::Account { currency, balance, held, may_be_negative, .. } =
                 tx.accounts().get(id)?;
-            Some(Account { currency, balance, held, may_be_negative })
+            Some(Account { currency: currency.into(), balance, held, may_be_negative })
         });
-        let hook = TransferHook { from, to, amount, payer, payee };
+        let hook =
+            TransferHook { from: from.to_string(), to: to.to_string(), amount, payer, payee };
         onebox_script::run(SCRIPT, &hook)?;
-        tx.record(Transferred { id, from: hook.from, to: hook.to, amount, note, at: None });
+        tx.record(Transferred { id, from, to, amount, note, at: None });
         Ok(TransferResponse { at: Some(tx.now().into()) }.encode_to_vec())
     }
     fn query(&self, method: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {

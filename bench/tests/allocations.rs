@@ -11,19 +11,16 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 /// Enough for a flush.
 const ENTRIES: u64 = 60;
 
-/// The texts in the ledger's request and rows. The platform needs no allocation per row.
-const ALLOCATIONS_OF_THE_LEDGER: f64 = 15.0;
-
 // The counter is global, so this file has only one test.
 #[test]
-fn the_platform_adds_few_allocations_to_those_of_the_ledger() {
+fn a_transfer_needs_few_allocations() {
     for (in_batches, added_max) in [(true, 3.0), (false, 12.0)] {
         let mut ledger = LocalLedger::open();
         let entries = ledger.prepare(ENTRIES, in_batches);
         let region = Region::new(ALLOCATOR);
         ledger.run(entries);
         let count = region.change().allocations + region.change().reallocations;
-        let added = count as f64 / (ENTRIES * ENTRY_TRANSFERS) as f64 - ALLOCATIONS_OF_THE_LEDGER;
+        let added = count as f64 / (ENTRIES * ENTRY_TRANSFERS) as f64;
         assert!(added <= added_max, "{added} allocations per transfer; in batches: {in_batches}");
     }
 }

@@ -144,14 +144,8 @@ impl Heap {
         // Blocks have uninitialized bytes, so the image uses only the capacity of the vector.
         self.image = Vec::with_capacity(self.top + PAGE_BYTES);
         let image = self.image_start();
-        for part in &self.saved {
-            // SAFETY: Both allocations have at least `top` bytes.
-            unsafe {
-                self.region
-                    .add(part.start)
-                    .copy_to_nonoverlapping(image.add(part.start), part.len())
-            };
-        }
+        // SAFETY: Both allocations have at least `top` bytes.
+        unsafe { self.region.copy_to_nonoverlapping(image, self.top) };
         (self.saved_top, self.free) = (self.top, [NONE; CLASSES]);
         if self.image_bytes() >= WATCHED_BYTES_MIN {
             let start = self.region.addr();
@@ -164,7 +158,7 @@ impl Heap {
     pub(crate) fn restore(&mut self) {
         let image = self.image_start();
         let region = self.region;
-        // SAFETY: Both allocations have `saved_top` bytes, and nothing reads the free blocks.
+        // SAFETY: `save` has copied the same part.
         let copy = |part: Range<usize>| unsafe {
             region.add(part.start).copy_from_nonoverlapping(image.add(part.start), part.len())
         };

@@ -71,8 +71,10 @@ static void handle(int number, siginfo_t *info, void *context) {
 static void install(void) {
     struct sigaction action = {.sa_sigaction = handle};
     action.sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER;
+    // The stack for signals is small.
+    sigaddset(&action.sa_mask, SIGURG);
     page_bytes = sysconf(_SC_PAGESIZE);
-    if (sigaction(SIGSEGV, NULL, &earlier) != 0 || sigaction(SIGSEGV, &action, NULL) != 0) {
+    if (sigaction(SIGSEGV, NULL, &earlier) != 0 || sigaction(SIGSEGV, &action, &earlier) != 0) {
         page_bytes = 0;
     }
 }

@@ -7,6 +7,8 @@ include!("everything/onebox.everything.v1.generated");
 
 #[path = "everything/callers.rs"]
 mod callers;
+#[path = "everything/codecs.rs"]
+mod codecs;
 #[path = "everything/declared.rs"]
 mod declared;
 #[path = "everything/differential.rs"]

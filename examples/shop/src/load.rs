@@ -15,7 +15,7 @@ use inventory::{
     GetStock, GetStockRequest, Inventory, NewLocation, Pick, UpdateStock, UpdateStockRequest,
 };
 use ledger::{Ledger, NewAccount, OpenAccounts, OpenAccountsRequest};
-use onebox::{Random, ServiceClients, Timestamp};
+use onebox::{Random, ServiceClients, Text, Timestamp};
 use orders::{
     CARDS_ACCOUNT, CancelCheckout, CancelCheckoutRequest, Checkout, CheckoutRequest, ListOrders,
     ListOrdersRequest, Orders, Purchase, SHOP_ACCOUNT, SLOT_RESOURCE, State,
@@ -66,7 +66,7 @@ pub(crate) struct Journal {
 }
 
 /// Returns all accounts in the ledger.
-pub(crate) fn accounts() -> Vec<String> {
+pub(crate) fn accounts() -> Vec<Text> {
     vec![CARDS_ACCOUNT.into(), SHOP_ACCOUNT.into()]
 }
 

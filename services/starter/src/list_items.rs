@@ -11,7 +11,7 @@ impl Query for ListItems {
             (all.collect(), None)
         } else {
             let page = all.page(request.page_size, &request.page_token)?;
-            (page.rows, Some(page.next_page_token))
+            (page.rows, Some(page.next_page_token.into()))
         };
         let items = rows.into_iter().map(|row| ListedItem { item: row.id, name: row.name });
         Ok(ListItemsResponse { items: items.collect(), next_page_token })
@@ -37,7 +37,7 @@ impl Query for ListItems {
                 .when(ListItemsRequest { page_size: 1, ..Default::default() })
                 .returns(ListItemsResponse {
                     items: vec![ListedItem { item: 1, name: "Pear".into() }],
-                    next_page_token: Some(String::new()),
+                    next_page_token: Some("".into()),
                 }),
         ]
     }

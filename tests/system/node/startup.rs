@@ -153,7 +153,7 @@ fn an_invalid_command_line_exits_with_code_2() {
 
 /// The names of all settings. Operators depend on them, so they must not change. Add new settings
 /// here.
-const SETTINGS: [&str; 59] = [
+const SETTINGS: [&str; 60] = [
     "services",
     "service_tokens",
     "endpoints",

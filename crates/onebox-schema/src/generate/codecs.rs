@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
+use heck::ToSnakeCase;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::model::{Model, is_optional, is_singular, is_time, names};
@@ -49,7 +50,9 @@ fn codec_text(model: &Model, message: &MessageDescriptor) -> String {
     for field in fields {
         let Some(encoding) = encoding(&field) else {
             let oneof = field.containing_oneof().filter(|_| !is_optional(&field));
-            others.insert(names::field(oneof.as_ref().map_or(field.name(), |it| it.name())));
+            others.insert(
+                oneof.map_or_else(|| names::field(field.name()), |it| oneof_member(it.name())),
+            );
             continue;
         };
         let name = names::field(field.name());
@@ -80,10 +83,18 @@ fn codec_text(model: &Model, message: &MessageDescriptor) -> String {
     format!(
         "impl {CODEC} for {path} {{\n\
          fn write(&self, out: &mut ::std::vec::Vec<u8>) {{\n{guards}{writes}}}\n\
-         fn read(mut input: &[u8]) -> ::core::option::Option<Self> {{\n\
+         #[inline] fn read(mut input: &[u8]) -> ::core::option::Option<Self> {{\n\
          let message = Self {{\n{reads}}};\ninput.is_empty().then_some(message)\n}}\n}}\n",
         path = model.rust_path(message.full_name()),
     )
+}
+
+/// Spells a oneof like prost. Unlike a field, a oneof can have any name.
+fn oneof_member(name: &str) -> String {
+    match &name.to_snake_case()[..] {
+        word @ ("self" | "super" | "crate" | "extern") => format!("{word}_"),
+        word => names::field(word),
+    }
 }
 
 /// Returns the encoding of a field, or `None` if codecs do not handle its type.

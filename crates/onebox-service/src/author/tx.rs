@@ -246,7 +246,7 @@ impl Access {
         });
     }
 
-    #[inline]
+    #[inline(always)]
     fn put(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], value: &[u8]) {
         self.charge(Resource::RowsWritten, 1);
         self.charge(Resource::Bytes, value.len());

@@ -120,8 +120,8 @@ macro_rules! strings {
 }
 strings! {
     Vec<u8>: |bytes| bytes;
-    String: |bytes| text_of(bytes)?;
-    Text: |bytes| text_of(bytes)?;
+    String: |bytes| str::from_utf8(bytes).ok()?;
+    Text: |bytes| str::from_utf8(bytes).ok()?;
 }
 
 impl<M: Codec> Encoding<M> for Nested {
@@ -167,17 +167,6 @@ macro_rules! times {
     };
 }
 times!(Timestamp Duration);
-
-/// Most texts are short and in ASCII, for which `from_utf8` takes three times as long.
-#[inline(always)]
-fn text_of(bytes: &[u8]) -> Option<&str> {
-    if bytes.len() <= 24
-        && let Ok(text) = ascii::AsciiStr::from_ascii(bytes)
-    {
-        return Some(text.as_str());
-    }
-    str::from_utf8(bytes).ok()
-}
 
 fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
