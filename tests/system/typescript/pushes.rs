@@ -58,11 +58,7 @@ fn add_index(project: &Project, n: usize) {
         &format!("{table} index: [{{ fields: [\"name\"] since_version: {n} }}]"),
     );
     match n {
-        2 => project.edit(
-            PROTO,
-            "// Adds an item.",
-            "option (onebox.service) = { newest_version: 2 }; //",
-        ),
+        2 => project.edit(PROTO, "inline_text: true", "newest_version: 2"),
         _ => project.edit(
             PROTO,
             &format!("newest_version: {}", n - 1),
