@@ -84,8 +84,9 @@ impl Replica {
             return Ok(false);
         }
 
-        // A replica that has lost its checkpoint, and some older entries, fetches a snapshot.
-        if next < log.first() {
+        // A replica that has lost its checkpoint, and some older entries, fetches a snapshot. The
+        // missing entries may have added voters.
+        if next < log.first() || matches!(self.role, Role::AwaitingSnapshot(_)) {
             return Ok(false);
         }
         while next <= last && is_alone(&members) {
