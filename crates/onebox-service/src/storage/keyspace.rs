@@ -234,16 +234,19 @@ pub fn is_of_platform(mut key: &[u8]) -> bool {
 
 /// Splits a key whose last element is a `u32` into the bytes before that number, and the number.
 #[must_use]
-#[inline]
+#[inline(always)]
 pub fn split_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
     match key {
         [.., 0x15, _]
         | [.., 0x14]
         | [.., 0x16, _, _]
         | [.., 0x17, _, _, _]
-        | [.., 0x18, _, _, _, _] => {}
-        _ => return None,
+        | [.., 0x18, _, _, _, _] => parse_last_number(key),
+        _ => None,
     }
+}
+
+fn parse_last_number(key: &[u8]) -> Option<(&[u8], u32)> {
     let mut element = last_element(key)?;
     let prefix = &key[..key.len() - element.len()];
     if element.get(1) == Some(&0) {

@@ -53,7 +53,7 @@ pub trait Encoding<T> {
     /// Removes the elements of a list that is not packed.
     #[inline]
     fn take_all(field: u64, input: &mut &[u8]) -> Option<Vec<T>> {
-        let mut all = Vec::new();
+        let mut all = Vec::with_capacity(count_delimited(field << 3 | Self::WIRE, input));
         while take_tag(field << 3 | Self::WIRE, input) {
             all.push(Self::take_value(input)?);
         }
@@ -113,15 +113,15 @@ macro_rules! strings {
             #[inline(always)]
             fn take_value(input: &mut &[u8]) -> Option<$type> {
                 let $bytes = take_delimited(input)?;
-                Some($decode.into())
+                Some($decode)
             }
         })*
     };
 }
 strings! {
-    Vec<u8>: |bytes| bytes;
-    String: |bytes| str::from_utf8(bytes).ok()?;
-    Text: |bytes| str::from_utf8(bytes).ok()?;
+    Vec<u8>: |bytes| bytes.to_vec();
+    String: |bytes| text_of(bytes)?;
+    Text: |bytes| text_of(bytes)?;
 }
 
 impl<M: Codec> Encoding<M> for Nested {
@@ -167,6 +167,35 @@ macro_rules! times {
     };
 }
 times!(Timestamp Duration);
+
+/// `from_utf8` checks 16 aligned bytes at once, and fewer one by one. Typical ids are therefore padded.
+#[inline(always)]
+fn text_of<T: for<'t> From<&'t str>>(bytes: &[u8]) -> Option<T> {
+    #[repr(align(16))]
+    struct Aligned([u8; 16]);
+
+    let (Some(first), Some(last), ..=16) =
+        (bytes.first_chunk::<8>(), bytes.last_chunk(), bytes.len())
+    else {
+        return Some(std::str::from_utf8(bytes).ok()?.into());
+    };
+    let rest = u64::from_le_bytes(*last).unbounded_shr(8 * (16 - bytes.len()) as u32);
+    let mut padded = Aligned([0; 16]);
+    padded.0[..8].copy_from_slice(first);
+    padded.0[8..].copy_from_slice(&rest.to_le_bytes());
+    Some(std::str::from_utf8(&padded.0).ok()?.get(..bytes.len())?.into())
+}
+
+/// Returns the number of leading fields with this tag, if they have a length.
+#[inline(always)]
+fn count_delimited(tag: u64, mut input: &[u8]) -> usize {
+    let mut count = 0;
+    while tag & 7 == DELIMITED && take_tag(tag, &mut input) && take_delimited(&mut input).is_some()
+    {
+        count += 1;
+    }
+    count
+}
 
 fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
@@ -254,4 +283,20 @@ fn long_varint(input: &[u8]) -> Option<(u64, usize)> {
 fn take_delimited<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(take_varint(input)?).ok()?;
     input.split_off(..length)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_padded_text_is_checked_like_any_other() {
+        for length in 0..20 {
+            for at in 0..=length {
+                for part in [&b"\0"[..], b"\xff", b"\xc3", b"\xc3\xa4", b"\xe2\x82"] {
+                    let mut bytes = Vec::from_iter((b'a'..).take(length));
+                    bytes.splice(at..at, part.iter().copied());
+                    assert_eq!(super::text_of::<String>(&bytes), String::from_utf8(bytes).ok());
+                }
+            }
+        }
+    }
 }
