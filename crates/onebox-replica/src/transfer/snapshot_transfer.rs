@@ -403,9 +403,7 @@ impl ImportJob {
                 Box::new(SnapshotImport::begin(disk, metadata_of(&self.chunk)?)?)
             }
         };
-        let rows: Vec<_> =
-            self.chunk.rows.iter().map(|row| (row.key[..].into(), row.value[..].into())).collect();
-        import.add(&rows)?;
+        import.extend(self.chunk.rows.iter().map(|row| (&row.key[..], &row.value[..])))?;
         if self.chunk.is_last {
             import.finish(disk, self.node)?;
             return Ok(None);
@@ -448,11 +446,14 @@ pub(crate) fn read_chunk(
         log_hash,
         format,
     } = source.metadata();
-    let (rows, last) = source.rows_after(&after_key, bytes)?;
-    let copied = |row: (onebox_service::Bytes, onebox_service::Bytes)| SnapshotRow {
-        key: Bytes::copy_from_slice(&row.0),
-        value: Bytes::copy_from_slice(&row.1),
-    };
+    let (mut all, mut lengths) = (Vec::new(), Vec::new());
+    let last = source.each_row_after(&after_key, bytes, |key, value| {
+        all.extend_from_slice(key);
+        all.extend_from_slice(value);
+        lengths.push((key.len(), value.len()));
+    })?;
+    let mut all = Bytes::from(all);
+    let row = |(key, value)| SnapshotRow { key: all.split_to(key), value: all.split_to(value) };
     Ok(SnapshotChunk {
         snapshot_index: applied.index.0,
         term: applied.term.0,
@@ -462,7 +463,7 @@ pub(crate) fn read_chunk(
         rows_total,
         membership: membership.unwrap_or_default().into(),
         after_key,
-        rows: rows.into_iter().map(copied).collect(),
+        rows: lengths.into_iter().map(row).collect(),
         is_last: last,
         keyring: source.keys().id(),
         encrypted: Bytes::new(),

@@ -15,6 +15,7 @@ mod layer_file;
 mod manifest;
 pub(crate) mod regions;
 pub(super) mod scan;
+pub(super) mod series;
 pub(crate) mod storage;
 pub(crate) mod twin_header;
 
@@ -343,6 +344,11 @@ impl CheckpointReader {
     pub(crate) fn all_blocks(&self, layer: &Layer, near: &[u8]) -> Result<Vec<Block>, Fault> {
         let list = self.storage.list(&self.keys, layer, near)?;
         self.storage.blocks(&self.keys, (layer, &list), layer.blocks.clone(), near)
+    }
+
+    /// Reads the ends of the [`series`] of a layer, if it stores them.
+    pub(crate) fn stored_ends(&self, layer: &Layer, near: &[u8]) -> Result<Option<Block>, Fault> {
+        self.storage.ends(&self.keys, layer, near)
     }
 
     /// Runs compactions and writes the record, atomically and durably. Returns a reader of the

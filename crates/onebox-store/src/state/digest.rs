@@ -52,6 +52,18 @@ pub(crate) fn row_hash(key: &[u8], value: &[u8], scratch: &mut Vec<u8>) -> u128 
     image_hash(scratch)
 }
 
+/// Like [`row_hash`], without a copy. `buffer` ends with the key and the value, and lends the four
+/// bytes before them.
+#[inline(always)]
+pub(crate) fn hash_in_place(buffer: &mut [u8], key: &[u8], value: &[u8]) -> Option<u128> {
+    let start = buffer.len().checked_sub(size_of::<u32>() + key.len() + value.len())?;
+    let image = &mut buffer[start..];
+    let lent = std::mem::replace(image.first_chunk_mut()?, key_len(key).to_le_bytes());
+    let hash = image_hash(image);
+    *image.first_chunk_mut()? = lent;
+    Some(hash)
+}
+
 /// Returns the hash of a row that is encoded like by [`row_image`].
 #[inline]
 pub(crate) fn image_hash(image: &[u8]) -> u128 {
@@ -66,6 +78,7 @@ pub(crate) fn removal_hash(key: &[u8], scratch: &mut Vec<u8>) -> u128 {
     xxh3_128(scratch)
 }
 
+#[inline]
 fn key_len(key: &[u8]) -> u32 {
     let len = u32::try_from(key.len()).unwrap_or(u32::MAX);
     assert!(len <= KEY_BYTES_MAX, "a key of {} bytes exceeds the maximum", key.len());

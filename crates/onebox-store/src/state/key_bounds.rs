@@ -116,7 +116,8 @@ impl KeyBounds {
         self.prefixes.memory() + self.groups.len() * GROUP_BYTES
     }
 
-    fn covers(&self, key: &[u8]) -> bool {
+    /// Returns false until the survey has passed this key.
+    pub(super) fn covers(&self, key: &[u8]) -> bool {
         self.surveyed_below.as_ref().is_none_or(|end| *key < **end)
     }
 

@@ -16,8 +16,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use foldhash::fast::FixedState;
 use onebox_service::keyspace::is_of_platform;
 
+use super::digest::hash_in_place;
 use super::group_map::GroupMap;
 use super::hash_index::HashIndex;
+use super::lookahead::LOADED_KEYS_MAX;
 use super::row_buffer::{Row, decode_row, decode_rows, encode_row, key_prefix};
 use super::sort::sort_positions;
 
@@ -150,8 +152,14 @@ impl Memtable {
     pub(crate) fn find(&self, key: HashedKey<'_>) -> Option<RowNumber> {
         let Group { numbers, indexed, .. } = self.groups.get(group_of(key.bytes))?;
         let mut index = self.index.lock().unwrap_or_else(PoisonError::into_inner);
-        for number in &numbers[indexed.load(Ordering::Relaxed)..] {
-            index.insert(self.hasher.hash(self.row(*number).0).hash, *number);
+
+        for numbers in numbers[indexed.load(Ordering::Relaxed)..].chunks(LOADED_KEYS_MAX) {
+            let hashes = &mut [0; LOADED_KEYS_MAX][..numbers.len()];
+            for (hash, number) in hashes.iter_mut().zip(numbers) {
+                *hash = self.hasher.hash(self.row(*number).0).hash;
+            }
+            index.preload(hashes);
+            hashes.iter().zip(numbers).for_each(|(hash, number)| index.insert(*hash, *number));
         }
         indexed.store(numbers.len(), Ordering::Relaxed);
         index.find(key.hash, |number| self.row(number).0 == key.bytes)
@@ -195,13 +203,13 @@ impl Memtable {
 
     /// Writes a row that the memtable does not contain.
     #[inline(always)]
-    pub(crate) fn insert(&mut self, row @ (key, _): Row<'_>, is_proven_new: bool) -> Write {
+    pub(crate) fn insert(&mut self, row @ (key, _): Row<'_>, is_appended: bool) -> Write {
         let number = RowNumber::try_from(self.rows.len()).expect("a memtable is bounded");
         let place = self.append(row);
         self.rows.push(place);
         let group = self.groups.get_or_add(group_of(key));
         group.numbers.push(number);
-        group.unproven += usize::from(!is_proven_new);
+        group.unproven += usize::from(!is_appended);
         if let Some(ordered) = group.ordered.get_mut() {
             Self::add_ordered(ordered, key, number);
         }
@@ -211,6 +219,13 @@ impl Memtable {
     #[inline(never)]
     fn add_ordered(ordered: &mut BTreeMap<Box<[u8]>, RowNumber>, key: &[u8], number: RowNumber) {
         ordered.insert(key.into(), number);
+    }
+
+    /// Returns the hash of the newest write, which has this key and value. Returns `None` for the first
+    /// write of an entry, before which there is no room.
+    #[inline(always)]
+    pub(crate) fn hash_newest(&mut self, key: &[u8], value: &[u8]) -> Option<u128> {
+        hash_in_place(&mut self.open, key, value)
     }
 
     /// Undoes the newest write of the open entry.

@@ -91,6 +91,7 @@ pub(crate) fn are_equal(left: &[u8], right: &[u8]) -> bool {
     }
     left.len() == right.len()
         && match left.len() {
+            4..=7 => ends::<4>(left) == ends(right),
             8..=16 => ends::<8>(left) == ends(right),
             17..=32 => ends::<16>(left) == ends(right),
             _ => left == right,
@@ -98,6 +99,7 @@ pub(crate) fn are_equal(left: &[u8], right: &[u8]) -> bool {
 }
 
 /// Returns the encoded size of a row with a short key and a short value.
+#[inline]
 pub(crate) fn row_bytes((key, value): Row<'_>) -> usize {
     2 + key.len() + value.map_or(0, <[u8]>::len)
 }

@@ -120,7 +120,12 @@ impl ScrubJob {
     /// Reads the stored indexes before a region. The scan may have used cached ones.
     fn verify_indexes(&self, end: usize) -> Result<(), Fault> {
         let mut regions = self.checkpoint.directory().regions.iter().take(end).skip(self.regions);
-        regions.try_for_each(|region| self.checkpoint.read_index(region).map(drop))
+        regions.try_for_each(|region| {
+            for layer in &region.layers {
+                self.checkpoint.stored_ends(layer, &region.first_key)?;
+            }
+            self.checkpoint.read_index(region).map(drop)
+        })
     }
 
     fn finish(&self) -> Result<ScrubProgress, Fault> {

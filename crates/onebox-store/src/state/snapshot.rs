@@ -129,21 +129,37 @@ impl SnapshotSource {
         after: &[u8],
         bytes_max: usize,
     ) -> Result<(Vec<SnapshotRowBytes>, bool), Fault> {
+        let mut rows = Vec::new();
+        let is_last = self
+            .each_row_after(after, bytes_max, |key, value| rows.push((key.into(), value.into())))?;
+        Ok((rows, is_last))
+    }
+
+    /// Like [`Self::rows_after`], without a copy of each row.
+    ///
+    /// # Errors
+    /// Returns the fault if a row cannot be read.
+    pub fn each_row_after(
+        &self,
+        after: &[u8],
+        bytes_max: usize,
+        mut each: impl FnMut(&[u8], &[u8]),
+    ) -> Result<bool, Fault> {
         let mut from = after.to_vec();
         if !from.is_empty() {
             from.push(0);
         }
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut bytes = 0;
         let mut scan = self.checkpoint.scan(&from, None);
         while bytes < bytes_max {
-            let Some(row) = scan.next()? else { return Ok((rows, true)) };
+            let Some(row) = scan.next()? else { return Ok(true) };
             bytes += row.key().len() + row.value().len();
             if mutant("request table missing in snapshots") && row.key().first() == Some(&0x14) {
                 continue;
             }
-            rows.push((Bytes::from(row.key()), Bytes::from(row.value())));
+            each(row.key(), row.value());
         }
-        Ok((rows, false))
+        Ok(false)
     }
 }
 
@@ -313,8 +329,19 @@ impl SnapshotImport {
     /// # Errors
     /// Returns corruption if the rows are out of order, or the disk's fault.
     pub fn add(&mut self, rows: &[SnapshotRowBytes]) -> Result<(), Fault> {
-        rows.iter().try_for_each(|(key, value)| self.check.add(key, value))?;
+        self.extend(rows.iter().map(|(key, value)| (&key[..], &value[..])))
+    }
+
+    /// Like [`Self::add`], for borrowed rows.
+    ///
+    /// # Errors
+    /// Returns corruption if the rows are out of order, or the disk's fault.
+    pub fn extend<'r>(
+        &mut self,
+        rows: impl Iterator<Item = (&'r [u8], &'r [u8])>,
+    ) -> Result<(), Fault> {
         for (key, value) in rows {
+            self.check.add(key, value)?;
             if !self.checkpoint.keys().is_destroyed(owner_of(key)) {
                 self.unwritten.push((key, Some(value)));
                 continue;

@@ -1,12 +1,13 @@
 //! Sorts rows by key. Each pass sorts integers that hold a few bytes of the keys, so comparisons
 //! follow no pointers. The sort detects sorted parts of its input, so it is also a merge.
 
-use std::cmp::Ordering;
-
 use super::row_buffer::{Row, are_equal, key_prefix};
 
 /// The bytes of a key that one pass compares.
 const DIGIT_BYTES: usize = 11;
+
+/// So many items show whether the input consists of sorted parts.
+const SAMPLED_ITEMS: usize = 64;
 
 /// The bytes of the key, then 1 byte for their number, then 4 bytes for the position of the row.
 /// The number is `DIGIT_BYTES + 1` if the key is longer.
@@ -19,31 +20,38 @@ pub(crate) fn sorted<'a>(rows: &[Row<'a>]) -> Vec<Row<'a>> {
     sorted
 }
 
-/// Merges sorted lists, given from the oldest to the newest. Keeps the newest row of each key.
-pub(crate) fn merged<'a>(lists: &mut [Vec<Row<'a>>]) -> Vec<Row<'a>> {
-    if let [only] = lists {
-        return std::mem::take(only);
-    }
-    // An old list is usually larger than all newer ones, and is then copied only once.
-    let newer_rows = lists[1..].iter().map(Vec::len).sum();
-    let middle = if lists[0].len() >= newer_rows { 1 } else { lists.len() / 2 };
-    let older = merged(&mut lists[..middle]);
-    let newer = merged(&mut lists[middle..]);
-    let mut all = Vec::with_capacity(older.len() + newer.len());
-    let mut rest = &older[..];
-    for row in newer {
-        while let [first, later @ ..] = rest {
-            match first.0.cmp(row.0) {
-                Ordering::Less => all.push(*first),
-                Ordering::Equal => {}
-                Ordering::Greater => break,
-            }
-            rest = later;
+/// Rows in key order.
+pub(crate) type SortedRows<'a> = Box<dyn Iterator<Item = Row<'a>> + 'a>;
+
+/// Merges lists, given from the newest to the oldest. Appends the newest row of each key to `out`.
+pub(crate) fn merge<'a>(lists: &mut [SortedRows<'a>], out: &mut Vec<Row<'a>>) {
+    let firsts = lists.iter_mut().enumerate().filter_map(|(age, list)| Some((list.next()?, age)));
+    let mut heads = Vec::from_iter(firsts);
+    heads.sort_by_key(|((key, _), _)| *key);
+    while let Some((row, age)) = heads.first_mut() {
+        if out.last().is_none_or(|last| !are_equal(last.0, row.0)) {
+            out.push(*row);
         }
-        all.push(row);
+        match lists[*age].next() {
+            Some(next) => {
+                *row = next;
+                sink_first(&mut heads, |((key, _), age)| (key, *age));
+            }
+            None => _ = heads.remove(0),
+        }
     }
-    all.extend_from_slice(rest);
-    all
+}
+
+/// Moves the first head of a merge to its place among the others, which are sorted by key and age.
+/// One list often has several adjacent keys, so this needs fewer comparisons than a heap.
+#[inline]
+pub(crate) fn sink_first<T>(heads: &mut [T], rank: impl Fn(&T) -> (&[u8], usize)) {
+    let [first, second, later @ ..] = &*heads else { return };
+    let own = rank(first);
+    let is_before = |other: &T| rank(other).cmp(&own).is_lt();
+    if is_before(second) {
+        (0..=later.partition_point(is_before)).for_each(|at| heads.swap(at, at + 1));
+    }
 }
 
 /// Like [`sorted`]. Passes the positions of the rows to `out`.
@@ -72,7 +80,12 @@ fn sort_from(depth: usize, items: &mut [Item], rows: &[Row<'_>], out: &mut impl 
     for item in items.iter_mut() {
         *item = digit(row(*item).0, depth) << u32::BITS | Item::from(*item as u32);
     }
-    items.sort_by_key(|item| item >> u32::BITS);
+    // The positions make all items distinct. Only the stable sort merges sorted parts.
+    let sample = &items[..items.len().min(SAMPLED_ITEMS)];
+    match sample.windows(2).filter(|pair| pair[0] > pair[1]).count() > SAMPLED_ITEMS / 4 {
+        true => items.sort_unstable(),
+        false => items.sort(),
+    }
     for equal in items.chunk_by_mut(|left, right| left >> u32::BITS == right >> u32::BITS) {
         let last = equal[equal.len() - 1];
         if equal.len() > 1 && usize::from((last >> u32::BITS) as u8) > DIGIT_BYTES {
@@ -115,6 +128,10 @@ mod tests {
             let mut expected = BTreeMap::new();
             expected.extend(rows.iter().copied());
             assert_eq!(sorted(&rows), Vec::from_iter(expected));
+            let list = |part| Box::new(sorted(part).into_iter()) as SortedRows<'_>;
+            let mut merged = Vec::new();
+            merge(&mut Vec::from_iter(rows.rchunks(37).map(list)), &mut merged);
+            assert_eq!(merged, sorted(&rows));
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The survey reads the keys of the checkpoint after a start, in the background. Afterwards the
-//! writer's [bounds](super::key_bounds) cover them.
+//! The survey reads the ends of the checkpoint's [series] after a start, in the background.
+//! Afterwards the writer's [bounds](super::key_bounds) cover all rows.
 //!
 //! Each job reads the newest checkpoint. The writer has already added the rows that were created
 //! since the start, so it does not matter which of them a job finds.
@@ -8,17 +8,18 @@ use std::sync::Arc;
 
 use onebox_service::Fault;
 use onebox_service::buggify::buggify;
-use onebox_service::keyspace::split_last_number;
 
-use super::checkpoint::CheckpointReader;
-use super::memtable::group_of;
-use super::row_buffer::{Row, RowBuffer, decode_rows};
+use super::checkpoint::{CheckpointReader, series};
+use super::row_buffer::{RowBuffer, decode_rows};
 use super::sort::sorted;
 
 /// A job ends with the region in which it has read so many bytes of rows.
-const BYTES_MAX: u64 = 4 << 20;
+const BYTES_MAX: u64 = 16 << 20;
 
-/// The same for the keys of its result. The writer adds them in about 0.3 ms.
+/// A smaller block takes as long to read.
+const BLOCK_BYTES_MIN: usize = 4 << 10;
+
+/// It also ends after so many keys. The writer adds them in about 0.3 ms.
 pub(super) const KEYS_MAX: usize = 4_096;
 
 /// A step of the survey, for a background thread.
@@ -53,33 +54,18 @@ impl SurveyJob {
             }
             let mut blocks = Vec::new();
             for layer in &region.layers {
-                blocks.extend(self.checkpoint.all_blocks(layer, &region.first_key)?);
-                bytes += layer.bytes;
+                match self.checkpoint.stored_ends(layer, &region.first_key)? {
+                    Some(ends) => blocks.push(ends),
+                    None => blocks.extend(self.checkpoint.all_blocks(layer, &region.first_key)?),
+                }
             }
+            bytes +=
+                blocks.iter().map(|block| block.len().max(BLOCK_BYTES_MIN) as u64).sum::<u64>();
             // Deleted and replaced rows only make a bound too high, so the layers need no merge.
-            let ends = Vec::from_iter(blocks.iter().flat_map(|it| ends_of_series(decode_rows(it))));
-            keys.extend(ends_of_series(sorted(&ends).into_iter()));
+            let of_block = |block| series::ends(&Vec::from_iter(decode_rows(block)));
+            let ends = Vec::from_iter(blocks.iter().flat_map(|block| of_block(block)));
+            keys.extend(series::ends(&sorted(&ends)));
         }
         Ok(Surveyed { keys, next: None })
     }
-}
-
-/// Returns the first and the last key of each series in sorted rows.
-fn ends_of_series<'a>(rows: impl Iterator<Item = Row<'a>>) -> Vec<Row<'a>> {
-    let (mut ends, mut current) = (Vec::new(), None);
-    for (key, _) in rows {
-        let series = series_of(key);
-        if current.replace(series) == Some(series) {
-            ends.pop();
-        } else {
-            ends.push((key, None));
-        }
-        ends.push((key, None));
-    }
-    ends
-}
-
-/// Adjacent keys of one series raise the same bounds.
-fn series_of(key: &[u8]) -> (u64, Option<&[u8]>) {
-    (group_of(key), split_last_number(key).map(|(prefix, _)| prefix))
 }

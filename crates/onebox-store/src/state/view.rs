@@ -34,7 +34,10 @@ pub(crate) type WasRead = Arc<AtomicBool>;
 
 /// The writes that [`View::new_keys`] has returned from the views of one state.
 #[derive(Debug, Default)]
-pub struct SeenWrites(Vec<RunId>);
+pub struct SeenWrites {
+    runs: Vec<RunId>,
+    flushed: StatePosition,
+}
 
 impl View {
     pub(crate) fn new(
@@ -64,6 +67,12 @@ impl View {
         self.0.position
     }
 
+    /// Returns true if [`View::new_keys`] may lack writes.
+    #[must_use]
+    pub fn was_flushed_since(&self, seen: &SeenWrites) -> bool {
+        self.0.checkpoint.metadata().applied != seen.flushed
+    }
+
     /// Returns the keys in `from..to` that were written since the last call, without a read of the
     /// disk. The result is a hint: it can contain older and deleted rows, and it lacks the writes
     /// that were flushed between the calls.
@@ -72,7 +81,8 @@ impl View {
         seen: &mut SeenWrites,
         (from, to): (&'v [u8], &'v [u8]),
     ) -> impl Iterator<Item = &'v [u8]> + use<'v> {
-        let old = std::mem::replace(&mut seen.0, self.0.runs.iter().map(|run| run.id).collect());
+        seen.flushed = self.0.checkpoint.metadata().applied;
+        let old = std::mem::replace(&mut seen.runs, self.0.runs.iter().map(|run| run.id).collect());
         let new = self.0.runs.iter().filter(move |run| !old.contains(&run.id));
         let rows = new.flat_map(move |run| run.ranges(from, to).flatten());
         rows.filter_map(|(key, value)| value.map(|_| key))

@@ -3,7 +3,7 @@
 //! Each write first [looks up](super::lookup) the old value, which the digest needs. It also adds an
 //! undo record, except during replay.
 
-use onebox_service::keyspace::EachRow;
+use onebox_service::keyspace::{EachRow, split_last_number};
 use onebox_service::mutant::mutant;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, Time, usage};
 
@@ -226,12 +226,20 @@ impl State {
         }
         let write = match before.in_active {
             Some(number) => self.active.replace(number, row),
-            None => self.active.insert(row, before.is_proven_new),
+            None => {
+                // Otherwise the first flushes after a start would merge all layers of appended rows.
+                let is_appended = before.is_proven_new
+                    || (before.value.is_none()
+                        && !self.known.get_mut().bounds.covers(key)
+                        && split_last_number(key).is_some());
+                self.active.insert(row, is_appended)
+            }
         };
         if let (None, Some(value)) = (before.value, value) {
             self.cache_if_imported(hashed, value, write.row);
         }
-        self.account_for(write, row, self.hash_of(row), before.value);
+        let hash = value.and_then(|value| self.active.hash_newest(key, value));
+        self.account_for(write, row, hash.unwrap_or_else(|| self.hash_of(row)), before.value);
         Ok(())
     }
 

@@ -106,3 +106,50 @@ fn a_full_disk_gets_the_space_that_a_scrub_has_held() {
     job.follow(&state);
     fixture::flush_all(&mut state).expect("the file has become shorter");
 }
+
+fn lines(numbers: std::ops::Range<u64>) -> Writes {
+    let line = |account: u64, number| keyspace::key(TenantId(1), 3, 0, &(account, number));
+    let keys = numbers.flat_map(|number| (0..200).map(move |account| line(account, number)));
+    keys.map(|key| (key, Some(vec![7; 100]))).collect()
+}
+
+#[test]
+fn after_a_start_the_survey_reads_little_and_a_flush_writes_little() {
+    let disk = fixture::disk_in(Format::V5);
+    let mut state = open(&disk, 32 << 20);
+    for first in [0, 100, 200, 300] {
+        flush(&mut state, &lines(first..first + 100));
+    }
+    drop(state);
+    let stored = disk.bytes_written();
+
+    let mut state = open(&disk, 32 << 20);
+    flush(&mut state, &lines(400..401));
+    let written = disk.bytes_written() - stored;
+    assert!(written < stored / 20, "the flush has written {written} of {stored} bytes");
+    let before = disk.bytes_read();
+    let surveyed = state.survey_job().expect("the writer has missed rows").run().expect("reads");
+    state.surveyed(surveyed);
+    let read = disk.bytes_read() - before;
+    assert!(read < stored / 20, "the survey has read {read} of {stored} bytes");
+
+    let before = disk.bytes_read();
+    assert!(lines(401..450).iter().all(|(key, _)| state.get(key) == Ok(None)));
+    assert_eq!(disk.bytes_read(), before, "the bounds prove that these lines are new");
+    assert!(lines(398..401).iter().all(|(key, _)| state.get(key).unwrap().is_some()));
+}
+
+#[test]
+fn a_small_flush_does_not_merge_all_regions_at_once() {
+    let disk = fixture::disk_in(Format::V5);
+    let mut state = open(&disk, 1 << 20);
+    for first in [0, 100, 200, 300] {
+        flush(&mut state, &lines(first..first + 100));
+    }
+    let stored = disk.bytes_written();
+    // The layers of changed rows are due sooner than those of appended ones.
+    flush(&mut state, &lines(0..1));
+    let written = disk.bytes_written() - stored;
+    assert!((stored / 10..stored / 3).contains(&written), "{written} of {stored} bytes");
+    assert_eq!(fixture::scrub(state.scrub_job(), 10_000), Ok(80_000));
+}

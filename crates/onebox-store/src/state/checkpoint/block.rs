@@ -11,7 +11,7 @@ use onebox_service::{Fault, TenantId};
 
 use super::encoding::{checksum_of, verified};
 use crate::keys::{Context, Keys, owner_of, placeholder};
-use crate::state::row_buffer::{decode_row, encode_row};
+use crate::state::row_buffer::{Row, decode_row, encode_row};
 
 /// The most blocks that a reader keeps, and the size of each.
 const RECENT_BLOCKS_MAX: usize = 8_192;
@@ -43,6 +43,17 @@ impl Deref for Block {
     fn deref(&self) -> &[u8] {
         &self.bytes[self.range.clone()]
     }
+}
+
+/// Returns the rows of consecutive data blocks.
+pub(crate) fn rows_of(mut blocks: &[Block]) -> impl Iterator<Item = Row<'_>> {
+    let mut rest: &[u8] = &[];
+    std::iter::from_fn(move || {
+        while rest.is_empty() {
+            rest = blocks.split_off_first()?;
+        }
+        Some(decode_row(&mut rest))
+    })
 }
 
 /// The blocks that were read last, each at the slot of its number.

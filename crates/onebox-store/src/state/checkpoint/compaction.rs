@@ -8,6 +8,7 @@
 //! therefore merged less often, and their indexes are cached only on demand.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -17,12 +18,13 @@ use onebox_service::mutant::mutant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::CheckpointReader;
+use super::block::rows_of;
 use super::layer::{BLOCK_BYTES_MAX, Layer, LayerWriter, SCANNED_BLOCK_BYTES_MAX};
 use super::regions::{Region, RegionIndex};
 use crate::keys::owner_of;
 
-use crate::state::row_buffer::{Row, decode_rows, preload, row_bytes};
-use crate::state::sort;
+use crate::state::row_buffer::{Row, preload, row_bytes};
+use crate::state::sort::{self, SortedRows};
 
 /// A layer is merged when the newer layers together have this many percent of its bytes.
 const MERGE_AT_PERCENT: Range<u64> = 80..240;
@@ -36,6 +38,11 @@ const SMALL_LAYERS_PER_REGION: u64 = 512;
 /// All layers of a region are merged if it has fewer rows per tombstone. Scans must skip tombstones.
 const ROWS_PER_TOMBSTONE_MIN: Range<u64> = 16..64;
 
+/// The merges of a flush rewrite about so many times its own bytes at most, and so many regions.
+/// The regions with the fewest layers wait for a later flush.
+const MERGED_PER_NEW_BYTE_MAX: u64 = 10;
+const MERGED_REGIONS_MIN: u64 = 32;
+
 /// The change of one region.
 pub(crate) struct Compaction<'a> {
     /// The position of the region in the directory.
@@ -43,9 +50,12 @@ pub(crate) struct Compaction<'a> {
     /// `None` if the checkpoint has no rows.
     pub(crate) region: Option<&'a Arc<Region>>,
     rows: Cow<'a, [Row<'a>]>,
+    row_bytes: u64,
     /// The number of oldest layers that stay unchanged.
     kept: usize,
     is_appended: bool,
+    /// The merge removes many tombstones, or splits a region that grows quickly.
+    is_urgent: bool,
 }
 
 /// A new region, with its index if that should be cached.
@@ -57,33 +67,64 @@ pub(crate) fn plan<'a>(
     checkpoint: &'a CheckpointReader,
     mut rest: &'a [Row<'a>],
     is_appended: &dyn Fn(&[u8]) -> bool,
-    mut merge_bytes_max: u64,
+    merge_bytes_max: u64,
 ) -> Result<Vec<Compaction<'a>>, Fault> {
     let (directory, mut plan) = (checkpoint.directory(), Vec::new());
+    let region_bytes = checkpoint.region_bytes() as u64;
     while let Some((first, _)) = rest.first() {
         let position = directory.position(first);
         let (region, next) = (directory.regions.get(position), directory.regions.get(position + 1));
         let is_in_region = |(key, _): &Row<'_>| next.is_none_or(|next| **key < next.first_key[..]);
         let rows;
         (rows, rest) = rest.split_at(rest.partition_point(is_in_region));
-        let mut rows = Cow::Borrowed(rows);
+        let (mut rows, mut tombstones) = (Cow::Borrowed(rows), 0);
         if rows.iter().any(|(_, value)| value.is_none()) {
             rows = Cow::Owned(without_needless_tombstones(checkpoint, region, &rows)?);
+            tombstones = rows.iter().filter(|(_, value)| value.is_none()).count() as u64;
         }
         if !rows.is_empty() {
             let layers = region.map_or(&[][..], |region| &region.layers);
             let is_appended = are_appended(&rows, is_appended);
-            let mut kept =
-                layers_to_keep(layers, (&rows, is_appended), checkpoint.region_bytes() as u64);
-            let merge_bytes = layers[kept..].iter().map(|layer| layer.bytes).sum();
-            match merge_bytes_max.checked_sub(merge_bytes) {
-                Some(left) => merge_bytes_max = left,
-                None => kept = layers.len(),
-            }
-            plan.push(Compaction { position, region, rows, kept, is_appended });
+            let row_bytes = bytes_of(&rows) as u64;
+            let older_bytes = layers.iter().map(|layer| layer.bytes).sum::<u64>();
+            // Ascending keys all fall into one region. A split now spares them any later merge.
+            let is_urgent = row_bytes >= 2 * older_bytes.max(region_bytes)
+                || has_many_tombstones(layers, tombstones);
+            let kept = match is_urgent {
+                true => 0,
+                false => layers_to_keep(layers, (row_bytes, is_appended), region_bytes),
+            };
+            plan.push(Compaction {
+                position,
+                region,
+                rows,
+                row_bytes,
+                kept,
+                is_appended,
+                is_urgent,
+            });
         }
     }
+    postpone_merges(&mut plan, region_bytes, merge_bytes_max);
     Ok(plan)
+}
+
+/// Bounds the duration and the space of a flush.
+fn postpone_merges(plan: &mut [Compaction<'_>], region_bytes: u64, bytes_max: u64) {
+    let new_bytes = plan.iter().map(|compaction| compaction.row_bytes).sum::<u64>();
+    let paced_bytes = MERGED_PER_NEW_BYTE_MAX * new_bytes + MERGED_REGIONS_MIN * region_bytes;
+    let mut by_need = Vec::from_iter(plan);
+    by_need.sort_by_key(|compaction| (!compaction.is_urgent, Reverse(compaction.layers().len())));
+    let mut total = 0;
+    for compaction in by_need {
+        let bytes = compaction.bytes() - compaction.row_bytes;
+        let is_small = bytes * SMALL_LAYERS_PER_REGION < region_bytes;
+        if total + bytes <= bytes_max && (compaction.is_urgent || is_small || total < paced_bytes) {
+            total += bytes;
+        } else {
+            compaction.kept = compaction.layers().len();
+        }
+    }
 }
 
 /// A row that was created and removed between two flushes needs no tombstone.
@@ -106,25 +147,20 @@ fn are_appended(rows: &[Row<'_>], is_appended: &dyn Fn(&[u8]) -> bool) -> bool {
     [0, rows.len() / 2, rows.len() - 1].iter().all(|position| is_appended(rows[*position].0))
 }
 
+fn has_many_tombstones(layers: &[Layer], new: u64) -> bool {
+    let Some(oldest) = layers.first() else { return false };
+    let tombstones = new + layers.iter().map(|layer| layer.tombstones).sum::<u64>();
+    tombstones * threshold(oldest, ROWS_PER_TOMBSTONE_MIN)
+        > layers.iter().map(|layer| layer.rows).sum()
+}
+
 fn layers_to_keep(
     layers: &[Layer],
-    (rows, is_appended): (&[Row<'_>], bool),
+    (mut newer_bytes, is_appended): (u64, bool),
     region_bytes: u64,
 ) -> usize {
     let Some(oldest) = layers.first() else { return 0 };
-    let tombstones = rows.iter().filter(|(_, value)| value.is_none()).count() as u64
-        + layers.iter().map(|layer| layer.tombstones).sum::<u64>();
-    if tombstones * threshold(oldest, ROWS_PER_TOMBSTONE_MIN)
-        > layers.iter().map(|layer| layer.rows).sum()
-    {
-        return 0;
-    }
-    let (mut kept, mut newer_bytes) = (layers.len(), bytes_of(rows) as u64);
-    let older_bytes = layers.iter().map(|layer| layer.bytes).sum::<u64>();
-    if newer_bytes >= 2 * older_bytes.max(region_bytes) {
-        // Ascending keys all fall into one region. A split now spares them any later merge.
-        return 0;
-    }
+    let mut kept = layers.len();
     for (position, layer) in layers.iter().enumerate().rev() {
         let percent = match is_appended {
             true => threshold(oldest, MERGE_APPENDED_AT_PERCENT),
@@ -147,15 +183,19 @@ fn threshold(layer: &Layer, range: Range<u64>) -> u64 {
 }
 
 impl Compaction<'_> {
+    fn layers(&self) -> &[Layer] {
+        self.region.map_or(&[], |region| &region.layers)
+    }
+
     /// Returns the layers that this compaction replaces.
     fn merged_layers(&self) -> &[Layer] {
-        self.region.map_or(&[], |region| &region.layers[self.kept..])
+        &self.layers()[self.kept..]
     }
 
     /// Returns the most bytes of rows that this compaction writes.
     pub(crate) fn bytes(&self) -> u64 {
         let merged = self.merged_layers().iter().map(|layer| layer.bytes);
-        bytes_of(&self.rows) as u64 + merged.sum::<u64>()
+        self.row_bytes + merged.sum::<u64>()
     }
 
     /// Encodes the new blocks. Returns the regions that replace the old one: none if no row is
@@ -171,18 +211,15 @@ impl Compaction<'_> {
 
         let mut rows = Cow::Borrowed(&self.rows[..]);
         if !merged.is_empty() {
-            let mut lists = Vec::from_iter(merged.iter().zip(&blocks).map(|(layer, blocks)| {
-                let mut rows = Vec::with_capacity(layer.rows as usize);
-                blocks.iter().for_each(|block| rows.extend(decode_rows(block)));
-                if checkpoint.keys().is_enabled() {
-                    // Each unreadable section of a tenant has become the same tombstone.
-                    rows.dedup_by(|next, row| next.1.is_none() && next.0 == row.0);
-                }
-                rows
-            }));
             preload(&self.rows);
-            lists.push(self.rows.to_vec());
-            let mut all = sort::merged(&mut lists);
+            let mut lists: Vec<SortedRows<'_>> = vec![Box::new(self.rows.iter().copied())];
+            for blocks in blocks.iter().rev() {
+                lists.push(Box::new(rows_of(blocks)));
+            }
+            let older_rows = merged.iter().map(|layer| layer.rows as usize).sum::<usize>();
+            let mut all = Vec::with_capacity(self.rows.len() + older_rows);
+            // This also joins the equal tombstones that a tenant's unreadable sections have become.
+            sort::merge(&mut lists, &mut all);
             if mutant("compaction loses a row") && all.len() > 1 {
                 all.pop();
             }

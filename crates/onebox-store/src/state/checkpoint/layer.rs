@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use onebox_service::Fault;
 
-use super::block::{Block, Layout, seal};
+use super::block::{Block, Layout, rows_of, seal};
 use super::free_space::Extent;
 use super::storage::Transaction;
 use crate::keys::{Context, Keys};
@@ -36,7 +36,7 @@ pub(crate) struct Layer {
     pub(crate) place: Option<Arc<Place>>,
 }
 
-/// The bytes of a layer in the file: the data blocks, the index block, and the pages of the filter.
+/// The bytes of a layer in the file: data blocks, ends of series, index block, pages of the filter.
 pub(crate) struct Place {
     pub(crate) extent: Extent,
     /// The index block within the extent.
@@ -115,6 +115,7 @@ impl<'a> LayerWriter<'a> {
         layer.blocks = first_block..self.next_number;
         self.next_number += 1;
         let index = LayerIndex { filter: filter.into(), list: BlockList::new(&last_keys, ends) };
+        self.transaction.append_ends(self.keys, (&layer, rows), stored);
         self.transaction.add(self.keys, &mut layer, &index, stored)?;
         Ok((layer, index))
     }
@@ -135,6 +136,8 @@ impl<'a> LayerWriter<'a> {
             ends.push(self.stored.len());
         }
         let index = LayerIndex { list: BlockList::new(index.list.encoded_keys(), ends), ..index };
+        let rows = Vec::from_iter(rows_of(blocks));
+        self.transaction.append_ends(self.keys, (&layer, &rows), &mut self.stored);
         self.transaction.add(self.keys, &mut layer, &index, &mut self.stored)?;
         Ok(layer)
     }

@@ -1,8 +1,8 @@
 //! The layout of the checkpoint from format 5 on: immutable layers and a manifest, in one file.
 //!
 //! ```text
-//! [header] --> [manifest] --> [data blocks | index block | pages of the filter]
-//!                         --> [data blocks | index block | pages of the filter]
+//! [header] --> [manifest] --> [data blocks | ends of series | index block | pages of the filter]
+//!                         --> [data blocks | ends of series | index block | pages of the filter]
 //! ```
 //!
 //! A commit writes its layers and a manifest into free sectors, syncs them, and then changes the
@@ -20,14 +20,18 @@ use super::free_space::{Extent, FreeSpace, padded};
 use super::layer::{BlockList, Layer, LayerIndex, Place};
 use super::manifest::{self, HEADER_BYTES, Header};
 use super::regions::Directory;
+use super::series;
 use super::storage::{Opened, Storage, Transaction, block_name};
 use super::twin_header::TwinHeader;
 use crate::keys::{Context, Keys, SECTION_OVERHEAD_BYTES};
 use crate::state::filter::{FilterKey, filter_words};
-use crate::state::row_buffer::{decode_number, encode_number};
+use crate::state::row_buffer::{Row, decode_number, encode_number, encode_row};
 
 /// The words in a page of a filter. A lookup without a cached index reads one page of each layer.
 const PAGE_WORDS: usize = 64;
+
+/// The ends of the series are sealed like a page at this position.
+const ENDS_PAGE: usize = u32::MAX as usize;
 
 /// Smaller gaps keep their space on the disk.
 const RELEASED_GAP_BYTES_MIN: u64 = 64 << 10;
@@ -191,6 +195,18 @@ impl Storage for LayerFile {
         numbers.map(open).collect()
     }
 
+    fn ends(&self, keys: &Keys, layer: &Layer, near: &[u8]) -> Result<Option<Block>, Fault> {
+        let Place { extent, index } = layer.place();
+        let start = *self.list(keys, layer, near)?.ends().last().expect("a layer has a block");
+        if start == index.start {
+            return Ok(None);
+        }
+        let stored = self.read(extent, start..index.start)?;
+        open_block(keys, page_context(layer, ENDS_PAGE), stored).map(Some).ok_or_else(|| {
+            corruption("read", format!("checksum mismatch in the bounds near {}", describe(near)))
+        })
+    }
+
     fn verify_directory(&self) -> Result<(), Fault> {
         self.read_manifest().map(drop)
     }
@@ -216,6 +232,13 @@ impl Storage for LayerFile {
 }
 
 impl Transaction for LayerFile {
+    fn append_ends(&self, keys: &Keys, (layer, rows): (&Layer, &[Row<'_>]), stored: &mut Vec<u8>) {
+        let Some(ends) = series::ends_to_store(rows) else { return };
+        let start = stored.len();
+        ends.into_iter().for_each(|row| encode_row(row, stored));
+        seal(keys, page_context(layer, ENDS_PAGE), Layout::Rows, stored, start);
+    }
+
     fn add(
         &mut self,
         keys: &Keys,

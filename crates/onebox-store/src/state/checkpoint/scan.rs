@@ -11,7 +11,8 @@ use onebox_service::Fault;
 use super::layer::{BlockList, Layer};
 use super::regions::Region;
 use super::{Block, CheckpointReader};
-use crate::state::row_buffer::{Row, decode_row};
+use crate::state::row_buffer::{Row, are_equal, decode_row};
+use crate::state::sort::sink_first;
 
 /// A scan of `from <= key < to` in progress.
 pub(crate) struct CheckpointScan<'a> {
@@ -20,7 +21,7 @@ pub(crate) struct CheckpointScan<'a> {
     to: Option<&'a [u8]>,
     /// The regions after the current one.
     regions: &'a [Arc<Region>],
-    /// The layers of the current region, from the newest to the oldest.
+    /// The layers of the current region that have further rows, by [rank](Cursor::rank).
     cursors: Vec<Cursor<'a>>,
 }
 
@@ -35,7 +36,8 @@ pub(crate) struct CheckpointRow {
 struct Cursor<'a> {
     layer: &'a Layer,
     list: Arc<BlockList>,
-
+    /// 0 for the newest layer.
+    age: usize,
     /// `None` at the end of the layer.
     row: Option<CheckpointRow>,
     /// The blocks after the current one.
@@ -55,9 +57,7 @@ impl<'a> CheckpointScan<'a> {
 
     pub(crate) fn next(&mut self) -> Result<Option<CheckpointRow>, Fault> {
         loop {
-            // Of equal keys, `min_by_key` returns the first, which is the newest.
-            let rows = self.cursors.iter().filter_map(|cursor| cursor.row.as_ref());
-            let Some(first) = rows.min_by_key(|row| row.key()).cloned() else {
+            let Some(first) = self.cursors.first().map(|cursor| cursor.current().clone()) else {
                 match self.regions.split_off_first() {
                     Some(region) if !self.is_past_end(&region.first_key) => self.enter(region)?,
                     Some(_) | None => return Ok(None),
@@ -68,8 +68,14 @@ impl<'a> CheckpointScan<'a> {
             if self.is_past_end(key) {
                 return Ok(None);
             }
-            for cursor in &mut self.cursors {
-                cursor.skip_while(self.checkpoint, key, |other| other == key)?;
+            while let Some(cursor) =
+                self.cursors.first_mut().filter(|it| are_equal(it.rank().0, key))
+            {
+                cursor.skip_while(self.checkpoint, key, |other| are_equal(other, key))?;
+                match cursor.row {
+                    Some(_) => sink_first(&mut self.cursors, Cursor::rank),
+                    None => _ = self.cursors.remove(0),
+                }
             }
             if value.is_some() {
                 return Ok(Some(first));
@@ -88,17 +94,29 @@ impl<'a> CheckpointScan<'a> {
             let mut cursor = Cursor {
                 row: None,
                 layer,
+                age: self.cursors.len(),
                 list: index.list.clone(),
                 blocks: layer.blocks_from(&index.list, from),
             };
             cursor.skip_while(self.checkpoint, from, |key| key < from)?;
-            self.cursors.push(cursor);
+            self.cursors.extend(cursor.row.is_some().then_some(cursor));
         }
+        self.cursors.sort_unstable_by(|left, right| left.rank().cmp(&right.rank()));
         Ok(())
     }
 }
 
 impl Cursor<'_> {
+    #[inline]
+    fn rank(&self) -> (&[u8], usize) {
+        (self.current().key(), self.age)
+    }
+
+    #[inline]
+    fn current(&self) -> &CheckpointRow {
+        self.row.as_ref().expect("a cursor is removed at its end, and a scan ends at a fault")
+    }
+
     /// Moves to the first row whose key is not skipped. A fault names the key `near`.
     fn skip_while(
         &mut self,
@@ -126,14 +144,17 @@ impl Cursor<'_> {
 }
 
 impl CheckpointRow {
+    #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         self.decode().0
     }
 
+    #[inline]
     pub(crate) fn value(&self) -> &[u8] {
         self.decode().1.expect("a scan returns no tombstones")
     }
 
+    #[inline]
     fn decode(&self) -> Row<'_> {
         decode_row(&mut &self.block[self.offset..])
     }

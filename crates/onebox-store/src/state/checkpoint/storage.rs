@@ -12,6 +12,7 @@ use super::layer::{BlockList, Layer, LayerIndex};
 use super::regions::Directory;
 use crate::keys::Keys;
 use crate::state::filter::FilterKey;
+use crate::state::row_buffer::Row;
 use crate::state::{CheckpointMetadata, NodeId};
 
 /// The content of a file that was opened.
@@ -47,6 +48,11 @@ pub(crate) trait Storage: Send + Sync {
         near: &[u8],
     ) -> Result<Vec<Block>, Fault>;
 
+    /// Reads the ends of the [series](super::series) of a layer, if it stores them.
+    fn ends(&self, _keys: &Keys, _layer: &Layer, _near: &[u8]) -> Result<Option<Block>, Fault> {
+        Ok(None)
+    }
+
     /// Reads the stored directory again.
     fn verify_directory(&self) -> Result<(), Fault> {
         Ok(())
@@ -68,6 +74,9 @@ pub(crate) trait Storage: Send + Sync {
 
 /// Writes layers. They take effect together, with the commit.
 pub(crate) trait Transaction {
+    /// Appends the ends of a layer's series to its sealed data blocks, if the layout stores them.
+    fn append_ends(&self, _keys: &Keys, _of: (&Layer, &[Row<'_>]), _stored: &mut Vec<u8>) {}
+
     /// Stores a layer. `stored` has its sealed data blocks, and may be changed.
     fn add(
         &mut self,
