@@ -675,8 +675,7 @@ fn put_number(out: &mut Vec<u8>, field: u8, number: u64) {
 }
 
 fn put_number_or_zero(out: &mut Vec<u8>, field: u8, number: u64) {
-    out.push(field << 3);
-    put_varint(out, number);
+    put_tagged(out, field << 3, number);
 }
 
 fn put_fixed(out: &mut Vec<u8>, field: u8, number: u64) {
@@ -685,10 +684,19 @@ fn put_fixed(out: &mut Vec<u8>, field: u8, number: u64) {
 }
 
 fn put_length(out: &mut Vec<u8>, field: u8, length: usize) {
-    out.push(field << 3 | 2);
-    put_varint(out, length as u64);
+    put_tagged(out, field << 3 | 2, length as u64);
 }
 
+#[inline(always)]
+fn put_tagged(out: &mut Vec<u8>, tag: u8, number: u64) {
+    if number < 0x80 {
+        return out.extend_from_slice(&[tag, number as u8]);
+    }
+    out.push(tag);
+    put_varint(out, number);
+}
+
+#[inline(always)]
 fn put_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     if !bytes.is_empty() {
         put_length(out, field, bytes.len());

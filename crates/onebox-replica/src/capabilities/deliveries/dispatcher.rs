@@ -57,6 +57,9 @@ const WAIT_MS: u32 = 1_000;
 /// tasks. An idle task then sleeps for this many microseconds per task.
 const CROWDED_SLEEP: u64 = 1_000;
 
+/// Microseconds between two searches of a dispatcher without work. New rows end this wait.
+const IDLE_SEARCH_INTERVAL: u64 = 200_000;
+
 /// The settings of a dispatcher.
 #[derive(Debug, Clone, Copy)]
 pub struct DispatcherConfig {
@@ -199,6 +202,8 @@ pub struct Dispatcher {
     /// The tenant before the first one of this partition.
     no_tenant: TenantId,
     seen: SeenWrites,
+    /// The uptime from which a poll searches even without work.
+    search_at: u64,
     /// The key at which the search for active rows continues. `None` for the first key.
     search_from: Option<Vec<u8>>,
     /// The tasks of each kind have their own limit, so that hanging webhooks delay no messages.
@@ -311,6 +316,7 @@ impl Dispatcher {
             followed: service.followed_events(),
             last_tenant: no_tenant,
             seen: SeenWrites::default(),
+            search_at: 0,
             search_from: None,
             queues: BTreeMap::new(),
             calls: Calls::default(),
@@ -352,11 +358,20 @@ impl Dispatcher {
         state: &View,
         perform: &mut dyn FnMut(TaskId, Action),
     ) -> Result<(), Fault> {
+        if state.was_flushed_since(&self.seen) {
+            self.search_at = now;
+        }
+        self.add_new_rows(now, state);
+        if now < self.search_at && self.is_idle() {
+            return Ok(());
+        }
         if timelines::is_paused(state)? || recovery::is_unrecorded(state)? {
             return Ok(());
         }
+
         self.find_tenants(now, state)?;
         self.find_active_rows(now, state)?;
+        self.search_at = now + IDLE_SEARCH_INTERVAL;
         self.calls.poll(now, state, (self.service, self.config), perform)?;
         let mut replacements = Vec::new();
         for (kind, Queue { tasks, slots, alarms }) in &mut self.queues {
@@ -452,28 +467,28 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Adds the rows that new entries have activated, and searches the next part of the index. The
-    /// search finds the work of earlier leaders, and writes that were flushed between two polls.
-    fn find_active_rows(&mut self, now: u64, state: &View) -> Result<(), Fault> {
-        let mut head = Vec::new();
-        keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, ACTIVE, &mut head);
-        let end = keyspace::end_of_prefix(head.clone());
-        let task_of = |key: &[u8]| {
-            let (index, tenant, name): (u32, u64, String) = rows::unpack(&key[head.len()..]);
-            let kind = match index {
-                Subscription::INDEX => TaskKind::Webhook,
-                Consumer::INDEX => TaskKind::Consumer,
-                CallQueue::INDEX => TaskKind::Call,
-                _ => TaskKind::Outbox,
-            };
-            TaskId { kind, tenant: TenantId(tenant), name }
-        };
+    fn is_idle(&self) -> bool {
+        self.followed.is_empty()
+            && self.search_from.is_none()
+            && self.calls.is_empty()
+            && self.queues.values().all(|queue| queue.tasks.is_empty())
+    }
+
+    /// Adds the rows that new entries have activated.
+    fn add_new_rows(&mut self, now: u64, state: &View) {
+        let (head, end) = active_rows();
         for key in state.new_keys(&mut self.seen, (&head, &end)) {
-            match task_of(key) {
+            match task_of(&key[head.len()..]) {
                 id if id.kind == TaskKind::Call => self.calls.add(now, id, true),
                 id => self.add_task(now, id),
             }
         }
+    }
+
+    /// Searches the next part of the index. This finds the work of earlier leaders, and writes that were
+    /// flushed between two polls.
+    fn find_active_rows(&mut self, now: u64, state: &View) -> Result<(), Fault> {
+        let (head, end) = active_rows();
         let from = self.search_from.take().unwrap_or_else(|| head.clone());
         let mut count = 0;
         state.scan(&from, &end, &mut |key, _| {
@@ -482,7 +497,7 @@ impl Dispatcher {
                 return ControlFlow::Break(());
             }
             count += 1;
-            self.add_task(now, task_of(key));
+            self.add_task(now, task_of(&key[head.len()..]));
             ControlFlow::Continue(())
         })
     }
@@ -511,4 +526,22 @@ impl Dispatcher {
         queue.tasks.insert(id.clone(), task);
         queue.slots.sleep_until(now, id);
     }
+}
+
+/// Returns the range of the index of active rows.
+fn active_rows() -> (Vec<u8>, Vec<u8>) {
+    let mut head = Vec::new();
+    keyspace::pack_head(TenantId::PLATFORM, PLATFORM_TABLE, ACTIVE, &mut head);
+    (head.clone(), keyspace::end_of_prefix(head))
+}
+
+fn task_of(fields: &[u8]) -> TaskId {
+    let (index, tenant, name): (u32, u64, String) = rows::unpack(fields);
+    let kind = match index {
+        Subscription::INDEX => TaskKind::Webhook,
+        Consumer::INDEX => TaskKind::Consumer,
+        CallQueue::INDEX => TaskKind::Call,
+        _ => TaskKind::Outbox,
+    };
+    TaskId { kind, tenant: TenantId(tenant), name }
 }

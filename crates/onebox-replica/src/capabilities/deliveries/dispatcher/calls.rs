@@ -114,6 +114,10 @@ impl Calls {
         Ok(())
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.endpoints.values().all(|endpoint| endpoint.queues.is_empty())
+    }
+
     pub(super) fn complete(&mut self, now: u64, id: &TaskId, completion: Completion) {
         let (name, turn) = id.name.split_once('/').unwrap_or((&id.name, ""));
         let endpoint = self.endpoints.get_mut(name).expect("an endpoint is never removed");
