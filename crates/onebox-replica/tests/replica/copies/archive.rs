@@ -153,6 +153,12 @@ fn founder_without_state() -> Harness {
     harness
 }
 
+/// The entries that it has lost may have added voters, who have committed further entries.
+#[test]
+fn a_founder_without_a_state_is_not_taken_for_an_old_copy() {
+    assert_eq!(founder_without_state().replica.is_old_copy(LogIndex(1 << 40)), Ok(false));
+}
+
 #[test]
 fn a_founder_without_a_state_requests_it_from_a_leader() {
     let mut harness = founder_without_state();
