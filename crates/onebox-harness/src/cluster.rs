@@ -78,7 +78,7 @@ impl LocalCluster {
                     return Ok(Err(format!("{} exited during its start: {status}", node.name())));
                 }
             }
-            let leader = if nodes.len() == 1 { 0 } else { form(schema, nodes)? };
+            let leader = if nodes[0].peers.is_empty() { 0 } else { form(schema, nodes)? };
             match nodes.iter().find(|node| !http::is_ready(node.listen)) {
                 Some(node) => Err(format!("{} is not ready after {WAIT_MAX:?}", node.name())),
                 None => Ok(Ok(leader)),

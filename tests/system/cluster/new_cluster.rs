@@ -131,6 +131,30 @@ fn put(stock: i64) -> Request {
         .keyed(format!("put {stock}"))
 }
 
+#[test]
+fn only_the_node_with_data_creates_the_cluster() {
+    let nodes = Nodes::new("init-with-data");
+    let single = Server::run(serve_command(&nodes.data(0), &nodes.clients[0].to_string(), &[]));
+    nodes.await_ready(0);
+    let create = Request::post("/onebox/v1/tenants", &json!({ "name": "acme" }));
+    assert_eq!(nodes.send(0, &create).status / 100, 2);
+    drop(single);
+
+    let _servers = [0, 1, 2].map(|node| nodes.start(node));
+    let advice = format!("to create one, run 'inventory cluster init --at {}'", nodes.peers[0]);
+    nodes.await_not_ready(1, &advice);
+    let refusal = nodes.init(1, &[]).expect_err("the cluster would be empty");
+    assert!(refusal.contains(&format!("{} has data", nodes.peers[0])), "{refusal}");
+    nodes.init(0, &[]).expect("the node with the data creates the cluster");
+    nodes.await_ready(1);
+    let request = Request::get("/onebox/v1/events").with("Onebox-Tenant", "acme");
+    await_condition("the other node has the tenant's history", || {
+        let events = nodes.send(1, &request);
+        assert!(matches!(events.status, 200 | 503), "{events}");
+        events.status == 200
+    });
+}
+
 /// Timeline to avoid:
 ///
 /// 1. The data directory of a node is lost, or its volume is not mounted.

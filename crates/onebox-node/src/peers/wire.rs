@@ -99,6 +99,9 @@ pub(crate) struct Hello {
     /// Only in the reply to a hello without a cluster.
     #[prost(message, optional, boxed, tag = "12")]
     pub(crate) testimony: Option<Box<Testimony>>,
+    /// The sender belongs to no cluster, and has the data of a single node.
+    #[prost(bool, tag = "13")]
+    pub(crate) has_data: bool,
 }
 
 /// The address of a node.

@@ -69,6 +69,7 @@ impl AwaitingCluster<'_> {
             node: PeerId::of(self.node).0,
             address: self.address.to_owned(),
             is_creating: AtomicBool::new(false),
+            has_data: partition_count::any_partition_has_log(&self.settings.data),
             commands: sender,
         });
         let clone_error = |error| format!("cannot duplicate a listening socket: {error}");
@@ -181,7 +182,9 @@ impl AwaitingCluster<'_> {
     /// Explains why the node is not ready, and what to do.
     fn reason(&self, probes: &[Probe]) -> String {
         let name = self.service.schema().name;
-        let create = format!("run '{name} cluster init --at {}'", self.address);
+        let with_data = probes.iter().find(|probe| peer_state(probe) == PeerState::HasData);
+        let at = with_data.map_or(self.address, |(peer, _)| peer);
+        let create = format!("run '{name} cluster init --at {at}'");
         let failed: Vec<String> = probes
             .iter()
             .filter_map(|(peer, hello)| Some(format!("{peer}: {}", hello.as_ref().err()?)))
@@ -207,6 +210,7 @@ fn peer_state((_, hello): &Probe) -> PeerState {
     match hello {
         Ok(hello) if !hello.cluster.is_empty() => PeerState::Member,
         Ok(hello) if hello.is_creating => PeerState::Creating,
+        Ok(hello) if hello.has_data => PeerState::HasData,
         Ok(_) => PeerState::Waiting,
         Err(_) => PeerState::Unreachable,
     }
@@ -219,7 +223,13 @@ fn obstacle((peer, hello): &Probe) -> String {
             "the node at {peer} belongs to the cluster {} already; this node joins it automatically",
             hello.cluster
         ),
-        Ok(_) => format!("the node at {peer} is creating a cluster; check its status"),
+        Ok(hello) if hello.is_creating => {
+            format!("the node at {peer} is creating a cluster; check its status")
+        }
+        Ok(_) => format!(
+            "the node at {peer} has data, which a cluster created here would lack; use --at {peer} \
+             to keep that data, or --force to create the cluster without it"
+        ),
         Err(error) => format!(
             "cannot reach the node at {peer}, which may belong to a cluster: {error}; start it, or \
              use --force if none of the nodes ever belonged to a cluster"
@@ -242,6 +252,7 @@ struct WaitingNodeHandler {
     node: u64,
     address: String,
     is_creating: AtomicBool,
+    has_data: bool,
     commands: mpsc::Sender<(CreateClusterMessage, Responder)>,
 }
 
@@ -260,7 +271,15 @@ impl Acceptor for WaitingNodeHandler {
         }
         peers::check(&local, hello).map_err(Status::failed_precondition)?;
         let is_creating = self.is_creating.load(Ordering::SeqCst);
-        Ok((Hello { node: self.node, is_creating, ..Hello::without_cluster(service) }, false))
+        Ok((
+            Hello {
+                node: self.node,
+                is_creating,
+                has_data: self.has_data,
+                ..Hello::without_cluster(service)
+            },
+            false,
+        ))
     }
 
     fn handle(self: Arc<Self>, _: &Sender, outbox: &Outbox, packet: Packet) {

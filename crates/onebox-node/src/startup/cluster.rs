@@ -150,8 +150,8 @@ pub(crate) fn join(
 ) -> Result<Cluster, String> {
     if partition_count::any_partition_has_log(data) {
         return Err(format!(
-            "the data directory {} is not empty; use an empty --data to join the cluster at \
-             {address}",
+            "the data directory {} is not empty, and the cluster at {address} does not have its \
+             data; keep the directory, and use an empty --data to join",
             data.display()
         ));
     }

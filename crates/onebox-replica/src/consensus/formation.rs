@@ -16,6 +16,8 @@ pub enum PeerState {
     Unreachable,
     /// The peer belongs to no cluster.
     Waiting,
+    /// The peer belongs to no cluster, and has the data of a single node.
+    HasData,
     /// The peer executes `cluster init`.
     Creating,
     /// The peer belongs to a cluster.
@@ -30,7 +32,7 @@ pub enum Discovery {
     Searching,
     /// The node executes `cluster init`.
     Creating {
-        /// Unreachable peers do not prevent the creation.
+        /// Unreachable peers, and peers with data, do not prevent the creation.
         force: bool,
     },
 }
@@ -90,6 +92,7 @@ impl Discovery {
         let obstacle = peers.iter().position(|peer| match peer {
             PeerState::Member | PeerState::Creating => true,
             PeerState::Unreachable => !force && !mutant("cluster init ignores unreachable peers"),
+            PeerState::HasData => !force,
             PeerState::Waiting => false,
         });
         obstacle.map_or(Action::Create, Action::Reject)

@@ -126,8 +126,8 @@ struct Init {
     /// Number of partitions to begin with [default: the setting partitions of the node]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     partitions: Option<u32>,
-    /// Creates the cluster even if a peer is unreachable; if that peer already belongs to a
-    /// cluster, there are two clusters afterwards
+    /// Creates the cluster even if a peer is unreachable or has data; if that peer already belongs
+    /// to a cluster, there are two clusters afterwards
     #[arg(long)]
     force: bool,
     /// Waits up to this time until all peers respond, and also succeeds if they have a cluster
