@@ -91,10 +91,12 @@ impl SharedPort {
     /// Returns the router that selects the service of each request.
     pub fn router(self: &Arc<Self>) -> Router {
         let port = Arc::clone(self);
-        Router::new().fallback(move |request: Request<Body>| {
-            let port = Arc::clone(&port);
-            async move { port.pass_on(request).await }
-        })
+        Router::new()
+            .fallback(move |request: Request<Body>| {
+                let port = Arc::clone(&port);
+                async move { port.pass_on(request).await }
+            })
+            .with_state(())
     }
 
     async fn pass_on(&self, request: Request<Body>) -> Response<Body> {

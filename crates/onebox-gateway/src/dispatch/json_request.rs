@@ -47,11 +47,11 @@ pub(crate) async fn handle(
         Target::Ready => {
             Ok(gateway.local_reply(template, Ok(basic::ready(&gateway.backend.health()))))
         }
-        Target::CreateTenant => basic::create_tenant(gateway, request).await,
+        Target::CreateTenant => Box::pin(basic::create_tenant(gateway, request)).await,
         Target::Usage => Box::pin(usage::report(gateway, request)).await,
         Target::ChangeQuota => Box::pin(usage::change_quota(gateway, request)).await,
-        Target::RequestOutcome => basic::request_outcome(gateway, request).await,
-        Target::Events => events::page(gateway, request).await,
+        Target::RequestOutcome => Box::pin(basic::request_outcome(gateway, request)).await,
+        Target::Events => Box::pin(events::page(gateway, request)).await,
         Target::Watches => gateway.parse_headers(&parts.headers).and(Err(live::usage())),
         Target::Calls => {
             gateway.parse_headers(&parts.headers).and(Err(call_stream::wrong_media_type()))
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
         Target::Message(route) => Box::pin(messages::handle(gateway, request, route)).await,
         Target::Consumer(route) => Box::pin(consumers::handle(gateway, request, route)).await,
         Target::Admin => Box::pin(admin::handle(gateway, request)).await,
-        Target::Spec(method) => specs::handle_http(gateway, request, method).await,
+        Target::Spec(method) => Box::pin(specs::handle_http(gateway, request, method)).await,
     };
     let operation = match target {
         Target::Method { id, .. } => gateway.schema().info(id).name,

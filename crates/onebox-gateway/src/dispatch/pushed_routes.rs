@@ -46,21 +46,23 @@ pub(super) fn follow(gateway: Gateway, new_router: NewRouter) -> Router {
         started: Instant::now(),
         current: Mutex::default(),
     });
-    Router::new().fallback(move |request: Request<Body>| {
-        let routers = Arc::clone(&routers);
-        async move {
-            let path = request.uri().path();
-            let is_among = |paths: &[&str]| paths.iter().any(|it| path.starts_with(it));
-            while routers.published().id.is_none() && !is_among(&PROBES) {
-                match routers.started.elapsed() < FIRST_MODULE_TIME_MAX {
-                    true => tokio::time::sleep(POLL_INTERVAL).await,
-                    false if is_among(&REPAIRS) => break,
-                    false => return Ok(routers.unavailable(request.headers())),
+    Router::new()
+        .fallback(move |request: Request<Body>| {
+            let routers = Arc::clone(&routers);
+            async move {
+                let path = request.uri().path();
+                let is_among = |paths: &[&str]| paths.iter().any(|it| path.starts_with(it));
+                while routers.published().id.is_none() && !is_among(&PROBES) {
+                    match routers.started.elapsed() < FIRST_MODULE_TIME_MAX {
+                        true => tokio::time::sleep(POLL_INTERVAL).await,
+                        false if is_among(&REPAIRS) => break,
+                        false => return Ok(routers.unavailable(request.headers())),
+                    }
                 }
+                routers.current().oneshot(request).await
             }
-            routers.current().oneshot(request).await
-        }
-    })
+        })
+        .with_state(())
 }
 
 impl Routers {
@@ -93,7 +95,7 @@ impl Routers {
                 content: Arc::new(move || bytes.clone()),
             };
             let files = published.files.iter().cloned().map(page).collect();
-            (published, (self.new_router)(self.gateway.with_current_routes(), files).with_state(()))
+            (published, (self.new_router)(self.gateway.with_current_routes(), files))
         });
         router.clone()
     }

@@ -47,7 +47,9 @@ pub(crate) async fn handle(gateway: &Arc<Gateway>, request: Request<Body>) -> Re
                 Err(problem) => gateway.local_reply(events::GRPC_PATH, Err(problem)),
             }
         }
-        (Ok(_head), Protocol::Grpc) => grpc_request::handle(gateway, &parts, body, started).await,
+        (Ok(_head), Protocol::Grpc) => {
+            Box::pin(grpc_request::handle(gateway, &parts, body, started)).await
+        }
         (Ok(head), Protocol::Json) if let Some((route, query)) = stream_route(gateway, &parts) => {
             let operation =
                 query.map_or(route.template, |method| gateway.schema().info(method).name);

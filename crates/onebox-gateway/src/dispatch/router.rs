@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::middleware::{Next, from_fn};
+use axum::routing::any_service;
 use http::Request;
+use tower::service_fn;
 
 use crate::backend::Backend;
 use crate::backend::page::Page;
@@ -47,9 +49,11 @@ fn with_routes(gateway: Gateway, files: Vec<Page>) -> axum::Router {
         async move { guard.pass_on(request, next).await }
     }));
     let origins = gateway.settings.cors_origins.clone();
-    let router = router.fallback(move |request: Request<Body>| {
+    // A handler would copy the large future several times.
+    let router = router.fallback_service(any_service(service_fn(move |request: Request<Body>| {
         let shares = shares.clone();
-        async move { shares.handle(request).await }
-    });
-    allow_origins(router, &origins)
+        Box::pin(async move { Ok(shares.handle(request).await) })
+    })));
+    // Without a state, axum builds the layers of a handler again for each request.
+    allow_origins(router, &origins).with_state(())
 }
