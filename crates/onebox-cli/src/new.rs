@@ -281,7 +281,7 @@ edition = "2024"
 cloud = ["onebox/cloud"]
 
 [dependencies]
-mimalloc = {{ version = "0.1", default-features = false, features = ["no_thp", "v2"] }}
+mimalloc = {{ version = "0.1", default-features = false, features = ["v2"] }}
 # `default-features = false` omits SQLite, which `sql`, `explore`, `export` and `mirror` need.
 onebox = {{ {} }}
 

@@ -55,6 +55,8 @@ mod tasks;
 mod telemetry;
 mod tools;
 
+#[doc(hidden)]
+pub use machine::huge_pages;
 pub use machine::per_schema::PerSchema;
 pub use onebox_gateway::{
     CONSOLE_POLICY, GITHUB_EVENT, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner,

@@ -4,6 +4,7 @@ pub(crate) mod beat;
 pub(crate) mod build_id;
 pub(crate) mod clocks;
 pub(crate) mod held_abort;
+pub mod huge_pages;
 pub(crate) mod memory_limit;
 pub(crate) mod mutex;
 pub(crate) mod per_schema;

@@ -163,6 +163,7 @@ pub(crate) struct PartitionHandle {
     /// Replies of the local replica that wait for a network thread: at most one per sent message.
     replies: Mutex<Vec<(Token, Reply, LogIndex)>>,
     has_replies: tokio::sync::Notify,
+    has_requests: tokio::sync::Notify,
     pub(crate) events: EventFeed,
     pub(crate) run_ends: RunEnds,
     pub(crate) watched: WatchedQueries,
@@ -249,6 +250,7 @@ impl PartitionHandle {
             requests: Mutex::new(requests),
             replies: Mutex::default(),
             has_replies: tokio::sync::Notify::new(),
+            has_requests: tokio::sync::Notify::new(),
             events: EventFeed::default(),
             run_ends: RunEnds::default(),
             watched: WatchedQueries::default(),

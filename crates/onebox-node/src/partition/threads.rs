@@ -122,6 +122,8 @@ pub(crate) fn start(parts: PartitionParts) {
     let frees = thread(JobThreadOptions { queued_max: 64, ..named("freer") });
     // If a preallocation waited for a flush, the log thread would have to write the segment itself.
     let segments = thread(named("segments"));
+    // Under load, the flushes leave the worker no time for a new replica.
+    let snapshots = thread(named("snapshots"));
     // A surge starves the worker, and only a privileged process can raise a priority again.
     let exclusive = one_at_a_time(Arc::clone(&run));
     let worker = JobThreadOptions { queued_max: 64, has_low_priority: true, ..named("worker") };
@@ -139,6 +141,7 @@ pub(crate) fn start(parts: PartitionParts) {
         frees,
         segments,
         log_reads,
+        snapshots,
         uploads,
         archive_reads,
         scheduler: Arc::clone(&scheduler),

@@ -215,6 +215,10 @@ impl TurnScheduler {
         if inbox.has_only_reads() { self.run_turn(inbox) } else { self.wake(inbox) }
     }
 
+    pub(crate) fn waiting_inputs(&self) -> usize {
+        self.inbox().inputs.len()
+    }
+
     /// Returns true after the replica has drained, stopped or panicked.
     pub(crate) fn has_stopped(&self) -> bool {
         self.inbox().is_closed

@@ -68,6 +68,7 @@ pub fn serve(
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
     crate::machine::held_abort::install();
+    crate::machine::huge_pages::withhold();
     let runtime = network_runtime(settings)?;
     // The task starts now, so that it receives signals that arrive during the start.
     let stop = runtime.spawn(erased::task(stop));

@@ -17,6 +17,9 @@ use super::{Completed, PartitionHandle, READ_ID_PREFIX, ReadRequest};
 use crate::machine::clocks::micros;
 use crate::machine::mutex::lock;
 
+/// So many inputs start a turn without waiting for further connections.
+const SHARED_TURN_INPUTS_MAX: usize = 64;
+
 impl PartitionHandle {
     /// Starts a call. The response arrives by the deadline at the latest.
     pub(crate) fn call(&self, command: Command, timeout: Duration) -> oneshot::Receiver<Completed> {
@@ -29,7 +32,7 @@ impl PartitionHandle {
         let effects = requests.client.call(now, CallId(number), command, deadline);
         self.perform(&mut requests, now, effects, LogIndex(0));
         drop(requests);
-        self.scheduler.schedule_turn();
+        self.schedule_shared_turn();
         receiver
     }
 
@@ -68,8 +71,17 @@ impl PartitionHandle {
         let effects = requests.client.read(now, number, read, target, deadline);
         self.perform(&mut requests, now, effects, LogIndex(0));
         drop(requests);
-        self.scheduler.schedule_turn();
+        self.schedule_shared_turn();
         receiver
+    }
+
+    /// Schedules a turn after the other connections that are ready, so that their requests share one
+    /// wake-up, one turn and one entry.
+    fn schedule_shared_turn(&self) {
+        match self.scheduler.waiting_inputs() >= SHARED_TURN_INPUTS_MAX {
+            true => self.scheduler.schedule_turn(),
+            false => self.has_requests.notify_one(),
+        }
     }
 
     /// Returns the node that runs the live queries of this one, and thus has their key ranges.

@@ -1,6 +1,8 @@
 //! Performs the effects of `onebox-client`: sends attempts and reads, and completes requests.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use onebox_client::{CallId, CallResult, NetworkEffect, Now, Outcome};
@@ -34,6 +36,10 @@ impl PartitionHandle {
             let is_tick = tokio::select! {
                 () = &mut tick => true,
                 () = self.has_replies.notified() => false,
+                () = self.has_requests.notified() => {
+                    after_ready_tasks().await;
+                    false
+                }
             };
             self.deliver_replies();
             if is_tick {
@@ -237,4 +243,17 @@ impl PartitionHandle {
         let _ =
             sender.send(Completed { id: None, number, at, outcome, repeated, retry_after, timing });
     }
+}
+
+/// Lets the tasks that are ready run first. `yield_now` would also poll the network again.
+async fn after_ready_tasks() {
+    let mut has_waited = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_waited, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await
 }

@@ -24,6 +24,7 @@ pub(super) struct EffectHost {
     pub(super) frees: JobThread<Work>,
     pub(super) segments: JobThread<Work>,
     pub(super) log_reads: JobThread<Work>,
+    pub(super) snapshots: JobThread<Work>,
     pub(super) uploads: JobThread<Work>,
     pub(super) archive_reads: JobThread<Work>,
     pub(super) scheduler: Arc<TurnScheduler>,
@@ -78,6 +79,7 @@ impl Host for EffectHost {
                 self.segments.send(Work::Run(job))
             }
             Job::ReadEntries(_) => self.log_reads.send(Work::Run(job)),
+            Job::ReadRows(_) => self.snapshots.send(Work::Run(job)),
             Job::Archive(_) => self.uploads.send(Work::Run(job)),
             Job::ReadArchive(_) => self.archive_reads.send(Work::Run(job)),
             Job::HistoryUpkeep(ref step) if step.reads_archive() => {
@@ -90,7 +92,6 @@ impl Host for EffectHost {
             | Job::Scrub { .. }
             | Job::ScrubLog(_)
             | Job::HistoryUpkeep(_)
-            | Job::ReadRows(_)
             | Job::Import(_)
             | Job::ReadHistory(_)
             | Job::SetUncleanFile { .. }

@@ -38,6 +38,7 @@ pub(super) fn log(
             )
         }
         Notice::Flushed { at, rows } => {
+            crate::machine::huge_pages::permit_for(rows);
             tracing::debug!(entry = at.0, rows, "flushed rows to the checkpoint")
         }
         Notice::FlushPostponed(fault) => tracing::warn!(

@@ -47,6 +47,7 @@ pub(super) fn failed(error: String) -> ExitCode {
 /// sees no restart.
 fn restart() -> ExitCode {
     logging::flush();
+    onebox_node::huge_pages::permit();
     let error = this_program::command().args(std::env::args_os().skip(1)).exec();
     failed(format!("cannot restart: {error}. Start the node again; no acknowledged write is lost"))
 }
