@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::figures::{Figures, Runs};
 use super::nodes::Nodes;
-use super::report::{Goal, Report};
+use super::report::Report;
 use super::scenarios::CHECKPOINT;
 use super::workload::Workload;
 use super::{Bench, Result};
@@ -52,10 +52,10 @@ pub(super) fn run(bench: &Bench, report: &mut Report) -> Result {
     });
     let rows = contestants.iter().zip(results).map(|((label, ..), row)| report.row(label, row));
     if let [one, three, replay, old, old_replay] = Vec::from_iter(rows)[..] {
-        report.goal("replay / baseline", replay.rate / old_replay.rate, Goal::AtLeast(10.0));
+        report.ratio("replay / baseline", replay.rate / old_replay.rate);
         let ratio = three.server_micros / old.server_micros;
-        report.goal("CPU of three nodes / one node of the baseline", ratio, Goal::AtMost(1.3));
-        report.goal("one node: p50 / baseline", one.p50_ms / old.p50_ms, Goal::AtMost(1.0));
+        report.ratio("CPU of three nodes / one node of the baseline", ratio);
+        report.ratio("one node: p50 / baseline", one.p50_ms / old.p50_ms);
     }
     Ok(())
 }

@@ -24,6 +24,9 @@ const TICK: Duration = Duration::from_micros(500);
 /// The time after a run in which the last responses must arrive.
 const DRAIN_MAX: Duration = Duration::from_secs(60);
 
+/// The longest run for a given number of transfers.
+const COUNTED_RUN_MAX: Duration = Duration::from_secs(3_600);
+
 /// Requests whose latency begins at the same time, and their number.
 type Group = (Instant, u64);
 
@@ -36,6 +39,7 @@ pub(super) struct Generator {
 
 struct Shared {
     transfers: u64,
+    transfers_max: u64,
     recorder: Recorder,
 }
 
@@ -62,7 +66,8 @@ impl Generator {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let batch = workload.cell.batch;
         let recorder = Recorder::new(servers, batch);
-        let shared = Rc::new(RefCell::new(Shared { transfers: 0, recorder }));
+        let shared =
+            Rc::new(RefCell::new(Shared { transfers: 0, transfers_max: u64::MAX, recorder }));
         let clients = (0..workload.cell.clients)
             .map(|_| runtime.block_on(Client::connect(address, protocol, workload, shared.clone())))
             .collect::<Result<_>>()?;
@@ -72,6 +77,20 @@ impl Generator {
     /// Returns the number of transfers of all runs.
     pub(super) fn transfers(&self) -> u64 {
         self.shared.borrow().transfers
+    }
+
+    /// Continues after the transfers of an earlier generator.
+    pub(super) fn after(self, transfers: u64) -> Generator {
+        self.shared.borrow_mut().transfers = transfers;
+        self
+    }
+
+    /// Runs a closed loop until all runs together have so many transfers.
+    pub(super) fn saturate_until(&mut self, transfers: u64) -> Result<Figures> {
+        self.shared.borrow_mut().transfers_max = transfers;
+        let figures = self.saturate(COUNTED_RUN_MAX);
+        self.shared.borrow_mut().transfers_max = u64::MAX;
+        figures
     }
 
     /// Runs a closed loop. The measured time ends with the last response.
@@ -186,7 +205,9 @@ impl Client {
     ) -> Result<Client> {
         loop {
             let now = Instant::now();
-            if now >= until && self.in_flight == 0 {
+            let Shared { transfers, transfers_max, .. } = *self.shared.borrow();
+            let is_over = now >= until || transfers >= transfers_max;
+            if is_over && self.in_flight == 0 {
                 return Ok(self);
             }
             let room = self.workload.cell.depth.saturating_sub(self.in_flight);
@@ -198,7 +219,7 @@ impl Client {
             };
             tokio::select! {
                 biased;
-                Some(group) = due, if room > 0 && now < until => self.send(group)?,
+                Some(group) = due, if room > 0 && !is_over => self.send(group)?,
                 received = self.transport.receive(&mut self.input), if self.in_flight > 0 => {
                     received?;
                     self.record_responses()?;

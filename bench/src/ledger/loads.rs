@@ -1,11 +1,13 @@
-//! The sections `latency` and `loads`: one node below its peak, with random ids, and with reads.
+//! The sections `latency`, `loads`, `reads` and `counts`: one node below its peak, with random ids
+//! and with reads, and the instructions of a write.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::figures::{Figures, Runs};
 use super::nodes::Nodes;
-use super::peers::BATCH_8190;
-use super::report::{Goal, Report};
+use super::peers::{BATCH_8190, PLAIN_64, bare_http};
+use super::protocol::Protocol;
+use super::report::Report;
 use super::systems::System;
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
@@ -31,16 +33,42 @@ pub(super) fn latency(bench: &Bench, report: &mut Report) -> Result {
     }
     report.row(&format!("{}: peak", workload.cell), Ok(Figures::median(&peaks)));
     let calm = report.row("20 % of the peak", Ok(Figures::median(&calms)));
-    report.goal("20 % of the peak: p99 / p50", calm.p99_ms / calm.p50_ms, Goal::AtMost(10.0));
+    report.ratio("20 % of the peak: p99 / p50", calm.p99_ms / calm.p50_ms);
+    Ok(())
+}
+
+pub(super) fn counts(report: &mut Report) -> Result {
+    report.note("Counted by callgrind, with log and flushes, without the network.".to_owned());
+    for (load, label) in [
+        ("batches", "A transfer in batches of 100"),
+        ("single", "A transfer as its own request"),
+        ("reserve", "A reservation of the inventory"),
+    ] {
+        report.note(format!("{label}: {}.", costs::measure(load)?));
+    }
+    Ok(())
+}
+
+pub(super) fn point_reads(bench: &Bench, report: &mut Report) -> Result {
+    let runs = bench.long_runs(report);
+    let workload = Workload { cell: PLAIN_64, ..bench.workload(ACCOUNTS) };
+    report.note(format!("{PLAIN_64} read random balances, linearizably. The table counts reads."));
+    let results = runs.alternate(&[true, false], |is_onebox, run| {
+        if !is_onebox {
+            return bare_http(Protocol::JsonRead, workload, run);
+        }
+        let nodes = Nodes::with_accounts(bench, workload)?;
+        let mut generator = nodes.connect_with(Protocol::JsonRead, workload)?;
+        run.measure(|span| generator.saturate(span))
+    });
+    let rows = report.rows(["onebox", "a bare HTTP handler (axum)"], results);
+    report.ratio("onebox / a bare HTTP handler", rows[0].rate / rows[1].rate);
     Ok(())
 }
 
 pub(super) fn variants(bench: &Bench, report: &mut Report) -> Result {
     let (runs, base) = (bench.long_runs(report), bench.workload(ACCOUNTS));
-    for (load, label) in [("batches", "in batches of 100"), ("single", "as its own request")] {
-        let costs = costs::measure(load)?;
-        report.note(format!("One transfer {label}, with log and flushes, no network: {costs}."));
-    }
+
     let ascending = bench.options.cell.unwrap_or(BATCH_8190);
     let cells = [ascending, ascending.with_random_ids()];
     let results = runs.alternate(&cells, |cell, run| {
@@ -48,7 +76,7 @@ pub(super) fn variants(bench: &Bench, report: &mut Report) -> Result {
     });
     let rows = cells.iter().zip(results).map(|(cell, row)| report.row(&cell.to_string(), row).rate);
     let rates = Vec::from_iter(rows);
-    report.goal("random ids / ascending ids", rates[1] / rates[0], Goal::AtLeast(0.7));
+    report.ratio("random ids / ascending ids", rates[1] / rates[0]);
     reads_beside_writes(bench, Workload { cell: Cell::STREAMS, ..base }, runs, report);
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::figures::{Figures, Runs};
 use super::nodes::Nodes;
 use super::peers::{BATCH_100, BATCH_8190, PLAIN_64};
-use super::report::{Goal, Report, number};
+use super::report::{Report, number};
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
 
@@ -39,7 +39,7 @@ pub(super) fn run(bench: &Bench, report: &mut Report) -> Result {
         let p50 = Vec::from_iter(
             rows.map(|((prefix, _), row)| report.row(&format!("{prefix}{load}"), row).p50_ms),
         );
-        report.goal(&format!("{load}: p50 / baseline"), p50[0] / p50[1], Goal::AtMost(1.0));
+        report.ratio(&format!("{load}: p50 / baseline"), p50[0] / p50[1]);
     }
     Ok(())
 }

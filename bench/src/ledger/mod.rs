@@ -20,6 +20,7 @@ mod baseline;
 mod chart;
 mod figures;
 mod generator;
+mod growth;
 mod loads;
 mod medians;
 mod nodes;
@@ -49,8 +50,7 @@ struct Options {
     /// An earlier build of the service, for the sections `baseline` and `medians`.
     #[arg(long, value_name = "PATH")]
     baseline: Option<PathBuf>,
-    /// The sections to run [default: all but `hour` and `typescript`; `medians` only with
-    /// --baseline; with --cell: peers].
+    /// The sections to run [default: peers, reads, counts, accounts, growth; with --cell: peers].
     #[arg(long, value_name = "SECTIONS", value_delimiter = ',')]
     only: Vec<Section>,
     /// The systems of the section `peers`. Without --cell, each runs only its usual loads.
@@ -67,6 +67,9 @@ struct Options {
     /// Limits the transfers per second of the sections `soak` and `hour`, for a small disk.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     rate: Option<u32>,
+    /// The transfers of the section `growth`.
+    #[arg(long, value_name = "N", default_value_t = 50_000_000)]
+    transfers: u64,
     /// The number of runs per cell.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..))]
     runs: u32,
@@ -76,7 +79,7 @@ struct Options {
     /// A folder on the disk to measure [default: the system's temporary folder].
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// The folder for RESULTS.md and the charts [default: bench; with --cell: none].
+    /// The folder for RESULTS.md and the charts [default: bench; with --cell or --baseline: none].
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
 }
@@ -84,6 +87,11 @@ struct Options {
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Section {
     Peers,
+    Reads,
+    Counts,
+    Accounts,
+    Growth,
+    Libraries,
     Latency,
     Loads,
     Baseline,
@@ -103,7 +111,7 @@ struct Bench {
     folder: TemporaryFolder,
 }
 
-/// Runs the benchmark `ledger`. A missed goal is not a failure.
+/// Runs the benchmark `ledger`.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     Bench::new(Options::parse_from(arguments)).and_then(|bench| bench.run()).unwrap_or_else(
         |error| {
@@ -113,13 +121,21 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     )
 }
 
+fn note_settings(report: &mut Report) {
+    // The nodes inherit these settings. Values other than plain words may be secret.
+    for (name, value) in std::env::vars().filter(|(name, _)| name.starts_with("ONEBOX_")) {
+        let is_plain = value.len() < 16 && value.chars().all(char::is_alphanumeric);
+        report.note(format!("Changed: `{name}={}`.", if is_plain { &value } else { "…" }));
+    }
+}
+
 fn version_of(binary: &Path) -> Result<String> {
     Ok(output(Command::new(binary).arg("--version"))?)
 }
 
 impl Bench {
     fn new(mut options: Options) -> Result<Bench> {
-        if options.cell.is_none() {
+        if options.cell.is_none() && options.baseline.is_none() {
             options.output.get_or_insert_with(|| "bench".into());
         }
         let beside = std::env::current_exe()?.with_file_name("ledger");
@@ -129,31 +145,34 @@ impl Bench {
     }
 
     fn run(&self) -> Result<ExitCode> {
-        let is_usual = |section: &Section| match section {
-            Section::Hour | Section::Typescript => false,
-            Section::Medians => self.options.baseline.is_some(),
-            Section::Peers
-            | Section::Latency
-            | Section::Loads
-            | Section::Baseline
-            | Section::Delay
-            | Section::Cache
-            | Section::Size
-            | Section::Soak => true,
-        };
         let sections = match &self.options.only[..] {
             [] if self.options.cell.is_some() => vec![Section::Peers],
-            [] => Section::value_variants().iter().copied().filter(is_usual).collect(),
+            [] => vec![
+                Section::Peers,
+                Section::Reads,
+                Section::Counts,
+                Section::Accounts,
+                Section::Growth,
+            ],
             sections => sections.to_vec(),
         };
+        let run = self.describe_run()?;
+        println!("{run}");
         let mut code = ExitCode::SUCCESS;
         for section in sections {
             let name = format!("{section:?}").to_lowercase();
             println!("\n## {name}\n");
             let report = &mut Report::default();
-            self.describe_machine(report)?;
+            note_settings(report);
             let (title, result) = match section {
                 Section::Peers => ("onebox and other systems", peers::run(self, report)),
+                Section::Reads => ("Point reads", loads::point_reads(self, report)),
+                Section::Counts => ("Instructions", loads::counts(report)),
+                Section::Accounts => ("Many accounts", growth::accounts(self, report)),
+                Section::Growth => ("Many transfers", growth::transfers(self, report)),
+                Section::Libraries => {
+                    ("Libraries in TypeScript", typescript::libraries(self, report))
+                }
                 Section::Typescript => ("The ledger in TypeScript", typescript::run(self, report)),
                 Section::Latency => ("Latency below the peak", loads::latency(self, report)),
                 Section::Loads => ("Random ids, and reads", loads::variants(self, report)),
@@ -175,7 +194,7 @@ impl Bench {
                 code = ExitCode::FAILURE;
             }
             if let Some(folder) = &self.options.output {
-                let written = report.write(folder, &name, title);
+                let written = report.write(folder, &run, &name, title);
                 written
                     .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;
             }
@@ -183,13 +202,13 @@ impl Bench {
         Ok(code)
     }
 
-    fn describe_machine(&self, report: &mut Report) -> Result {
+    fn describe_run(&self) -> Result<String> {
         let disk = output(Command::new("df").arg("--output=fstype").arg(&self.folder.0))?;
         if disk.ends_with("tmpfs") {
             return Err("the data folder is in memory; select a disk with --data".into());
         }
-        report.note(format!(
-            "{}, {}. Clients and servers share {} processors ({}) and {:.0} GiB. {}, {}.",
+        Ok(format!(
+            "{}, {}.\nClients and servers share {} processors ({}) and {:.0} GiB. {}, {}.",
             output(Command::new("date").arg("+%F"))?,
             version_of(&self.binary)?,
             std::thread::available_parallelism()?,
@@ -197,13 +216,7 @@ impl Bench {
             usage::mib("meminfo", "MemTotal") / 1024.0,
             output(Command::new("uname").arg("-sm"))?,
             disk.lines().last().unwrap_or_default(),
-        ));
-        // The nodes inherit these settings. Values other than plain words may be secret.
-        for (name, value) in std::env::vars().filter(|(name, _)| name.starts_with("ONEBOX_")) {
-            let is_plain = value.len() < 16 && value.chars().all(char::is_alphanumeric);
-            report.note(format!("Changed: `{name}={}`.", if is_plain { &value } else { "…" }));
-        }
-        Ok(())
+        ))
     }
 
     fn span(&self, default_seconds: u64) -> Duration {

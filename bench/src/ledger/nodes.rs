@@ -32,8 +32,15 @@ pub(super) struct Nodes(LocalCluster);
 
 impl Nodes {
     pub(super) fn single(binary: &Path, data: &Path, settings: Settings<'_>) -> Result<Nodes> {
-        let nodes = LocalNode::on_free_ports(data, 1)?;
-        Ok(Nodes(LocalCluster::start(::ledger::Ledger.schema(), &nodes, |_| {
+        Nodes::start(binary, &LocalNode::on_free_ports(data, 1)?, settings)
+    }
+
+    pub(super) fn start(
+        binary: &Path,
+        nodes: &[LocalNode],
+        settings: Settings<'_>,
+    ) -> Result<Nodes> {
+        Ok(Nodes(LocalCluster::start(::ledger::Ledger.schema(), nodes, |_| {
             program(binary, settings)
         })?))
     }
@@ -100,6 +107,10 @@ impl Nodes {
             _ if workload.tenants > 1 => return Err("a batch cannot span tenants".into()),
             _ => Protocol::GrpcBatch,
         };
+        self.connect_with(protocol, workload)
+    }
+
+    pub(super) fn connect_with(&self, protocol: Protocol, workload: Workload) -> Result<Generator> {
         let ids = self.process_ids();
         eprintln!("the load on onebox begins; process ids: {ids:?}");
         Generator::connect(self.0.address, protocol, workload, ids)
@@ -173,7 +184,7 @@ impl Nodes {
     }
 }
 
-fn program(binary: &Path, settings: Settings<'_>) -> Command {
+pub(super) fn program(binary: &Path, settings: Settings<'_>) -> Command {
     let mut command = Command::new(binary);
     // A long pause must appear in the figures, and not end the run with a timeout.
     command.env("ONEBOX_GATEWAY_REQUEST_TIMEOUT_DEFAULT_MS", "60000");

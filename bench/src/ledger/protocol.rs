@@ -18,6 +18,8 @@ const BIGINT: u32 = 20;
 pub(super) enum Protocol {
     /// `Transfer` over HTTP/1.1.
     Json,
+    /// `GetBalances` of the payer over HTTP/1.1.
+    JsonRead,
     /// `Transfer` on a gRPC call stream.
     GrpcStream,
     /// `TransferBatch` as a unary gRPC call.
@@ -54,6 +56,11 @@ impl Protocol {
         let first = &transfers[0];
         match self {
             Protocol::Json => json(first, out),
+            Protocol::JsonRead => {
+                out.extend(b"POST /v1/balances HTTP/1.1\r\nhost: localhost\r\n");
+                out.extend(b"content-type: application/json\r\ncontent-length: 25\r\n\r\n");
+                put(out, [br#"{"accounts":[""#, &first.payer, br#""]}"#]);
+            }
             Protocol::GrpcStream => grpc(out, |out| {
                 out.extend(b"\x0a\x08Transfer\x12");
                 protobuf(first, out);
@@ -75,7 +82,7 @@ impl Protocol {
     /// Returns the size of the first response in `input`, or `None` if it is incomplete.
     pub(super) fn decode(self, input: &[u8], batch: u64) -> Result<Option<usize>> {
         let response = match self {
-            Protocol::Json => {
+            Protocol::Json | Protocol::JsonRead => {
                 http1::parse_response(input)?.map(|(status, body)| (body.end, status == 200))
             }
             Protocol::GrpcStream => match frame(input, 0) {

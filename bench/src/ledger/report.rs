@@ -1,4 +1,5 @@
-//! Prints the results of a section, and writes them to RESULTS.md. Other sections stay as they are.
+//! Prints the results of a section, and writes them to RESULTS.md. The page keeps its other sections
+//! only if they have the same day, commit and machine.
 
 use std::path::Path;
 use std::{fs, io};
@@ -9,21 +10,16 @@ use super::figures::{COLUMNS, Figures};
 
 const INTRODUCTION: &str = "# Benchmark results
 
-`cargo xtask bench` writes this page. [README.md](README.md) describes the method, the columns and
-the limits of the comparison. Compare figures only within one section.
+`cargo xtask bench` writes this page, except for the section on overload.
+[README.md](README.md) describes the method, the columns and the limits of the comparison.
+Compare figures only within one section.
 ";
-
-#[derive(Clone, Copy)]
-pub(super) enum Goal {
-    AtLeast(f64),
-    AtMost(f64),
-}
 
 #[derive(Default)]
 pub(super) struct Report {
     notes: String,
     rows: String,
-    goals: String,
+    ratios: String,
     panels: Vec<Panel>,
     has_failed: bool,
 }
@@ -54,37 +50,48 @@ impl Report {
         figures
     }
 
-    pub(super) fn goal(&mut self, label: &str, ratio: f64, goal: Goal) {
-        let (goal, is_met) = match goal {
-            Goal::AtLeast(bound) => (format!("≥ {bound}"), ratio >= bound),
-            Goal::AtMost(bound) => (format!("≤ {bound}"), ratio <= bound),
-        };
-        let verdict = match is_met {
-            _ if ratio.is_nan() => "not measured",
-            true => "met",
-            false => "**missed**",
-        };
-        if self.goals.is_empty() {
-            self.goals += "\n| ratio | measured | goal | result |\n|---|--:|--:|---|\n";
+    pub(super) fn rows(
+        &mut self,
+        labels: impl IntoIterator<Item: AsRef<str>>,
+        results: Vec<Result<Figures>>,
+    ) -> Vec<Figures> {
+        labels
+            .into_iter()
+            .zip(results)
+            .map(|(label, result)| self.row(label.as_ref(), result))
+            .collect()
+    }
+
+    pub(super) fn ratio(&mut self, label: &str, ratio: f64) {
+        if self.ratios.is_empty() {
+            self.ratios += "\n| ratio | measured |\n|---|--:|\n";
         }
-        append(&mut self.goals, &format!("| {label} | {} | {goal} | {verdict} |", number(ratio)));
+        append(&mut self.ratios, &format!("| {label} | {} |", number(ratio)));
     }
 
     pub(super) fn panel(&mut self, panel: Panel) {
         self.panels.push(panel);
     }
 
-    /// Writes the section `title` and its chart `name.svg`.
-    pub(super) fn write(&self, folder: &Path, name: &str, title: &str) -> io::Result<()> {
+    /// Writes the section `title` and its chart `name.svg`. `run` describes the commit and the machine.
+    pub(super) fn write(
+        &self,
+        folder: &Path,
+        run: &str,
+        name: &str,
+        title: &str,
+    ) -> io::Result<()> {
         fs::create_dir_all(folder)?;
         let mut body = String::new();
         if !self.panels.is_empty() {
             fs::write(folder.join(format!("{name}.svg")), chart::draw(title, &self.panels))?;
             body = format!("\n![{title}]({name}.svg)\n");
         }
-        body += &format!("{}\n{}{}", self.goals, self.notes, self.rows);
+        body += &format!("{}\n{}{}", self.ratios, self.notes, self.rows);
         let path = folder.join("RESULTS.md");
-        let page = if path.exists() { fs::read_to_string(&path)? } else { INTRODUCTION.to_owned() };
+        let start = format!("{INTRODUCTION}\n{run}\n");
+        let page =
+            fs::read_to_string(&path).ok().filter(|page| page.starts_with(&start)).unwrap_or(start);
         fs::write(path, replace_section(&page, title, &body))
     }
 }

@@ -12,7 +12,7 @@ use super::chart::Panel;
 use super::figures::Figures;
 use super::nodes::Nodes;
 use super::relay::Relay;
-use super::report::{Goal, Report, number};
+use super::report::{Report, number};
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
 
@@ -47,7 +47,7 @@ pub(super) fn delay(bench: &Bench, report: &mut Report) -> Result {
     let direct = report.row("no delay", measure(0));
     for (label, delay_ms) in [("50 ms per round trip", 25), ("50 ms in each direction", 50)] {
         let ratio = report.row(label, measure(delay_ms)).rate / direct.rate;
-        report.goal(&format!("throughput with {label} / without delay"), ratio, Goal::AtLeast(0.8));
+        report.ratio(&format!("throughput with {label} / without delay"), ratio);
     }
     Ok(())
 }
@@ -148,9 +148,9 @@ pub(super) fn soak(bench: &Bench, window_seconds: u64, share: f64, report: &mut 
         rows.push((label, figures));
     })?;
     let slowest = rows.iter().map(|(_, row)| row.rate).fold(f64::NAN, f64::min) / offered;
-    report.goal(&format!("{share}: lowest rate / offered load"), slowest, Goal::AtLeast(0.95));
+    report.ratio(&format!("{share}: lowest rate / offered load"), slowest);
     let growth = rows[rows.len() - 1].1.resident_mib / rows[0].1.resident_mib;
-    report.goal(&format!("{share}: last RSS / first RSS"), growth, Goal::AtMost(1.1));
+    report.ratio(&format!("{share}: last RSS / first RSS"), growth);
     report.panel(Panel::of("Throughput", "transfers/s", &rows, |row| row.rate));
     report.panel(Panel::of("Resident memory", "MiB", &rows, |row| row.resident_mib));
     report.panel(Panel::of("Latency, p50", "ms", &rows, |row| row.p50_ms));

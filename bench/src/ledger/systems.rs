@@ -17,7 +17,7 @@ use super::protocol::Protocol;
 use super::workload::{Cell, HOT_ACCOUNTS, Workload};
 use super::{Bench, Result};
 
-// The caches have 512 MiB, the sum of onebox's defaults for `cache_bytes` and `dirty_bytes_max`.
+// The caches have 512 MiB, which hold the data of a run.
 const POSTGRES: &str = "fsync=on synchronous_commit=on shared_buffers=512MB wal_buffers=64MB \
     wal_level=minimal max_wal_senders=0 min_wal_size=2GB max_wal_size=8GB checkpoint_timeout=30min \
     work_mem=64MB jit=off enable_seqscan=off plan_cache_mode=force_generic_plan";
@@ -29,8 +29,8 @@ const SQLITE: &str = "locking_mode=exclusive journal_mode=wal synchronous=full c
 const TIGERBEETLE: &str =
     "--cache-grid=4GiB --cache-accounts=512MiB --query-count=0 --id-order=sequential";
 
-const GENERIC_SERVER: &str = "onebox-server";
-const TYPESCRIPT_LEDGER: (&str, &str) = ("ONEBOX_SERVICE", "services/ledger/typescript");
+pub(super) const GENERIC_SERVER: &str = "onebox-server";
+pub(super) const TYPESCRIPT_LEDGER: (&str, &str) = ("ONEBOX_SERVICE", "services/ledger/typescript");
 
 /// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
 const POSTGRES_DEPTH_MAX: u64 = 64;

@@ -35,7 +35,7 @@ impl Transport {
         socket.set_nodelay(true)?;
         let mut responses = Responses::default();
         Ok(match protocol {
-            Protocol::Json | Protocol::Postgres | Protocol::Redis => {
+            Protocol::Json | Protocol::JsonRead | Protocol::Postgres | Protocol::Redis => {
                 Transport::Tcp { socket, unsent: BytesMut::new() }
             }
             Protocol::GrpcBatch => Transport::Unary { client: http2(socket).await?, responses },
