@@ -3,6 +3,7 @@
 mod command_line;
 pub(crate) mod console;
 pub(crate) mod demo;
+mod excerpts;
 mod monitoring;
 pub(crate) mod readme;
 mod reference;
