@@ -488,7 +488,8 @@ fn removable_segments(
     limits: &Limits,
 ) -> Vec<SegmentNumber> {
     let mut segments = consensus.reader().sealed_below(flushed);
-    if segments.is_empty() || (consensus.is_sole_voter() && archive_end.is_none()) {
+    let is_alone = consensus.is_sole_voter() && consensus.membership().learners.is_empty();
+    if segments.is_empty() || (is_alone && archive_end.is_none()) {
         return segments;
     }
     let followers_need_after = consensus.match_index_min();

@@ -39,7 +39,9 @@ impl Replica {
         due.extend(jobs.flush(state, flushable, limits, ticks));
         due.extend(jobs.merge(state));
         due.extend(jobs.survey(state));
-        let needed_after = self.snapshot_sender.log_needed_after().filter(|_| !is_disk_low);
+        let flushed = state.checkpoint_applied().index;
+        let behind = || self.consensus.match_index_min().filter(|last| *last < flushed);
+        let needed_after = self.snapshot_sender.log_needed_after(behind).filter(|_| !is_disk_low);
         // A new node receives the entries after the end of the archive from the leader's log.
         let archiver = self.archiver.as_ref().filter(|_| queue.is_some() && !is_disk_low);
         let needed_after = (needed_after, archiver.map(|archiver| archiver.status().end.index));

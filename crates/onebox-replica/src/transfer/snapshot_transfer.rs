@@ -5,9 +5,9 @@
 //! The sender stays up to [`SNAPSHOT_CHUNKS_IN_FLIGHT_MAX`] chunks ahead of the acknowledgements.
 //! The receiver requests a lost chunk again, and keeps the chunks after it in memory meanwhile.
 //!
-//! Until the transfer ends, the sender keeps one read transaction of its checkpoint and the log
-//! entries after it. The receiver installs the snapshot at its next start. It therefore stops as
-//! soon as the snapshot is complete.
+//! The sender keeps one commit of its checkpoint until the transfer ends, and the later entries
+//! until the receiver has them. The receiver installs the snapshot at its next start. It therefore
+//! stops as soon as the snapshot is complete.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -218,6 +218,8 @@ impl SnapshotReceiver {
 pub(crate) struct SnapshotSender {
     /// The open snapshot of each receiver.
     kept: BTreeMap<PeerId, KeptSnapshot>,
+    /// A receiver has not caught up yet.
+    needs_log: bool,
     /// A job reads a chunk.
     reading: bool,
     /// Requests that wait until the job ends.
@@ -265,9 +267,17 @@ impl Window {
 }
 
 impl SnapshotSender {
-    /// Returns the lowest entry after which a receiver still needs the log.
-    pub(crate) fn log_needed_after(&self) -> Option<LogIndex> {
-        self.kept.values().map(|kept| kept.source.metadata().applied.index).min()
+    /// Returns the lowest entry after which a receiver still needs the log. It does so beyond its
+    /// transfer, until it has caught up. `behind` returns the last entry of the slowest follower,
+    /// if that precedes the checkpoint.
+    pub(crate) fn log_needed_after(
+        &mut self,
+        behind: impl FnOnce() -> Option<LogIndex>,
+    ) -> Option<LogIndex> {
+        let oldest = self.kept.values().map(|kept| kept.source.metadata().applied.index).min();
+        let needed_after = oldest.or_else(|| self.needs_log.then(behind).flatten());
+        self.needs_log = needed_after.is_some();
+        needed_after
     }
 
     /// Discards the snapshots of receivers that have sent no request for [`KEPT_TICKS`].

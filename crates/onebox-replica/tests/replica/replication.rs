@@ -4,6 +4,7 @@ mod changed_messages;
 mod confirmation;
 mod damaged_history;
 mod divergence;
+mod joining;
 mod memory_quorum;
 mod pipeline;
 mod readiness;
