@@ -121,7 +121,10 @@ fn a_pruned_archive_restores_old_moments_and_receives_further_entries() {
     run(&[&prune[..], &["--yes"]].concat()).unwrap();
     assert!(count("checkpoints") >= 5 && !old.exists() && new.exists());
     let report = run(&[&all[..], &["--yes"]].concat()).unwrap();
-    assert_eq!((count("checkpoints"), count("rows")), (3, 3), "{report}");
+    // A checkpoint before the first request has the time 0, and so a period of its own.
+    let is_early = file_names(&partition.join("checkpoints")).iter().any(|it| it.ends_with("-0"));
+    let kept = 3 + usize::from(is_early);
+    assert_eq!((count("checkpoints"), count("rows")), (kept, kept), "{report}");
     assert!(run(&["archive", "list", "--from", url]).unwrap().contains("are joined"));
 
     let last = put(&mut server.connect(), location, product, 1);
