@@ -86,6 +86,11 @@ impl Service for Version {
         self.method(method).query_of_runs.map(|position| MethodId(position as u16))
     }
 
+    fn can_read_result(&self, call: &str, result: &[u8]) -> bool {
+        let target = self.loaded.targets.values().find(|it| it.request.public_full_name == call);
+        target.is_none_or(|it| it.response.decode(result).is_ok())
+    }
+
     fn execute(&self, id: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         let (method, position, session) =
             (self.method(id), usize::from(id.0), self.session(REQUEST)?);

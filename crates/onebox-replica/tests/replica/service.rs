@@ -171,6 +171,10 @@ pub(crate) enum Replay {
 pub(crate) struct Cells(pub(crate) Replay);
 
 impl Service for Cells {
+    fn can_read_result(&self, _: &str, result: &[u8]) -> bool {
+        result != b"outdated"
+    }
+
     fn schema(&self) -> &'static Schema {
         &SCHEMA
     }

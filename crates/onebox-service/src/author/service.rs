@@ -72,6 +72,13 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Returns false if a result of the outside call with the full name `call` was decoded without
+    /// a field that this schema requires.
+    #[doc(hidden)]
+    fn can_read_result(&self, _call: &str, _result: &[u8]) -> bool {
+        true
+    }
+
     /// Runs the feature of `method` with an encoded request and returns the encoded response.
     ///
     /// # Errors

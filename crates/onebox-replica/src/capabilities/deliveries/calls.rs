@@ -8,7 +8,7 @@ use onebox_service::delivery_rows::{DeliveryRow, deactivate};
 use onebox_service::message::Origin;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::{Code, Format, KeyspaceMut};
+use onebox_service::{Code, Format, KeyspaceMut, Service};
 use prost::Message;
 
 use super::replies::Replies;
@@ -20,6 +20,8 @@ use crate::tenants::directory;
 
 /// Calls of each endpoint that the command `outside-calls` lists.
 pub const LISTED_CALLS_MAX: usize = 100;
+
+const OUTDATED_RESULT: &str = "the call has succeeded, but a push has added a field to its result";
 
 /// Queries a [`CallList`].
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -88,13 +90,18 @@ impl Command for ListCalls {
     }
 }
 
-/// Ends calls, or schedules their next attempts. `service` is the name of this service.
+/// Ends calls, or schedules their next attempts.
+///
+/// The check of a push cannot see a result that is on its way to the log. If such a result lacks a
+/// field of the new version, another attempt with the same key fetches it again.
 pub(crate) fn store_results(
     space: &mut dyn KeyspaceMut,
     scope @ Scope { tenant, name, now }: Scope<'_>,
-    (service, replies): (&str, &mut Replies),
+    (service, replies): (&dyn Service, &mut Replies),
     CallResults { results }: CallResults,
 ) -> Result<DeliveryResponse, CommandError> {
+    let pushed = service.pushed().map(|pushed| pushed.active(space)).transpose()?;
+    let (active, service) = (pushed.as_deref().unwrap_or(service), service.schema().name);
     let mut queue = CallQueue::get(space, tenant, &name)?.unwrap_or_default();
     let waited = queue.waiting;
     for CallResult { number, due, key, receipt, error, delay } in results {
@@ -114,11 +121,17 @@ pub(crate) fn store_results(
             continue;
         };
         DueCall::delete(space, tenant, &row.key())?;
-        let Some(receipt) = receipt else {
+        let is_outdated = receipt.as_ref().is_some_and(|it| {
+            it.refusal.is_empty()
+                && now.0.saturating_add(delay) < call.deadline
+                && !active.can_read_result(call.request.name(), &it.response)
+        });
+        let error = if is_outdated { OUTDATED_RESULT } else { &error };
+        let Some(receipt) = receipt.filter(|_| !is_outdated) else {
             let next = now.0.saturating_add(delay).min(call.deadline).max(now.0);
             // The time identifies the attempt, so it must change.
             let (due, failures) = (next + u64::from(next == due), row.failures.saturating_add(1));
-            let row = DueCall { due, failures, error: shortened(&error), stored_at: now.0, ..row };
+            let row = DueCall { due, failures, error: shortened(error), stored_at: now.0, ..row };
             row.put(space, tenant, &row.key())?;
             continue;
         };

@@ -167,7 +167,7 @@ fn run_operation(
             ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
         },
         Some(Operation::CallResults(results)) => {
-            calls::store_results(space, scope, (service, replies), results)
+            calls::store_results(space, scope, (&*entry.writer.service, replies), results)
         }
         Some(Operation::Receive(batch)) => {
             receive(entry, scope.tenant, tenant_name, &batch, log, replies)

@@ -118,3 +118,20 @@ fn only_a_declared_status_is_a_refusal() {
     assert_eq!(bank.ended[4..], ["DEADLINE_EXCEEDED"; 3]);
     assert_eq!(bank.replies(), 7);
 }
+
+#[test]
+fn a_result_that_a_push_has_overtaken_is_fetched_again_before_the_deadline() {
+    let mut bank = Bank::new();
+    bank.make_calls("default", 1);
+    let answer = |bank: &mut Bank, attempt| {
+        let answer = Answer { status: 200, body: Ok(b"outdated".to_vec()), retry_after: 0 };
+        bank.dispatcher.complete(bank.harness.clock.uptime, attempt, Completion::Answered(answer));
+    };
+    let first = bank.poll(1).remove(0);
+    answer(&mut bank, first);
+    let mut second = [bank.poll(0), bank.poll(1)].concat();
+    assert_eq!(second.len(), 1);
+    answer(&mut bank, second.remove(0));
+    assert_eq!((bank.poll(60).len(), bank.replies()), (0, 1));
+    assert_eq!(bank.ended, ["", ""], "a known success does not become an unknown outcome");
+}
