@@ -10,6 +10,7 @@
 //!
 //! This module does not interpret the data of entries.
 
+mod catch_up;
 mod convert;
 pub mod dialer;
 pub(crate) mod durability;
@@ -372,6 +373,7 @@ impl Consensus {
             (message.commit, message.commit_term) = (0, 0);
         }
         self.apply_vote_mutants(kind, &mut message);
+        self.adjust_window(from);
         // Fails for a response from a removed member. Such responses are expected and can be
         // ignored.
         let _ = self.node.step(message);

@@ -8,6 +8,7 @@ use onebox_store::memory::MemoryDisk;
 use onebox_store::{Disk, LogHash, NodeId};
 
 use super::*;
+use crate::MembershipChange;
 
 const ENTRY_BYTES: usize = 100;
 
@@ -201,4 +202,34 @@ fn entry_cache_bytes_max() {
     let recent = &leader.consensus.node.store().recent;
     assert!(recent.len() <= 4, "{} entries are cached", recent.len());
     assert_eq!(recent.back().map(|last| last.index), Some(13));
+}
+
+#[test]
+fn catch_up_messages_max() {
+    let entry_cache_bytes_max = 4 * ENTRY_BYTES;
+    let limits = Limits { entry_cache_bytes_max, message_bytes_max: 1, ..Limits::default() };
+    let (mut leader, mut learner) = leader_and_follower(limits);
+    for change in [MembershipChange::Remove, MembershipChange::AddLearner] {
+        leader.consensus.propose_membership_change(change(PeerId(2))).unwrap();
+        exchange_messages(&mut leader, &mut learner);
+    }
+    assert_eq!(propose(&mut leader, 300), 300);
+    leader.run();
+    let mut bursts = Vec::new();
+    for round in 0..100 {
+        leader.consensus.tick();
+        let messages = leader.run().0;
+        bursts.push(append_sizes(&messages).len());
+        learner.receive(messages);
+        leader.receive(learner.run().0);
+        if round == 10 {
+            let promote = MembershipChange::Promote(PeerId(2));
+            let refusal = leader.consensus.propose_membership_change(promote).unwrap_err();
+            assert!(refusal.contains("still catching up"), "{refusal}");
+        }
+    }
+    // The response to a heartbeat allows one more.
+    let max = catch_up::CATCH_UP_MESSAGES_MAX + 1;
+    assert!(bursts[..20].iter().all(|burst| *burst <= max), "{bursts:?}");
+    assert_eq!(learner.applied, leader.applied);
 }

@@ -96,6 +96,12 @@ impl Consensus {
                  {PROMOTION_LAG_MAX}; retry later"
             ));
         }
+        // A few large entries can take seconds, and commits may need the new voter.
+        if lag > 0 && self.is_catching_up(peer) {
+            return Err(format!(
+                "cannot promote node {peer}: it is still catching up; retry later"
+            ));
+        }
         Ok(())
     }
 
