@@ -25,6 +25,8 @@ use crate::peers::wire::{AdminCommand, AdminCommandKind, Hello, NodeAddress};
 
 /// Timeout for a membership change.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The shortest time between two log lines about a refused membership command.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between two checks of this node's membership.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -207,7 +209,7 @@ pub(crate) async fn become_member(
     vote: bool,
     replaced: Option<PeerId>,
 ) {
-    let mut last_refusal = String::new();
+    let mut logged_at: Option<std::time::Instant> = None;
     loop {
         tokio::time::sleep(MEMBERSHIP_INTERVAL).await;
         let Some(status) = handle.status() else { continue };
@@ -232,9 +234,9 @@ pub(crate) async fn become_member(
             Ok(Ok(Reply::Refused(refusal))) => refusal.message,
             Ok(Ok(_) | Err(_)) | Err(_) => continue,
         };
-        if refusal != last_refusal {
+        if logged_at.is_none_or(|at| at.elapsed() >= REFUSAL_LOG_INTERVAL) {
             tracing::info!(refusal, "the cluster does not accept this node yet; retrying");
-            last_refusal = refusal;
+            logged_at = Some(std::time::Instant::now());
         }
     }
     if let Some(replaced) = replaced {

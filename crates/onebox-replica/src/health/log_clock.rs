@@ -44,6 +44,11 @@ impl LogClock {
         self.last = self.last.max(time);
     }
 
+    /// Lets [`LogClock::now`] report a jump again, if it lasts.
+    pub(crate) fn postpone_notice(&mut self) {
+        self.has_jumped = false;
+    }
+
     /// Returns the time for the next entry. Also returns a notice when the wall clock begins to
     /// differ too much from log time.
     pub(crate) fn now(&mut self, clock: Clock, limits: JumpLimits) -> (Time, Option<Notice>) {

@@ -268,7 +268,12 @@ impl Replica {
         };
         let limits = JumpLimits { running: jump_max, stopped: leap_max };
         let (now, notice) = self.clock.now(clock, limits);
-        self.effects.notices.extend(notice);
+        // Until a member has met a leader, the age of its last entry proves no jump.
+        let is_informed = self.consensus.is_sole_voter() || self.consensus.leader().is_some();
+        match notice {
+            Some(Notice::ClockJumped { .. }) if !is_informed => self.clock.postpone_notice(),
+            notice => self.effects.notices.extend(notice),
+        }
         now
     }
 
