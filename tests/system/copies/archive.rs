@@ -78,6 +78,8 @@ fn a_restore_ends_between_two_writes() {
 
     // The new timeline reads the older events from its parent, but not the discarded write.
     let restored = folder.join(position(&kept));
+    // The parent has the only checkpoint at first.
+    fs::remove_file(restored.join("checkpoint.redb")).unwrap();
     let server = Server::start(&restored, &settings(url));
     put(&mut server.connect(), location, product, 100);
     server.await_line("the archive has a checkpoint");

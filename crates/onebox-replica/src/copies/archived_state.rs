@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Service, Time};
-use onebox_store::log::{self, LogEntry, LogOptions};
+use onebox_store::log::{self, LogEntry, LogOptions, OfflineLog};
 use onebox_store::state::{
     CHECKPOINT_FILE, CheckpointMetadata, SNAPSHOT_FILE, SnapshotImport, SnapshotSource, State,
     StateOptions, StatePosition, install_snapshot,
@@ -22,7 +22,7 @@ use crate::capabilities::placement::vacancy;
 use crate::consensus::membership_after;
 use crate::log::entry::KIND_DATA;
 use crate::transfer::snapshot_transfer::metadata_of;
-use crate::{Bootstrap, Executor, Limits, Membership, ReplicaConfig, StopReason};
+use crate::{Bootstrap, Executor, Limits, Membership, PeerId, ReplicaConfig, StopReason};
 
 /// A point in the log of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -342,7 +342,8 @@ pub fn fetch_missing_state(
     }
     let log = log::open_offline(disk, options)?;
     let missing = log.as_ref().and_then(|log| log.reader.missing());
-    let (first, last) = log.map_or((1, 0), |log| (log.reader.first().0, log.reader.last().0));
+    let (first, last) =
+        log.as_ref().map_or((1, 0), |log| (log.reader.first().0, log.reader.last().0));
     let is_joining = last == 0 && config.bootstrap == Bootstrap::Join;
     if !is_joining && first == 1 {
         return Ok(None);
@@ -351,12 +352,21 @@ pub fn fetch_missing_state(
     if is_joining && vacancy::floor(&**disk)?.is_some_and(|floor| floor.0 > 0) {
         return Ok(None);
     }
-    let Some(mut archive) = archive.open()? else { return Ok(None) };
+    let mut archive = match (archive.open()?, missing) {
+        (Some(archive), _) => archive,
+        (None, Some((last, hash))) => Archive::with_parent(
+            &archive.store,
+            archive.descriptor.clone().starting_after(last, hash),
+        )?,
+        (None, None) => return Ok(None),
+    };
+    if archive.own_checkpoints(1)?.is_empty() {
+        return log.map_or(Ok(None), |log| {
+            repeat_restore(archive, &log, disk, service, config, progress)
+        });
+    }
     // The checkpoints of a parent have the members of another cluster.
     archive.parent = None;
-    if archive.own_checkpoints(1)?.is_empty() {
-        return Ok(None);
-    }
     let mut state =
         ArchivedState::open(archive, disk, service, config.into(), Moment::End, progress)?;
     // The entries alone do not contain the first members.
@@ -370,4 +380,32 @@ pub fn fetch_missing_state(
     }
     // A snapshot before the log would restart the log, and so remove acknowledged entries.
     (state.position().index.0 >= first).then(|| state.into_snapshot()).transpose()
+}
+
+/// Rebuilds the state before the log of a restored node, whose timeline has no checkpoint yet.
+///
+/// After `restore --events-only`, the node has had other rows than the checkpoints of its parent.
+/// This function therefore begins with the oldest state, and fails at the first difference.
+fn repeat_restore(
+    mut archive: Archive,
+    log: &OfflineLog,
+    disk: &Arc<dyn Disk>,
+    service: &Arc<dyn Service>,
+    config: &ReplicaConfig,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<Option<StatePosition>, Fault> {
+    let Some((last, hash)) = log.reader.missing() else { return Ok(None) };
+    let members = log.membership.as_deref().and_then(Membership::decode);
+    let is_founder = members == Some(Membership::of_voters([PeerId::of(config.node)]));
+    if !is_founder || archive.hash_at(last)? != Some(hash) {
+        return Ok(None);
+    }
+    let restored = Moment::Entry(last.min(log.restarted_after));
+    let options = RebuildOptions { members, events_only: true, ..config.into() };
+    let mut state = ArchivedState::open(archive, disk, service, options, restored, progress)?;
+    state.options.events_only = false;
+    state.advance(restored, progress)?;
+    state.options.members = None;
+    state.advance(Moment::Entry(last), progress)?;
+    (state.hash == hash).then(|| state.into_file(CHECKPOINT_FILE)).transpose()
 }

@@ -110,6 +110,10 @@ pub struct OfflineLog {
     pub hard_state: HardState,
     /// The number of the next new segment.
     pub next_segment: SegmentNumber,
+    /// As [`Opened::restarted_after`].
+    pub restarted_after: LogIndex,
+    /// As [`Opened::membership`].
+    pub membership: Option<Vec<u8>>,
 }
 
 impl OfflineLog {
@@ -145,7 +149,8 @@ pub fn open_offline(
         read => (from, read?),
     };
     let reader = reader_of(disk, options, history, &found, (from, copied), &read);
-    Ok(Some(OfflineLog { reader, hard_state: read.replay.hard_state, next_segment }))
+    let Replay { hard_state, restarted_after, membership, .. } = read.replay;
+    Ok(Some(OfflineLog { reader, hard_state, next_segment, restarted_after, membership }))
 }
 
 /// Returns index and term of the entry before the first one in the log. Returns `None` if there is

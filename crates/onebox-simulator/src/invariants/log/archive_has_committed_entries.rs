@@ -106,13 +106,6 @@ impl ArchivedEntries {
         let names = self.archive.as_ref().and_then(|archive| archive.checkpoints().ok());
         names.unwrap_or_default().first().map_or(LogIndex(0), |name| name.index)
     }
-
-    /// Returns true if the present timeline has uploaded a checkpoint. No node starts from a
-    /// parent's: it has other members, and other rows after `restore --events-only`.
-    pub(crate) fn has_own_checkpoint(&self) -> bool {
-        let first = self.archive.as_ref().map_or(0, |archive| archive.descriptor().first);
-        self.newest_checkpoint().0 >= first.max(1)
-    }
 }
 
 fn violation(fault: Fault) -> Violation {

@@ -80,7 +80,7 @@ impl Simulation {
         for (number, partition) in self.partitions.iter().enumerate() {
             let Partition { archived, goal, next_read, .. } = partition;
             let (last, checkpoint) = (archived.last(), archived.newest_checkpoint());
-            if last < *goal || !archived.has_own_checkpoint() || *next_read == LogIndex(1) {
+            if last < *goal || checkpoint == LogIndex(0) || *next_read == LogIndex(1) {
                 let what = format!(
                     "partition {number} has archived {last} of {goal} entries and the \
                      checkpoint of entry {checkpoint}; the subscriber waits for entry {next_read}"

@@ -44,13 +44,7 @@ impl Simulation {
             .process
             .as_ref()
             .is_some_and(|process| process.replicas.values().all(RunningReplica::has_all_events));
-        // A restored node may have its old rows only in the archive of the lost cluster.
-        let has_own_state =
-            |it: &Partition| !it.checker.is_before_timeline(it.archived.newest_checkpoint());
-        has_all_events
-            && (self.archive.is_none() || self.partitions.iter().all(has_own_state))
-            && !damaged.corrupted
-            && !buggify::happened(LEADER_MEMORY_FAILS)
+        has_all_events && !damaged.corrupted && !buggify::happened(LEADER_MEMORY_FAILS)
     }
 
     /// Returns true if a majority of the disks is intact and works while the disk of this machine
