@@ -13,7 +13,7 @@ use super::key_bounds::KeyBounds;
 use super::lookahead::Lookahead;
 use super::memtable::{HashedKey, KeyHasher, Memtable, RowNumber, RowSerial};
 use super::row_cache::{CachedRow, RowCache};
-use super::survey::{KEYS_MAX, SurveyJob, Surveyed};
+use super::survey::{SurveyJob, Surveyed};
 use super::{State, cache_shares};
 
 /// The number of recent misses. They spare a second lookup when a missing row is then written.
@@ -79,12 +79,13 @@ impl KnownRows {
     /// Adds the next part of a result of the survey. Returns true if nothing is left.
     fn add_surveyed(&mut self) -> bool {
         let Some((surveyed, added)) = self.surveyed.take() else { return true };
-        let is_last = added + KEYS_MAX >= surveyed.keys.len();
+        let count = surveyed.keys_per_turn;
+        let is_last = added + count >= surveyed.keys.len();
         let next = if is_last { surveyed.next.as_deref() } else { self.bounds.surveyed_below() }
             .map(<[u8]>::to_vec);
-        let rows = surveyed.keys.iter_from(added).take(KEYS_MAX);
+        let rows = surveyed.keys.iter_from(added).take(count);
         self.bounds.add_surveyed(rows.map(|(key, _)| key), next);
-        self.surveyed = (!is_last).then_some((surveyed, added + KEYS_MAX));
+        self.surveyed = (!is_last).then_some((surveyed, added + count));
         is_last
     }
 
@@ -173,8 +174,8 @@ impl State {
         if known.checkpoint_misses < MISSES_PER_SURVEY_STEP {
             return None;
         }
-        known.checkpoint_misses = 0;
-        Some(SurveyJob { checkpoint: self.checkpoint.clone(), from: from.to_vec() })
+        let misses = std::mem::take(&mut known.checkpoint_misses);
+        Some(SurveyJob { checkpoint: self.checkpoint.clone(), from: from.to_vec(), misses })
     }
 
     /// Installs the result of a step of the survey. Calls of [`State::survey_job`] install the rest of

@@ -20,13 +20,20 @@ const BYTES_MAX: u64 = 16 << 20;
 const BLOCK_BYTES_MIN: usize = 4 << 10;
 
 /// It also ends after so many keys. The writer adds them in about 0.3 ms.
-pub(super) const KEYS_MAX: usize = 4_096;
+const KEYS_MAX: usize = 4_096;
+
+/// Both limits are multiplied for each so many misses, up to [`SCALE_MAX`]. A turn begins at most
+/// one job, and the turns of large requests are rare.
+const MISSES_PER_SCALE: u64 = 512;
+const SCALE_MAX: u64 = 16;
 
 /// A step of the survey, for a background thread.
 #[derive(Debug)]
 pub struct SurveyJob {
     pub(super) checkpoint: Arc<CheckpointReader>,
     pub(super) from: Vec<u8>,
+    /// The writer's misses in the checkpoint since the last job began.
+    pub(super) misses: u64,
 }
 
 /// The result of a [`SurveyJob`].
@@ -36,6 +43,8 @@ pub struct Surveyed {
     pub(super) keys: RowBuffer,
     /// The key of the next row, or `None` at the end of the checkpoint.
     pub(super) next: Option<Vec<u8>>,
+    /// The keys that the writer adds in one turn.
+    pub(super) keys_per_turn: usize,
 }
 
 impl SurveyJob {
@@ -44,13 +53,15 @@ impl SurveyJob {
     /// # Errors
     /// Returns the fault if a block cannot be read.
     pub fn run(self) -> Result<Surveyed, Fault> {
-        let bytes_max = if buggify("a survey reads few rows", 2) { 400 } else { BYTES_MAX };
+        let scale = (self.misses / MISSES_PER_SCALE).clamp(1, SCALE_MAX);
+        let keys_per_turn = KEYS_MAX * scale as usize;
+        let bytes_max = if buggify("a survey reads few rows", 2) { 400 } else { BYTES_MAX * scale };
         let directory = self.checkpoint.directory();
         let (mut keys, mut bytes) = (RowBuffer::default(), 0);
         for region in &directory.regions[directory.position(&self.from)..] {
             // The regions of an erased tenant have equal first keys.
-            if (bytes >= bytes_max || keys.len() >= KEYS_MAX) && region.first_key > self.from {
-                return Ok(Surveyed { keys, next: Some(region.first_key.clone()) });
+            if (bytes >= bytes_max || keys.len() >= keys_per_turn) && region.first_key > self.from {
+                return Ok(Surveyed { keys, next: Some(region.first_key.clone()), keys_per_turn });
             }
             let mut blocks = Vec::new();
             for layer in &region.layers {
@@ -66,6 +77,6 @@ impl SurveyJob {
             let ends = Vec::from_iter(blocks.iter().flat_map(|block| of_block(block)));
             keys.extend(series::ends(&sorted(&ends)));
         }
-        Ok(Surveyed { keys, next: None })
+        Ok(Surveyed { keys, next: None, keys_per_turn })
     }
 }
