@@ -46,7 +46,7 @@ pub(crate) fn draw(curves: &[Curve]) -> String {
     }
     svg += &format!(
         "<path d='M{LEFT} {y}H{RIGHT}' stroke='#6b7280' stroke-dasharray='4'/>\
-         <text x='{RIGHT}' y='{y}' dx='8' dy='4'>goal</text>\n",
+         <text x='{RIGHT}' y='{y}' dx='8' dy='4'>{GOAL_PERCENT} %</text>\n",
         y = y(GOAL_PERCENT),
     );
     for (row, (Curve { name, points }, color)) in curves.iter().zip(COLORS).enumerate() {
