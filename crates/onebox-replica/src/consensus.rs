@@ -107,6 +107,7 @@ pub(crate) struct Consensus {
     election_timeout: ElectionTimeout,
     pending_transfer: Option<PendingTransfer>,
     peer_activity: PeerActivity,
+    resend_pauses: catch_up::ResendPauses,
     rejoins: Rejoins,
     acknowledges_unsynced: bool,
     unsynced_bytes_max: u64,
@@ -195,6 +196,7 @@ impl Consensus {
             election_timeout: ElectionTimeout::new(start.seed, start.id, start.election_ticks),
             pending_transfer: None,
             peer_activity: PeerActivity::default(),
+            resend_pauses: catch_up::ResendPauses::default(),
             rejoins: Rejoins::new(start.is_unclean, start.seed),
             acknowledges_unsynced: false,
             unsynced_bytes_max: start.limits.unsynced_bytes_max.min(start.frame_bytes_max / 4),
@@ -337,6 +339,7 @@ impl Consensus {
 
     pub(crate) fn tick(&mut self) {
         self.peer_activity.tick();
+        self.resend_pauses.tick();
         self.deactivate_rejoining_peers();
         self.tick_election();
         self.set_election_timeout();
@@ -373,10 +376,9 @@ impl Consensus {
             (message.commit, message.commit_term) = (0, 0);
         }
         self.apply_vote_mutants(kind, &mut message);
-        self.adjust_window(from);
         // Fails for a response from a removed member. Such responses are expected and can be
         // ignored.
-        let _ = self.node.step(message);
+        let _ = self.step_paced(message);
         if mutant("entry of an old term committed by count")
             && self.node.raft.state == StateRole::Leader
         {

@@ -209,7 +209,7 @@ pub(crate) async fn become_member(
     vote: bool,
     replaced: Option<PeerId>,
 ) {
-    let mut logged_at: Option<std::time::Instant> = None;
+    let mut logged: Option<(String, std::time::Instant)> = None;
     loop {
         tokio::time::sleep(MEMBERSHIP_INTERVAL).await;
         let Some(status) = handle.status() else { continue };
@@ -234,9 +234,12 @@ pub(crate) async fn become_member(
             Ok(Ok(Reply::Refused(refusal))) => refusal.message,
             Ok(Ok(_) | Err(_)) | Err(_) => continue,
         };
-        if logged_at.is_none_or(|at| at.elapsed() >= REFUSAL_LOG_INTERVAL) {
+        if logged
+            .as_ref()
+            .is_none_or(|(last, at)| *last != refusal && at.elapsed() >= REFUSAL_LOG_INTERVAL)
+        {
             tracing::info!(refusal, "the cluster does not accept this node yet; retrying");
-            logged_at = Some(std::time::Instant::now());
+            logged = Some((refusal, std::time::Instant::now()));
         }
     }
     if let Some(replaced) = replaced {

@@ -217,7 +217,8 @@ fn catch_up_messages_max() {
     leader.run();
     let mut bursts = Vec::new();
     for round in 0..100 {
-        leader.consensus.tick();
+        // A busy learner answers many heartbeats at once.
+        (0..20).for_each(|_| leader.consensus.tick());
         let messages = leader.run().0;
         bursts.push(append_sizes(&messages).len());
         learner.receive(messages);
