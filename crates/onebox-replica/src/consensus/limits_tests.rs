@@ -211,7 +211,10 @@ fn catch_up_messages_max() {
     let (mut leader, mut learner) = leader_and_follower(limits);
     for change in [MembershipChange::Remove, MembershipChange::AddLearner] {
         leader.consensus.propose_membership_change(change(PeerId(2))).unwrap();
-        exchange_messages(&mut leader, &mut learner);
+        for _ in 0..3 {
+            leader.consensus.tick();
+            exchange_messages(&mut leader, &mut learner);
+        }
     }
     assert_eq!(propose(&mut leader, 300), 300);
     leader.run();
