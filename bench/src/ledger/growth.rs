@@ -51,7 +51,7 @@ pub(super) fn transfers(bench: &Bench, report: &mut Report) -> Result {
     for end in (1..=10).map(|tenth| bench.options.transfers / 10 * tenth) {
         let label = format!("up to {}", number(end as f64));
         let figures = report.row(&label, Ok(generator.saturate_until(end)?));
-        tenths.push((label, figures));
+        tenths.push((number(end as f64), figures));
     }
     let (second, last) = (tenths[1].1, tenths[9].1);
     report.ratio("processor time, last tenth / second", last.server_micros / second.server_micros);
