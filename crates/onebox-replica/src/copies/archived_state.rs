@@ -403,6 +403,7 @@ fn repeat_restore(
     let restored = Moment::Entry(last.min(log.restarted_after));
     let options = RebuildOptions { members, events_only: true, ..config.into() };
     let mut state = ArchivedState::open(archive, disk, service, options, restored, progress)?;
+    // The option has only selected the oldest state. Rows must still match their hashes.
     state.options.events_only = false;
     state.advance(restored, progress)?;
     state.options.members = None;

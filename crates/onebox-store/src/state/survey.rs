@@ -22,8 +22,8 @@ const BLOCK_BYTES_MIN: usize = 4 << 10;
 /// It also ends after so many keys. The writer adds them in about 0.3 ms.
 const KEYS_MAX: usize = 4_096;
 
-/// Both limits are multiplied for each so many misses, up to [`SCALE_MAX`]. A turn begins at most
-/// one job, and the turns of large requests are rare.
+/// A turn begins at most one job, so long turns need large jobs. Both limits are multiplied by the
+/// writer's misses divided by this number, but at most by [`SCALE_MAX`].
 const MISSES_PER_SCALE: u64 = 512;
 const SCALE_MAX: u64 = 16;
 
