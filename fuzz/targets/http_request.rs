@@ -19,11 +19,10 @@ use onebox_gateway::{
 use onebox_service::delivery::EventsPage;
 use onebox_service::{Caller, Code, Refusal, Service};
 use tokio::runtime::{Builder, Runtime};
-use tower::ServiceExt;
 
 static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_current_thread().enable_time().build().expect("it needs no I/O"));
-static ROUTER: LazyLock<axum::Router> = LazyLock::new(|| {
+static ROUTER: LazyLock<onebox_gateway::Handler> = LazyLock::new(|| {
     let node = Arc::new(Node(Arc::new(onebox_fuzz::Everything)));
     onebox_gateway::router(node, GatewaySettings::default(), &Metrics::default())
 });
@@ -31,7 +30,7 @@ static ROUTER: LazyLock<axum::Router> = LazyLock::new(|| {
 fuzz_target!(|data: &[u8]| {
     let Some(request) = request(data) else { return };
     RUNTIME.block_on(async {
-        let Ok(response) = ROUTER.clone().oneshot(request).await;
+        let Ok(response) = ROUTER.respond(request).await;
         assert_ne!(response.status(), 500);
         // A stream may never end.
         let body = axum::body::to_bytes(response.into_body(), usize::MAX);

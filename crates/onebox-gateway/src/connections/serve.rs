@@ -5,15 +5,16 @@
 //! routes.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::io::{self, Cursor};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::body::{Bytes, HttpBody};
-use axum::{BoxError, Router};
-use http::Request;
+use axum::BoxError;
+use axum::body::{Body, Bytes, HttpBody};
+use http::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -35,6 +36,7 @@ use crate::bounds::limits::{
     H2_WINDOW_BYTES, HEAD_BYTES_MAX,
 };
 use crate::connections::tls::Tls;
+use crate::dispatch::handler::{Handler, PendingResponse};
 use crate::protocols::streams;
 use crate::state::metrics::Metrics;
 
@@ -53,7 +55,7 @@ const TOO_MANY_CONNECTIONS: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\n\
 /// the future.
 pub fn serve(
     listener: TcpListener,
-    router: Router,
+    router: Handler,
     settings: GatewaySettings,
     tls: Option<Tls>,
     metrics: Metrics,
@@ -64,7 +66,7 @@ pub fn serve(
 
 async fn serve_until(
     listener: TcpListener,
-    router: Router,
+    router: Handler,
     settings: GatewaySettings,
     mut tls: Option<Tls>,
     metrics: Metrics,
@@ -138,7 +140,7 @@ fn builder(settings: &GatewaySettings) -> Builder<TokioExecutor> {
 
 /// Everything that a connection needs besides its stream.
 struct ConnectionParts {
-    router: Router,
+    router: Handler,
     builder: Builder<TokioExecutor>,
     idle_max: Duration,
     stop: watch::Receiver<()>,
@@ -256,7 +258,7 @@ async fn detect_protocol(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<De
 /// that the gateway can record the response there.
 #[derive(Clone)]
 struct ConnectionService {
-    router: Router,
+    router: Handler,
     unsent: Arc<UnsentResponses>,
     permit: Arc<ConnectionPermit>,
 }
@@ -266,12 +268,12 @@ where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    type Response = <Router as Service<Request<B>>>::Response;
-    type Error = <Router as Service<Request<B>>>::Error;
-    type Future = <Router as Service<Request<B>>>::Future;
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = PendingResponse;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        <Router as Service<Request<B>>>::poll_ready(&mut self.router, context)
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, mut request: Request<B>) -> Self::Future {
@@ -279,7 +281,7 @@ where
         if streams::is_accepted(request.headers()) {
             request.extensions_mut().insert(self.permit.clone());
         }
-        self.router.call(request)
+        self.router.respond(request.map(Body::new))
     }
 }
 

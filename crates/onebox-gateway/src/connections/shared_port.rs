@@ -14,10 +14,10 @@ use http::header::{self, HeaderValue};
 use http::{Request, Response, StatusCode};
 use onebox_service::Schema;
 use serde::Serialize;
-use tower::ServiceExt;
 
 use crate::backend::{Backend, Pending};
 use crate::bounds::limits::RETRY_AFTER;
+use crate::dispatch::handler::Handler;
 use crate::request::routes::{RouteError, Routes};
 use crate::request::targets::Target;
 
@@ -33,7 +33,7 @@ struct Served {
     schema: &'static Schema,
     routes: Routes,
     /// `None` while the service does not run.
-    current: Mutex<Option<Arc<Router>>>,
+    current: Mutex<Option<Arc<Handler>>>,
     backend: OnceLock<Weak<dyn Backend>>,
 }
 
@@ -62,7 +62,7 @@ impl SharedPort {
     ///
     /// # Panics
     /// If the port does not have this service.
-    pub async fn attach(&self, schema: &'static Schema, router: Router, closed: Pending<()>) {
+    pub async fn attach(&self, schema: &'static Schema, router: Handler, closed: Pending<()>) {
         let served = self.services.iter().find(|served| served.schema.name == schema.name);
         let served = served.expect("the caller has passed the schema to `new`");
         let router = Arc::new(router);
@@ -89,14 +89,12 @@ impl SharedPort {
     }
 
     /// Returns the router that selects the service of each request.
-    pub fn router(self: &Arc<Self>) -> Router {
+    pub fn router(self: &Arc<Self>) -> Handler {
         let port = Arc::clone(self);
-        Router::new()
-            .fallback(move |request: Request<Body>| {
-                let port = Arc::clone(&port);
-                async move { port.pass_on(request).await }
-            })
-            .with_state(())
+        Handler::of_router(Router::new().fallback(move |request: Request<Body>| {
+            let port = Arc::clone(&port);
+            async move { port.pass_on(request).await }
+        }))
     }
 
     async fn pass_on(&self, request: Request<Body>) -> Response<Body> {
@@ -170,7 +168,7 @@ impl SharedPort {
 }
 
 impl Served {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Arc<Router>>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Arc<Handler>>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -193,7 +191,7 @@ impl Served {
         let current = self.lock().clone();
         match current {
             Some(router) => {
-                let Ok(response) = Router::clone(&router).oneshot(request).await;
+                let Ok(response) = router.respond(request).await;
                 response
             }
             None => {

@@ -1,8 +1,9 @@
 //! Permits web pages of other origins to call the service (CORS).
 
 use axum::Router;
-use http::Method;
-use http::header::{self, HeaderName};
+use axum::body::Body;
+use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use http::{Method, Request};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::backend::trace_context::TRACERESPONSE;
@@ -35,4 +36,41 @@ pub(crate) fn allow_origins(router: Router, origins: &str) -> Router {
         ])
         .max_age(PERMISSION_AGE);
     router.layer(cors)
+}
+
+/// Replaces the layer of [`allow_origins`] for the requests that need no permission.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shortcut {
+    Always,
+    WithoutOrigin,
+    /// With `*`, each response has the permission, because a proxy may remove the origin.
+    Never,
+}
+
+impl Shortcut {
+    pub(crate) fn new(origins: &str) -> Shortcut {
+        match origins {
+            "" | NONE => Shortcut::Always,
+            "*" => Shortcut::Never,
+            _ => Shortcut::WithoutOrigin,
+        }
+    }
+
+    pub(crate) fn covers(self, request: &Request<Body>) -> bool {
+        match self {
+            Shortcut::Always => true,
+            Shortcut::WithoutOrigin => {
+                request.method() != Method::OPTIONS
+                    && !request.headers().contains_key(header::ORIGIN)
+            }
+            Shortcut::Never => false,
+        }
+    }
+
+    /// Keeps a cache from giving a response without a permission to a web page.
+    pub(crate) fn finish(self, response: &mut HeaderMap) {
+        if self == Shortcut::WithoutOrigin {
+            response.append(header::VARY, const { HeaderValue::from_static("origin") });
+        }
+    }
 }

@@ -13,9 +13,9 @@ use http::{HeaderMap, Request};
 use onebox_service::Code;
 use onebox_service::pushed::Published;
 use tokio::time::Instant;
-use tower::ServiceExt;
 
 use crate::backend::page::Page;
+use crate::dispatch::handler::Handler;
 use crate::request::problem::Problem;
 use crate::state::gateway::Gateway;
 
@@ -29,40 +29,46 @@ const PROBES: [&str; 3] = ["/health/", "/grpc.health.", "/metrics"];
 /// Operators need these paths to repair a cluster without a leader.
 const REPAIRS: [&str; 2] = ["/onebox/v1/admin/", "/console"];
 
-type NewRouter = fn(Gateway, Vec<Page>) -> Router;
+type NewRouter = fn(Gateway, Vec<Page>) -> Handler;
 
 struct Routers {
     gateway: Gateway,
     new_router: NewRouter,
     started: Instant,
-    current: Mutex<Option<(Arc<Published>, Router)>>,
+    current: Mutex<Option<(Arc<Published>, Handler)>>,
 }
 
 /// Returns a router that passes each request to the router of the published module.
-pub(super) fn follow(gateway: Gateway, new_router: NewRouter) -> Router {
+pub(super) fn follow(gateway: Gateway, new_router: NewRouter) -> Handler {
     let routers = Arc::new(Routers {
         gateway,
         new_router,
         started: Instant::now(),
         current: Mutex::default(),
     });
-    Router::new()
-        .fallback(move |request: Request<Body>| {
-            let routers = Arc::clone(&routers);
-            async move {
-                let path = request.uri().path();
-                let is_among = |paths: &[&str]| paths.iter().any(|it| path.starts_with(it));
-                while routers.published().id.is_none() && !is_among(&PROBES) {
-                    match routers.started.elapsed() < FIRST_MODULE_TIME_MAX {
-                        true => tokio::time::sleep(POLL_INTERVAL).await,
-                        false if is_among(&REPAIRS) => break,
-                        false => return Ok(routers.unavailable(request.headers())),
-                    }
+    let waiting = waiting_for_module(Arc::clone(&routers));
+    Handler::new(move |request| match routers.published().id {
+        Some(_) => routers.current().respond(request),
+        None => waiting.respond(request),
+    })
+}
+
+fn waiting_for_module(routers: Arc<Routers>) -> Handler {
+    Handler::of_router(Router::new().fallback(move |request: Request<Body>| {
+        let routers = Arc::clone(&routers);
+        async move {
+            let path = request.uri().path();
+            let is_among = |paths: &[&str]| paths.iter().any(|it| path.starts_with(it));
+            while routers.published().id.is_none() && !is_among(&PROBES) {
+                match routers.started.elapsed() < FIRST_MODULE_TIME_MAX {
+                    true => tokio::time::sleep(POLL_INTERVAL).await,
+                    false if is_among(&REPAIRS) => break,
+                    false => return Ok(routers.unavailable(request.headers())),
                 }
-                routers.current().oneshot(request).await
             }
-        })
-        .with_state(())
+            routers.current().respond(request).await
+        }
+    }))
 }
 
 impl Routers {
@@ -84,7 +90,7 @@ impl Routers {
         (problem.status, headers, problem.to_json(&*self.gateway.service, "")).into_response()
     }
 
-    fn current(&self) -> Router {
+    fn current(&self) -> Handler {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let published = self.published();
         current.take_if(|(built_for, _)| !Arc::ptr_eq(built_for, &published));

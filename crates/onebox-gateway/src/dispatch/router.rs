@@ -1,17 +1,19 @@
 //! Builds the router of a gateway.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::middleware::{Next, from_fn};
 use axum::routing::any_service;
-use http::Request;
+use http::{Method, Request};
 use tower::service_fn;
 
 use crate::backend::Backend;
 use crate::backend::page::Page;
 use crate::bounds::limits::GatewaySettings;
-use crate::dispatch::cors::allow_origins;
+use crate::dispatch::cors::{Shortcut, allow_origins};
+use crate::dispatch::handler::Handler;
 use crate::dispatch::pushed_routes;
 use crate::dispatch::shares::Shares;
 use crate::platform_routes::{health_and_reflection, metrics_page, pages};
@@ -24,11 +26,7 @@ use crate::state::metrics::Metrics;
 /// # Panics
 /// If `settings` do not pass [`GatewaySettings::check`], or if the schema has malformed or
 /// conflicting routes. The build of a service rejects them.
-pub fn router(
-    backend: Arc<dyn Backend>,
-    settings: GatewaySettings,
-    metrics: &Metrics,
-) -> axum::Router {
+pub fn router(backend: Arc<dyn Backend>, settings: GatewaySettings, metrics: &Metrics) -> Handler {
     settings.check().expect("the caller has checked the settings");
     let gateway = Gateway::new(backend, settings, metrics.clone());
     match gateway.service.pushed() {
@@ -37,23 +35,43 @@ pub fn router(
     }
 }
 
-fn with_routes(gateway: Gateway, files: Vec<Page>) -> axum::Router {
+/// Most requests skip the layers of axum, which would only pass them on.
+fn with_routes(gateway: Gateway, files: Vec<Page>) -> Handler {
     let gateway = Arc::new(gateway);
-    let router = health_and_reflection::mount(axum::Router::new(), &gateway);
-    let router = pages::mount(router, [gateway.backend.pages(), files].concat());
-    let router = metrics_page::mount(router, &gateway, &gateway.metrics);
+    let pages = [gateway.backend.pages(), files].concat();
+    let mounted = BTreeSet::from_iter(pages.iter().map(|it| it.path).chain([metrics_page::PATH]));
     let shares = Arc::new(Shares::new(Arc::clone(&gateway)));
+    let layers = with_layers(&gateway, pages, Arc::clone(&shares));
+    let cors = Shortcut::new(&gateway.settings.cors_origins);
+    Handler::new(move |request| {
+        let path = request.uri().path();
+        let is_mounted =
+            path.starts_with(health_and_reflection::PATH_PREFIX) || mounted.contains(path);
+        if is_mounted || request.method() == Method::HEAD || !cors.covers(&request) {
+            return layers.respond(request);
+        }
+        let shares = Arc::clone(&shares);
+        Box::pin(async move {
+            let mut response = shares.handle(request).await;
+            cors.finish(response.headers_mut());
+            Ok(response)
+        })
+    })
+}
+
+fn with_layers(gateway: &Arc<Gateway>, pages: Vec<Page>, shares: Arc<Shares>) -> Handler {
+    let router = health_and_reflection::mount(axum::Router::new(), gateway);
+    let router = pages::mount(router, pages);
+    let router = metrics_page::mount(router, gateway, &gateway.metrics);
     let guard = Arc::clone(&shares);
     let router = router.layer(from_fn(move |request: Request<Body>, next: Next| {
         let guard = Arc::clone(&guard);
         async move { guard.pass_on(request, next).await }
     }));
-    let origins = gateway.settings.cors_origins.clone();
-    // A handler would copy the large future several times.
+    // A handler of axum would copy the large future several times.
     let router = router.fallback_service(any_service(service_fn(move |request: Request<Body>| {
         let shares = shares.clone();
         Box::pin(async move { Ok(shares.handle(request).await) })
     })));
-    // Without a state, axum builds the layers of a handler again for each request.
-    allow_origins(router, &origins).with_state(())
+    Handler::of_router(allow_origins(router, &gateway.settings.cors_origins))
 }

@@ -25,6 +25,9 @@ use crate::bounds::limits::{HEALTH_WATCH_INTERVAL, UNAUTHENTICATED_REQUEST_BYTES
 use crate::platform_routes::events;
 use crate::state::gateway::Gateway;
 
+/// The paths of these services begin with this text.
+pub(crate) const PATH_PREFIX: &str = "/grpc.";
+
 /// Adds the health service and both versions of the reflection service to the router.
 ///
 /// # Panics

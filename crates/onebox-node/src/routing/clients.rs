@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::sync::Arc;
 
-use axum::Router;
-use onebox_gateway::{Backend, GatewaySettings, Metrics, Pending, SharedPort, Tls, erased};
+use onebox_gateway::{
+    Backend, GatewaySettings, Handler, Metrics, Pending, SharedPort, Tls, erased,
+};
 use onebox_service::{Schema, Service};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
@@ -57,7 +58,7 @@ impl ClientPort {
     /// The listening socket cannot be duplicated.
     fn serve(
         &self,
-        router: Router,
+        router: Handler,
         settings: GatewaySettings,
         tls: Option<Tls>,
         metrics: Metrics,
@@ -78,7 +79,7 @@ impl ClientPort {
 /// Serves a port, with no more connections than the machine allows.
 fn serve_port(
     listener: TcpListener,
-    router: Router,
+    router: Handler,
     mut settings: GatewaySettings,
     tls: Option<Tls>,
     metrics: Metrics,

@@ -1,0 +1,43 @@
+//! The function that a connection calls for each of its requests.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::Arc;
+
+use axum::body::Body;
+use http::{Request, Response};
+use tower::ServiceExt;
+
+use crate::backend::Pending;
+
+/// A response in the form that hyper takes, so that no further future has to wrap it.
+pub(crate) type PendingResponse = Pending<Result<Response<Body>, Infallible>>;
+
+/// Responds to HTTP requests. Clones share their routes and limits.
+#[derive(Clone)]
+pub struct Handler(Arc<dyn Fn(Request<Body>) -> PendingResponse + Send + Sync>);
+
+impl Handler {
+    pub(crate) fn new(
+        respond: impl Fn(Request<Body>) -> PendingResponse + Send + Sync + 'static,
+    ) -> Handler {
+        Handler(Arc::new(respond))
+    }
+
+    pub(crate) fn of_router(router: axum::Router) -> Handler {
+        // Without a state, axum builds its layers again for each request.
+        let router: axum::Router = router.with_state(());
+        Handler::new(move |request| Box::pin(router.clone().oneshot(request)))
+    }
+
+    /// Returns the response to a request.
+    pub fn respond(&self, request: Request<Body>) -> PendingResponse {
+        (self.0)(request)
+    }
+}
+
+impl fmt::Debug for Handler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handler").finish_non_exhaustive()
+    }
+}
