@@ -35,31 +35,31 @@ impl ResponseGuard {
         // header, or the JSON of an error.
         self.bytes_permit
             .grow_past_limit(response.len().saturating_sub(self.bytes_permit.amount()));
-        self.attach_to_shared(response.into())
+        self.attach_to_shared(response)
     }
 
     /// Returns bytes that own the guard, and that other responses also contain. The permit does not
     /// count them.
-    pub(crate) fn attach_to_shared(self, response: Bytes) -> Bytes {
+    pub(crate) fn attach_to_shared(self, response: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let number = self.unsent.as_ref().map_or(0, |unsent| unsent.add_response());
         Bytes::from_owner(GuardedBytes { response, number, guard: self })
     }
 }
 
-struct GuardedBytes {
-    response: Bytes,
+struct GuardedBytes<B> {
+    response: B,
     /// The number of the response on its connection. See [`WaitingResponses`].
     number: u64,
     guard: ResponseGuard,
 }
 
-impl AsRef<[u8]> for GuardedBytes {
+impl<B: AsRef<[u8]>> AsRef<[u8]> for GuardedBytes<B> {
     fn as_ref(&self) -> &[u8] {
-        &self.response
+        self.response.as_ref()
     }
 }
 
-impl Drop for GuardedBytes {
+impl<B> Drop for GuardedBytes<B> {
     fn drop(&mut self) {
         if let Some(unsent) = &self.guard.unsent {
             unsent.remove_response(self.number);

@@ -35,6 +35,7 @@ use crate::bounds::limits::{
     ACCEPT_PAUSE, ADDRESSES_MAX, GatewaySettings, H2_CONNECTION_WINDOW_BYTES, H2_PING_INTERVAL,
     H2_WINDOW_BYTES, HEAD_BYTES_MAX,
 };
+use crate::connections::closing::{self, Closing};
 use crate::connections::tls::Tls;
 use crate::dispatch::handler::{Handler, PendingResponse};
 use crate::protocols::streams;
@@ -199,37 +200,27 @@ async fn serve_stream(
         TowerToHyperService::new(ConnectionService { router, unsent: unsent.clone(), permit });
     let served = builder.serve_connection(stream, service);
     let mut served = std::pin::pin!(served);
+    let closing = closing::watch(unsent, idle_max, stop);
     let ended = tokio::select! {
+        biased;
+        closing = closing => match closing.unwrap_or(Closing::Shutdown) {
+            Closing::Overdue => {
+                return tracing::debug!("closed a connection: the client stopped reading");
+            }
+            Closing::Idle => {
+                served.as_mut().graceful_shutdown();
+                // An HTTP/2 client can ignore the shutdown.
+                tokio::time::timeout(idle_max, served).await.unwrap_or(Ok(()))
+            }
+            Closing::Shutdown => {
+                served.as_mut().graceful_shutdown();
+                served.await
+            }
+        },
         ended = served.as_mut() => ended,
-        () = unsent.wait_until_overdue(idle_max) => {
-            return tracing::debug!("closed a connection: the client stopped reading");
-        }
-        () = wait_until_idle(&unsent, idle_max) => {
-            served.as_mut().graceful_shutdown();
-            // An HTTP/2 client can ignore the shutdown.
-            tokio::time::timeout(idle_max, served).await.unwrap_or(Ok(()))
-        }
-        _ = stop.changed() => {
-            served.as_mut().graceful_shutdown();
-            served.await
-        }
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "connection failed");
-    }
-}
-
-/// Completes when a connection had no request for this time, or for up to twice as long. The pings
-/// of HTTP/2 keep such a connection open otherwise.
-async fn wait_until_idle(responses: &Arc<UnsentResponses>, idle_max: Duration) {
-    // Each request in flight has a copy.
-    let without_requests = Arc::strong_count(responses);
-    loop {
-        let before = responses.count();
-        tokio::time::sleep(idle_max).await;
-        if responses.count() == before && Arc::strong_count(responses) <= without_requests {
-            return;
-        }
     }
 }
 

@@ -96,6 +96,9 @@ pub(crate) fn reject_query(request: &RoutedRequest<'_>) -> Result<(), Box<Proble
 
 fn check_media_type(headers: &HeaderMap) -> Result<(), Box<Problem>> {
     let Some(value) = headers.get(header::CONTENT_TYPE) else { return Ok(()) };
+    if value == "application/json" {
+        return Ok(());
+    }
     let given = value.to_str().unwrap_or("(not ASCII)");
     let mut pieces = given.split(';').map(str::trim);
     let media_type = pieces.next().unwrap_or_default();
@@ -118,6 +121,9 @@ pub(crate) type Parameters<'q> = Vec<(Cow<'q, str>, Cow<'q, str>)>;
 
 /// Parses `name=value` pairs as HTML forms write them, where `+` is a space.
 pub(crate) fn parse_query(query: &str) -> Result<Parameters<'_>, Box<Problem>> {
+    if query.is_empty() {
+        return Ok(Vec::new());
+    }
     // `form_urlencoded` replaces invalid UTF-8 instead of rejecting it.
     if percent_decode_str(query).decode_utf8().is_err() {
         return Err(Problem::invalid("the query string is not UTF-8 after percent-decoding"));

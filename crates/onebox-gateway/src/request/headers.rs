@@ -123,7 +123,7 @@ impl RequestHeaders {
 fn reject_misspelled(headers: &HeaderMap) -> Result<(), Box<Problem>> {
     let known = [&TENANT.name, &READ.name, &AT_LEAST.name, &TIMEOUT.name];
     let is_misspelled = |name: &&HeaderName| {
-        let rest = name.as_str().trim_start_matches("x-").strip_prefix("onebox");
+        let rest = name.as_str().strip_prefix("x-").unwrap_or(name.as_str()).strip_prefix("onebox");
         rest.is_some_and(|rest| rest.starts_with(['-', '_']))
             && !known.contains(name)
             && ![&REQUEST_ID, &POSITION, &REPEATED].contains(name)
@@ -189,6 +189,10 @@ fn value_of<'h>(
     headers: &'h HeaderMap,
     header: &RequestHeader,
 ) -> Result<Option<&'h str>, Box<Problem>> {
+    // Most of these headers are absent, and hashing a name takes longer than this search.
+    if !headers.keys().any(|name| *name == header.name) {
+        return Ok(None);
+    }
     let mut values = headers.get_all(&header.name).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {

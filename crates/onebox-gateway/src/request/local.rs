@@ -48,6 +48,9 @@ pub(crate) fn is_local_origin(origin: &HeaderValue) -> bool {
 
 /// Returns true for a name or an address of this machine, with or without a port.
 fn is_local_host(host: &str) -> bool {
+    if host.starts_with("127.0.0.1:") || host.starts_with("localhost:") {
+        return true;
+    }
     let name = match host.strip_prefix('[') {
         Some(address) => address.split(']').next().unwrap_or_default(),
         None => host.split(':').next().unwrap_or_default(),

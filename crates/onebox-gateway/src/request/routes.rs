@@ -44,6 +44,8 @@ pub(crate) struct Routes {
 struct Route {
     verb: Verb,
     template: &'static str,
+    /// The template up to its first variable.
+    prefix: &'static str,
     segments: Vec<Segment>,
     target: Target,
 }
@@ -93,8 +95,8 @@ impl Routes {
         method: &http::Method,
         path: &'p str,
     ) -> Result<RouteMatch<'p>, RouteError> {
-        let mut matching =
-            self.routes.iter().filter(|route| matches(&route.segments, path)).peekable();
+        let similar = self.routes.iter().filter(|route| path.starts_with(route.prefix));
+        let mut matching = similar.filter(|route| matches(&route.segments, path)).peekable();
         let Some(first) = matching.peek() else {
             return Err(RouteError::UnknownPath { closest: self.closest(path) });
         };
@@ -162,7 +164,8 @@ fn parse_route(verb: Verb, template: &'static str, target: Target) -> Route {
         .strip_prefix('/')
         .unwrap_or_else(|| panic!("route {template}: the path must start with /"));
     let segments = path.split('/').map(|text| segment(template, text)).collect();
-    Route { verb, template, segments, target }
+    let prefix = template.split_once('{').map_or(template, |(prefix, _)| prefix);
+    Route { verb, template, prefix, segments, target }
 }
 
 fn segment(template: &'static str, text: &'static str) -> Segment {

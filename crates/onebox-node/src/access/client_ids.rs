@@ -1,5 +1,7 @@
 //! Position tokens and request ids as clients see them.
 
+use std::fmt::Write;
+
 use onebox_replica::TimelineId;
 use onebox_replica::capabilities::events::{EventCursor, EventPosition};
 use onebox_replica::request_ids::RequestIds;
@@ -77,7 +79,10 @@ impl ClientIds {
 }
 
 pub(crate) fn write_position(Position { timeline, partition, index }: Position) -> String {
-    format!("{timeline}-{partition:x}-{:x}", index.0)
+    // `format!` would enlarge its text twice.
+    let mut token = String::with_capacity(32);
+    write!(token, "{timeline}-{partition:x}-{:x}", index.0).expect("a string takes any text");
+    token
 }
 
 /// Returns the timeline of the cluster that the node `creator` created.

@@ -121,8 +121,8 @@ impl Readers {
         on_fault: impl Fn(Fault) + Clone + Send + 'static,
         events: &Reports,
     ) -> (Readers, ReaderPool) {
-        let (wake, wakes) = bounded(QUEUED_QUERIES_MAX);
         let threads = threads.max(1);
+        let (wake, wakes) = bounded(threads);
         let queue = Arc::new(Mutex::new(ReaderQueue::new(threads)));
         let start = {
             let queue = Arc::clone(&queue);

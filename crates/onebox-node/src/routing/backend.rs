@@ -93,7 +93,7 @@ impl Backend for NodeBackend {
     }
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
-        let keys = self.partitions.first().api_keys();
+        let keys = token.and_then(|_| self.partitions.first().api_keys());
         let access = self.authentication.check(token, keys.as_deref().unwrap_or_default());
         access.map_err(|refusal| {
             if authentication::is_api_key(token)

@@ -3,6 +3,8 @@
 //! A request id gives access to the response of the request. It therefore ends with a MAC, and is
 //! valid only for the tenant and the caller of the request.
 
+use std::fmt::Write;
+
 use constant_time_eq::constant_time_eq;
 use onebox_service::Time;
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
@@ -27,11 +29,14 @@ pub struct RequestOwner<'o> {
 impl RequestIds {
     /// Formats the id of a request: partition, session, sequence, deadline and MAC, in hexadecimal.
     pub fn write(self, owner: RequestOwner<'_>, partition: u32, id: RequestId) -> String {
-        let fields = format!("{partition:x}-{id}");
+        // `format!` would enlarge its text several times.
+        let mut text = String::with_capacity(80);
+        write!(text, "{partition:x}-{id}").expect("a string takes any text");
         let tenant = if mutant("request id valid for any tenant") { "" } else { owner.tenant };
         let caller = if mutant("request id valid for any caller") { "" } else { owner.caller };
-        let mac = self.mac(&[REQUEST_ID, tenant, caller, &fields]);
-        format!("{fields}-{mac:032x}")
+        let mac = self.mac(&[REQUEST_ID, tenant, caller, &text]);
+        write!(text, "-{mac:032x}").expect("a string takes any text");
+        text
     }
 
     /// Returns the partition and the request of an id. Returns `None` unless a node of this cluster

@@ -128,6 +128,9 @@ pub fn parse_with<'b, S: DeserializeSeed<'b>>(
 /// Rejects JSON that is nested too deeply. The parser rejects text that is not JSON.
 #[inline]
 fn check_nesting(body: &[u8]) -> Result<(), BadRequest> {
+    if body.iter().filter(|byte| matches!(byte, b'{' | b'[')).count() <= NESTING_MAX {
+        return Ok(());
+    }
     let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
     let (mut line, mut line_start) = (1, 0);
     for (position, &byte) in body.iter().enumerate() {

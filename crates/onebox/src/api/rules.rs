@@ -95,7 +95,16 @@ impl FieldRules {
     ///
     /// # Errors
     /// The broken rule.
+    #[inline]
     pub fn check(&self, field: &str, value: Value<'_>) -> Result<(), BadRequest> {
+        // The rules of generated code are constants, so the usual text costs one comparison.
+        if let Value::Text(text) = value
+            && self.pattern.is_none()
+            && (usize::from(self.required)..=self.max_length.unwrap_or(usize::MAX))
+                .contains(&text.len())
+        {
+            return Ok(());
+        }
         self.problem(value).map_or(Ok(()), |problem| Err(broken(field, problem)))
     }
 
