@@ -45,6 +45,13 @@ const END_MARKER_TICKS: u64 = 20;
 /// A smaller queue is executed within about one sync, and its entry should not wait for responses.
 const RESPOND_FIRST_BYTES_MIN: usize = 4 << 10;
 
+/// A request with so many bytes and microseconds is a batch, which takes longer than a fast sync.
+const BATCH_BYTES_MIN: usize = 2 << 10;
+const BATCH_MICROS_MIN: u64 = 250;
+
+/// A batch ends its turn if at most so many requests are queued.
+const QUEUED_BEHIND_BATCH_MAX: usize = 7;
+
 /// The point of [`buggify`] at which a leader writes an entry that no other replica can reproduce.
 pub const LEADER_MEMORY_FAILS: &str = "the memory of a leader fails";
 
@@ -137,6 +144,14 @@ impl Replica {
         Ok(())
     }
 
+    /// Returns true if the task that has just run should end the turn. If few callers shared one
+    /// entry, the writer would be idle until their next requests arrive.
+    fn is_batch_of_few_callers(&self, task: &Task) -> bool {
+        task.bytes() >= BATCH_BYTES_MIN
+            && self.executor.writer.time.of_task() >= BATCH_MICROS_MIN
+            && self.leader().is_some_and(|leader| leader.queue.len() <= QUEUED_BEHIND_BATCH_MAX)
+    }
+
     /// Executes a task, and charges it to its tenant. Returns the cost.
     fn run_task(&mut self, clock: Clock, task: &Task) -> Result<u64, StopReason> {
         let counted_before = self.executor.writer.cost();
@@ -162,6 +177,9 @@ impl Replica {
         writer.activity.count_cost(task.tenant(), cost);
         if let Role::Leader(leader) = &mut self.role {
             leader.queue.charge(task.tenant(), task.class(), cost);
+        }
+        if self.is_batch_of_few_callers(task) {
+            self.executor.writer.time.end_part();
         }
         Ok(cost)
     }

@@ -66,6 +66,11 @@ impl TurnTime {
         self.used.saturating_sub(self.used_before_task)
     }
 
+    /// Ends the current part before its limit, if it has taken any time.
+    pub(crate) fn end_part(&mut self) {
+        self.limit = 0;
+    }
+
     /// Returns true if the current part must begin no further work.
     pub(crate) fn is_over(&self) -> bool {
         self.used > self.limit
