@@ -22,7 +22,7 @@ use tokio::runtime::{Builder, Runtime};
 
 static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_current_thread().enable_time().build().expect("it needs no I/O"));
-static ROUTER: LazyLock<onebox_gateway::Handler> = LazyLock::new(|| {
+static ROUTER: LazyLock<onebox_gateway::HttpRouter> = LazyLock::new(|| {
     let node = Arc::new(Node(Arc::new(onebox_fuzz::Everything)));
     onebox_gateway::router(node, GatewaySettings::default(), &Metrics::default())
 });

@@ -4,7 +4,7 @@
 
 pub(crate) mod cors;
 pub(crate) mod grpc_request;
-pub(crate) mod handler;
+pub(crate) mod http_router;
 pub(crate) mod json_request;
 mod pushed_routes;
 pub(crate) mod request_steps;

@@ -55,7 +55,7 @@ pub use bounds::webhook_settings::WebhookSettings;
 pub use connections::serve::serve;
 pub use connections::shared_port::SharedPort;
 pub use connections::tls::Tls;
-pub use dispatch::handler::Handler;
+pub use dispatch::http_router::HttpRouter;
 pub use dispatch::router::router;
 pub use onebox_service::identifiers::check_tenant_name;
 pub use request::foreign_json::keep_known;

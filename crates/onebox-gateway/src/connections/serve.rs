@@ -37,7 +37,7 @@ use crate::bounds::limits::{
 };
 use crate::connections::closing::{self, Closing};
 use crate::connections::tls::Tls;
-use crate::dispatch::handler::{Handler, PendingResponse};
+use crate::dispatch::http_router::{HttpRouter, PendingResponse};
 use crate::protocols::streams;
 use crate::state::metrics::Metrics;
 
@@ -56,7 +56,7 @@ const TOO_MANY_CONNECTIONS: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\n\
 /// the future.
 pub fn serve(
     listener: TcpListener,
-    router: Handler,
+    router: HttpRouter,
     settings: GatewaySettings,
     tls: Option<Tls>,
     metrics: Metrics,
@@ -67,7 +67,7 @@ pub fn serve(
 
 async fn serve_until(
     listener: TcpListener,
-    router: Handler,
+    router: HttpRouter,
     settings: GatewaySettings,
     mut tls: Option<Tls>,
     metrics: Metrics,
@@ -141,7 +141,7 @@ fn builder(settings: &GatewaySettings) -> Builder<TokioExecutor> {
 
 /// Everything that a connection needs besides its stream.
 struct ConnectionParts {
-    router: Handler,
+    router: HttpRouter,
     builder: Builder<TokioExecutor>,
     idle_max: Duration,
     stop: watch::Receiver<()>,
@@ -249,7 +249,7 @@ async fn detect_protocol(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<De
 /// that the gateway can record the response there.
 #[derive(Clone)]
 struct ConnectionService {
-    router: Handler,
+    router: HttpRouter,
     unsent: Arc<UnsentResponses>,
     permit: Arc<ConnectionPermit>,
 }

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::backend::{Backend, Pending};
 use crate::bounds::limits::RETRY_AFTER;
-use crate::dispatch::handler::Handler;
+use crate::dispatch::http_router::HttpRouter;
 use crate::request::routes::{RouteError, Routes};
 use crate::request::targets::Target;
 
@@ -33,7 +33,7 @@ struct Served {
     schema: &'static Schema,
     routes: Routes,
     /// `None` while the service does not run.
-    current: Mutex<Option<Arc<Handler>>>,
+    current: Mutex<Option<Arc<HttpRouter>>>,
     backend: OnceLock<Weak<dyn Backend>>,
 }
 
@@ -62,7 +62,7 @@ impl SharedPort {
     ///
     /// # Panics
     /// If the port does not have this service.
-    pub async fn attach(&self, schema: &'static Schema, router: Handler, closed: Pending<()>) {
+    pub async fn attach(&self, schema: &'static Schema, router: HttpRouter, closed: Pending<()>) {
         let served = self.services.iter().find(|served| served.schema.name == schema.name);
         let served = served.expect("the caller has passed the schema to `new`");
         let router = Arc::new(router);
@@ -89,9 +89,9 @@ impl SharedPort {
     }
 
     /// Returns the router that selects the service of each request.
-    pub fn router(self: &Arc<Self>) -> Handler {
+    pub fn router(self: &Arc<Self>) -> HttpRouter {
         let port = Arc::clone(self);
-        Handler::of_router(Router::new().fallback(move |request: Request<Body>| {
+        HttpRouter::of_axum(Router::new().fallback(move |request: Request<Body>| {
             let port = Arc::clone(&port);
             async move { port.pass_on(request).await }
         }))
@@ -168,7 +168,7 @@ impl SharedPort {
 }
 
 impl Served {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Arc<Handler>>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Arc<HttpRouter>>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -15,7 +15,7 @@ use onebox_service::pushed::Published;
 use tokio::time::Instant;
 
 use crate::backend::page::Page;
-use crate::dispatch::handler::Handler;
+use crate::dispatch::http_router::HttpRouter;
 use crate::request::problem::Problem;
 use crate::state::gateway::Gateway;
 
@@ -29,17 +29,17 @@ const PROBES: [&str; 3] = ["/health/", "/grpc.health.", "/metrics"];
 /// Operators need these paths to repair a cluster without a leader.
 const REPAIRS: [&str; 2] = ["/onebox/v1/admin/", "/console"];
 
-type NewRouter = fn(Gateway, Vec<Page>) -> Handler;
+type NewRouter = fn(Gateway, Vec<Page>) -> HttpRouter;
 
 struct Routers {
     gateway: Gateway,
     new_router: NewRouter,
     started: Instant,
-    current: Mutex<Option<(Arc<Published>, Handler)>>,
+    current: Mutex<Option<(Arc<Published>, HttpRouter)>>,
 }
 
 /// Returns a router that passes each request to the router of the published module.
-pub(super) fn follow(gateway: Gateway, new_router: NewRouter) -> Handler {
+pub(super) fn follow(gateway: Gateway, new_router: NewRouter) -> HttpRouter {
     let routers = Arc::new(Routers {
         gateway,
         new_router,
@@ -47,14 +47,14 @@ pub(super) fn follow(gateway: Gateway, new_router: NewRouter) -> Handler {
         current: Mutex::default(),
     });
     let waiting = waiting_for_module(Arc::clone(&routers));
-    Handler::new(move |request| match routers.published().id {
+    HttpRouter::new(move |request| match routers.published().id {
         Some(_) => routers.current().respond(request),
         None => waiting.respond(request),
     })
 }
 
-fn waiting_for_module(routers: Arc<Routers>) -> Handler {
-    Handler::of_router(Router::new().fallback(move |request: Request<Body>| {
+fn waiting_for_module(routers: Arc<Routers>) -> HttpRouter {
+    HttpRouter::of_axum(Router::new().fallback(move |request: Request<Body>| {
         let routers = Arc::clone(&routers);
         async move {
             let path = request.uri().path();
@@ -90,7 +90,7 @@ impl Routers {
         (problem.status, headers, problem.to_json(&*self.gateway.service, "")).into_response()
     }
 
-    fn current(&self) -> Handler {
+    fn current(&self) -> HttpRouter {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let published = self.published();
         current.take_if(|(built_for, _)| !Arc::ptr_eq(built_for, &published));

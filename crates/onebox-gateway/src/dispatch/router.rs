@@ -13,7 +13,7 @@ use crate::backend::Backend;
 use crate::backend::page::Page;
 use crate::bounds::limits::GatewaySettings;
 use crate::dispatch::cors::{Shortcut, allow_origins};
-use crate::dispatch::handler::Handler;
+use crate::dispatch::http_router::HttpRouter;
 use crate::dispatch::pushed_routes;
 use crate::dispatch::shares::Shares;
 use crate::platform_routes::{health_and_reflection, metrics_page, pages};
@@ -26,7 +26,11 @@ use crate::state::metrics::Metrics;
 /// # Panics
 /// If `settings` do not pass [`GatewaySettings::check`], or if the schema has malformed or
 /// conflicting routes. The build of a service rejects them.
-pub fn router(backend: Arc<dyn Backend>, settings: GatewaySettings, metrics: &Metrics) -> Handler {
+pub fn router(
+    backend: Arc<dyn Backend>,
+    settings: GatewaySettings,
+    metrics: &Metrics,
+) -> HttpRouter {
     settings.check().expect("the caller has checked the settings");
     let gateway = Gateway::new(backend, settings, metrics.clone());
     match gateway.service.pushed() {
@@ -36,14 +40,14 @@ pub fn router(backend: Arc<dyn Backend>, settings: GatewaySettings, metrics: &Me
 }
 
 /// Most requests skip the layers of axum, which would only pass them on.
-fn with_routes(gateway: Gateway, files: Vec<Page>) -> Handler {
+fn with_routes(gateway: Gateway, files: Vec<Page>) -> HttpRouter {
     let gateway = Arc::new(gateway);
     let pages = [gateway.backend.pages(), files].concat();
     let mounted = BTreeSet::from_iter(pages.iter().map(|it| it.path).chain([metrics_page::PATH]));
     let shares = Arc::new(Shares::new(Arc::clone(&gateway)));
     let layers = with_layers(&gateway, pages, Arc::clone(&shares));
     let cors = Shortcut::new(&gateway.settings.cors_origins);
-    Handler::new(move |request| {
+    HttpRouter::new(move |request| {
         let path = request.uri().path();
         let is_mounted =
             path.starts_with(health_and_reflection::PATH_PREFIX) || mounted.contains(path);
@@ -59,7 +63,7 @@ fn with_routes(gateway: Gateway, files: Vec<Page>) -> Handler {
     })
 }
 
-fn with_layers(gateway: &Arc<Gateway>, pages: Vec<Page>, shares: Arc<Shares>) -> Handler {
+fn with_layers(gateway: &Arc<Gateway>, pages: Vec<Page>, shares: Arc<Shares>) -> HttpRouter {
     let router = health_and_reflection::mount(axum::Router::new(), gateway);
     let router = pages::mount(router, pages);
     let router = metrics_page::mount(router, gateway, &gateway.metrics);
@@ -73,5 +77,5 @@ fn with_layers(gateway: &Arc<Gateway>, pages: Vec<Page>, shares: Arc<Shares>) ->
         let shares = shares.clone();
         Box::pin(async move { Ok(shares.handle(request).await) })
     })));
-    Handler::of_router(allow_origins(router, &gateway.settings.cors_origins))
+    HttpRouter::of_axum(allow_origins(router, &gateway.settings.cors_origins))
 }

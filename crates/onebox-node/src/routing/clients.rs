@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use onebox_gateway::{
-    Backend, GatewaySettings, Handler, Metrics, Pending, SharedPort, Tls, erased,
+    Backend, GatewaySettings, HttpRouter, Metrics, Pending, SharedPort, Tls, erased,
 };
 use onebox_service::{Schema, Service};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -58,7 +58,7 @@ impl ClientPort {
     /// The listening socket cannot be duplicated.
     fn serve(
         &self,
-        router: Handler,
+        router: HttpRouter,
         settings: GatewaySettings,
         tls: Option<Tls>,
         metrics: Metrics,
@@ -79,7 +79,7 @@ impl ClientPort {
 /// Serves a port, with no more connections than the machine allows.
 fn serve_port(
     listener: TcpListener,
-    router: Handler,
+    router: HttpRouter,
     mut settings: GatewaySettings,
     tls: Option<Tls>,
     metrics: Metrics,

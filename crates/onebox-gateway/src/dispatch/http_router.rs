@@ -15,19 +15,19 @@ pub(crate) type PendingResponse = Pending<Result<Response<Body>, Infallible>>;
 
 /// Responds to HTTP requests. Clones share their routes and limits.
 #[derive(Clone)]
-pub struct Handler(Arc<dyn Fn(Request<Body>) -> PendingResponse + Send + Sync>);
+pub struct HttpRouter(Arc<dyn Fn(Request<Body>) -> PendingResponse + Send + Sync>);
 
-impl Handler {
+impl HttpRouter {
     pub(crate) fn new(
         respond: impl Fn(Request<Body>) -> PendingResponse + Send + Sync + 'static,
-    ) -> Handler {
-        Handler(Arc::new(respond))
+    ) -> HttpRouter {
+        HttpRouter(Arc::new(respond))
     }
 
-    pub(crate) fn of_router(router: axum::Router) -> Handler {
+    pub(crate) fn of_axum(router: axum::Router) -> HttpRouter {
         // Without a state, axum builds its layers again for each request.
         let router: axum::Router = router.with_state(());
-        Handler::new(move |request| Box::pin(router.clone().oneshot(request)))
+        HttpRouter::new(move |request| Box::pin(router.clone().oneshot(request)))
     }
 
     /// Returns the response to a request.
@@ -36,8 +36,8 @@ impl Handler {
     }
 }
 
-impl fmt::Debug for Handler {
+impl fmt::Debug for HttpRouter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handler").finish_non_exhaustive()
+        f.debug_struct("HttpRouter").finish_non_exhaustive()
     }
 }
