@@ -6,13 +6,17 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
-use crate::backend::trace_context::TRACERESPONSE;
 use crate::bounds::origins::{LOCAL, NONE, parse_origins};
-use crate::request::headers::{POSITION, REPEATED, REQUEST_ID};
 use crate::request::local::is_local_origin;
 
 /// The time for which a browser remembers the permission.
 const PERMISSION_AGE: std::time::Duration = std::time::Duration::from_secs(3600);
+
+/// The headers of a response that a web page may read.
+const EXPOSED: &str = "onebox-request-id,onebox-position,onebox-repeated,retry-after,traceresponse";
+
+/// The headers of a request on which the permission depends.
+const VARY: &str = "origin, access-control-request-method, access-control-request-headers";
 
 /// Allows web pages of the origins to call the service. `origins` is `*`, `none`, `local`, or a
 /// list like `https://shop.example, https://admin.example`.
@@ -27,13 +31,7 @@ pub(crate) fn allow_origins(router: Router, origins: &str) -> Router {
         .allow_origin(allowed)
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers::<[HeaderName; 5]>([
-            REQUEST_ID.clone(),
-            POSITION.clone(),
-            REPEATED.clone(),
-            header::RETRY_AFTER,
-            TRACERESPONSE.clone(),
-        ])
+        .expose_headers(Vec::from_iter(EXPOSED.split(',').map(HeaderName::from_static)))
         .max_age(PERMISSION_AGE);
     router.layer(cors)
 }
@@ -67,10 +65,12 @@ impl Shortcut {
         }
     }
 
-    /// Keeps a cache from giving a response without a permission to a web page.
+    /// Adds the headers that the layer gives to each response.
     pub(crate) fn finish(self, response: &mut HeaderMap) {
         if self == Shortcut::WithoutOrigin {
-            response.append(header::VARY, const { HeaderValue::from_static("origin") });
+            response.append(header::VARY, const { HeaderValue::from_static(VARY) });
+            let exposed = const { HeaderValue::from_static(EXPOSED) };
+            response.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
         }
     }
 }

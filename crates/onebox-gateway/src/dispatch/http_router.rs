@@ -31,7 +31,7 @@ impl HttpRouter {
     }
 
     /// Returns the response to a request.
-    pub fn respond(&self, request: Request<Body>) -> PendingResponse {
+    pub fn respond(&self, request: Request<Body>) -> Pending<Result<Response<Body>, Infallible>> {
         (self.0)(request)
     }
 }

@@ -51,6 +51,7 @@ fn with_routes(gateway: Gateway, files: Vec<Page>) -> HttpRouter {
         let path = request.uri().path();
         let is_mounted =
             path.starts_with(health_and_reflection::PATH_PREFIX) || mounted.contains(path);
+        // For HEAD, axum removes the body, which the HTTP/2 server would send.
         if is_mounted || request.method() == Method::HEAD || !cors.covers(&request) {
             return layers.respond(request);
         }
@@ -63,6 +64,7 @@ fn with_routes(gateway: Gateway, files: Vec<Page>) -> HttpRouter {
     })
 }
 
+/// [`with_routes`] must know each path that this function mounts.
 fn with_layers(gateway: &Arc<Gateway>, pages: Vec<Page>, shares: Arc<Shares>) -> HttpRouter {
     let router = health_and_reflection::mount(axum::Router::new(), gateway);
     let router = pages::mount(router, pages);

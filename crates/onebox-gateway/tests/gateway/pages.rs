@@ -46,6 +46,23 @@ async fn only_allowed_origins_may_call_the_service() {
 }
 
 #[tokio::test]
+async fn a_call_without_an_origin_has_the_headers_of_one_from_a_foreign_origin() {
+    for (origins, count) in [("none", 0), ("https://shop.example", 2), ("*", 3)] {
+        let settings =
+            GatewaySettings { cors_origins: origins.to_owned(), ..GatewaySettings::default() };
+        let gateway = gateway_with(settings).await;
+        let cors_headers = async |request| {
+            let response = gateway.request(request).await;
+            let is_cors = |line: &&str| line.starts_with("vary") || line.starts_with("access-");
+            Vec::from_iter(response.lines().filter(is_cors).map(str::to_owned))
+        };
+        let plain = cors_headers("GET /v1/shelves/a").await;
+        assert_eq!(plain, cors_headers("GET /v1/shelves/a\norigin: https://other.example").await);
+        assert_eq!(plain.len(), count, "{plain:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_node_on_loopback_serves_only_its_own_machine() {
     let settings =
         GatewaySettings { cors_origins: "local".to_owned(), ..GatewaySettings::default() };
