@@ -32,7 +32,7 @@ const ENDLESS_QUERIES_MAX: usize = 4;
 /// The queue of the readers. When it is dropped, the threads finish the queue and end.
 pub(crate) struct Readers {
     queue: Arc<Mutex<ReaderQueue<Query>>>,
-    /// Receives a message for each new query. A reader then runs queries until none is available.
+    /// Holds at most one message per reader, which then runs queries until none is available.
     wake: Sender<()>,
     handle: Arc<PartitionHandle>,
 }

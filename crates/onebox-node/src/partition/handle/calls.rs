@@ -19,6 +19,8 @@ use crate::machine::mutex::lock;
 
 /// So many inputs start a turn without waiting for further connections.
 const SHARED_TURN_INPUTS_MAX: usize = 64;
+/// The same after a read, whose turn needs no sync. The readers then work beside the network thread.
+const READ_TURN_INPUTS_MAX: usize = 16;
 
 impl PartitionHandle {
     /// Starts a call. The response arrives by the deadline at the latest.
@@ -32,7 +34,7 @@ impl PartitionHandle {
         let effects = requests.client.call(now, CallId(number), command, deadline);
         self.perform(&mut requests, now, effects, LogIndex(0));
         drop(requests);
-        self.schedule_shared_turn();
+        self.schedule_shared_turn(SHARED_TURN_INPUTS_MAX);
         receiver
     }
 
@@ -71,14 +73,14 @@ impl PartitionHandle {
         let effects = requests.client.read(now, number, read, target, deadline);
         self.perform(&mut requests, now, effects, LogIndex(0));
         drop(requests);
-        self.schedule_shared_turn();
+        self.schedule_shared_turn(READ_TURN_INPUTS_MAX);
         receiver
     }
 
     /// Schedules a turn after the other connections that are ready, so that their requests share one
     /// wake-up, one turn and one entry.
-    fn schedule_shared_turn(&self) {
-        match self.scheduler.waiting_inputs() >= SHARED_TURN_INPUTS_MAX {
+    fn schedule_shared_turn(&self, inputs_max: usize) {
+        match self.scheduler.waiting_inputs() >= inputs_max {
             true => self.scheduler.schedule_turn(),
             false => self.has_requests.notify_one(),
         }
