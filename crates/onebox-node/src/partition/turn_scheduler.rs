@@ -36,7 +36,7 @@ const TURN_INPUTS_MAX: usize = 4_096;
 /// the sync ends. The log could not write their entry earlier anyway.
 const SYNC_ATTEMPTS_MAX: usize = 16;
 /// A large attempt counts as one further attempt for each so many bytes.
-const BYTES_PER_ATTEMPT: usize = 256;
+const BYTES_PER_ATTEMPT: usize = 128;
 
 /// Why the scheduler rejects an input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

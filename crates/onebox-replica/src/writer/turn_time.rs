@@ -66,7 +66,8 @@ impl TurnTime {
         self.used.saturating_sub(self.used_before_task)
     }
 
-    /// Ends the current part before its limit, if it has taken any time.
+    /// Ends the current part before its limit, if it has taken any time. As after the limit, the
+    /// next turn sends its responses before it executes further requests.
     pub(crate) fn end_part(&mut self) {
         self.limit = 0;
     }

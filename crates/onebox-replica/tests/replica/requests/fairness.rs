@@ -175,3 +175,32 @@ fn costly_timers_end_their_turns_and_leave_room_for_requests_and_other_tenants()
     harness.run_until_idle();
     assert_eq!(harness.timers().len(), 0);
 }
+
+/// Each request takes so many microseconds.
+struct RequestTime(u64);
+
+impl Stopwatch for RequestTime {
+    fn lap(&mut self, work: Work) -> u64 {
+        if work == Work::Request { self.0 } else { 0 }
+    }
+}
+
+#[test]
+fn only_a_batch_of_few_callers_gets_its_own_entry() {
+    let cases = [(4, 3_000, 300, 1), (4, 100, 300, 4), (4, 3_000, 100, 4), (12, 3_000, 300, 5)];
+    for (callers, bytes, micros, expected) in cases {
+        let (mut harness, session) = with_tenants(Limits::default());
+        harness.replica.set_stopwatch(Box::new(RequestTime(micros)));
+        let write = |number| harness.send(set(session, number, "key", &vec![1; bytes]));
+        let writes = Vec::from_iter((1..=callers).map(write));
+        harness.turn();
+        harness.sync_frame();
+        harness.turn();
+        let answered = writes.iter().filter(|write| harness.reply(**write).is_some()).count();
+        assert_eq!(answered, expected, "{callers} callers, {bytes} bytes, {micros} µs");
+        harness.run_until_idle();
+        for write in writes {
+            assert_eq!(harness.reply(write).map(was_repeated), Some(Ok(false)));
+        }
+    }
+}
