@@ -606,6 +606,7 @@ enum Value<'e> {
 }
 
 impl<'e> Wire<'e> {
+    #[inline(always)]
     fn next(&mut self) -> Result<Option<(u64, Value<'e>)>, String> {
         if self.0.is_empty() {
             return Ok(None);
@@ -625,7 +626,14 @@ impl<'e> Wire<'e> {
         Ok(Some((tag >> 3, value)))
     }
 
+    #[inline(always)]
     fn number(&mut self) -> Result<u64, String> {
+        let [byte @ 0..0x80, rest @ ..] = self.0 else { return self.long_number() };
+        self.0 = rest;
+        Ok(u64::from(*byte))
+    }
+
+    fn long_number(&mut self) -> Result<u64, String> {
         let mut number = 0u64;
         for (position, byte) in self.0.iter().take(10).enumerate() {
             number |= u64::from(byte & 0x7f) << (7 * position);
@@ -637,6 +645,7 @@ impl<'e> Wire<'e> {
         Err("a number has more than 10 bytes or is truncated".to_owned())
     }
 
+    #[inline]
     fn take(&mut self, length: u64) -> Result<&'e [u8], String> {
         let length = usize::try_from(length).ok().filter(|length| *length <= self.0.len());
         let length = length.ok_or_else(|| "a field is longer than its message".to_owned())?;
