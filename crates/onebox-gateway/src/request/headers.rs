@@ -123,7 +123,7 @@ impl RequestHeaders {
 fn reject_misspelled(headers: &HeaderMap) -> Result<(), Box<Problem>> {
     let known = [&TENANT.name, &READ.name, &AT_LEAST.name, &TIMEOUT.name];
     let is_misspelled = |name: &&HeaderName| {
-        let rest = name.as_str().strip_prefix("x-").unwrap_or(name.as_str()).strip_prefix("onebox");
+        let rest = name.as_str().trim_start_matches("x-").strip_prefix("onebox");
         rest.is_some_and(|rest| rest.starts_with(['-', '_']))
             && !known.contains(name)
             && ![&REQUEST_ID, &POSITION, &REPEATED].contains(name)
