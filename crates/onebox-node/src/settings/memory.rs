@@ -8,7 +8,16 @@ const OTHER_BYTES: u64 = 256 << 20;
 /// The smallest size to which a default is lowered.
 const CACHE_BYTES_MIN: usize = 16 << 20;
 
+/// Beside caches of this size, the freed memory of a few flushes is a small cost.
+const LARGE_CACHE_BYTES_MIN: usize = 1 << 30;
+
 impl Settings {
+    /// Returns true if the allocator may keep freed memory in a process that can use so many bytes.
+    pub(crate) fn has_spare_memory(&self, memory: u64) -> bool {
+        let cache_bytes = self.cache_bytes_in(memory);
+        cache_bytes >= LARGE_CACHE_BYTES_MIN && cache_bytes as u64 <= memory / 2
+    }
+
     /// Returns the size of the caches in a process that can use so many bytes.
     pub(crate) fn cache_bytes_in(&self, memory: u64) -> usize {
         let share = usize::try_from(memory / 100 * u64::from(self.cache_percent)).unwrap_or(0);
@@ -40,6 +49,16 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_large_caches_in_a_larger_memory_leave_spare_memory() {
+        let is_spare = |cache_mib: usize, gib: u64| {
+            Settings { cache_bytes: cache_mib << 20, ..Settings::default() }
+                .has_spare_memory(gib << 30)
+        };
+        assert!(is_spare(256, 16) && is_spare(1024, 2));
+        assert!(!is_spare(256, 4) && !is_spare(64, 16) && !is_spare(3072, 4));
+    }
 
     /// Returns `cache_bytes`, `flush_bytes` and `dirty_bytes_max` in MiB.
     fn fitted(settings: Settings, limit_mib: u64, partitions: u32) -> [usize; 3] {

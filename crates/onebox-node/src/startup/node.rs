@@ -69,6 +69,9 @@ pub fn serve(
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
     crate::machine::held_abort::install();
     crate::machine::huge_pages::withhold();
+    if settings.has_spare_memory(crate::machine::memory_limit::usable_memory()) {
+        onebox_allocator::keep_freed_memory();
+    }
     let runtime = network_runtime(settings)?;
     // The task starts now, so that it receives signals that arrive during the start.
     let stop = runtime.spawn(erased::task(stop));
