@@ -65,10 +65,10 @@ impl Kafka {
     ) -> Completion {
         let Some(brokers) = self.0.clone() else {
             let error = if cfg!(feature = "kafka") { NO_BROKERS } else { NO_FEATURE };
-            return Completion::Failed(error.to_owned());
+            return Completion::failed(error);
         };
         let result = erased::spawn_blocking(move || work(&*brokers)).await;
-        result.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(Completion::Failed)
+        result.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(Completion::failed)
     }
 }
 

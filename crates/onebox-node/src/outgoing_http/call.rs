@@ -61,7 +61,7 @@ impl OutgoingHttp {
             answer.map_err(|_| no_response(endpoint.timeout))?
         };
         let answer = timeout(left, attempt).await.unwrap_or_else(|_| Err(no_response(left)));
-        answer.map_or_else(Completion::Failed, Completion::Answered)
+        answer.map_or_else(Completion::failed, Completion::Answered)
     }
 
     async fn exchange(

@@ -10,7 +10,7 @@ use base64::Engine;
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 use onebox_gateway::erased;
-use onebox_replica::capabilities::deliveries::dispatcher::Completion;
+use onebox_replica::capabilities::deliveries::dispatcher::{Completion, Failure, FailureKind};
 use onebox_service::Time;
 use onebox_service::delivery::CommittedEvent;
 use standardwebhooks::Webhook;
@@ -48,7 +48,7 @@ impl OutgoingHttp {
         let sign = |secret| Webhook::new(secret)?.sign(&id, now.as_secs() as i64, &event.json);
         let signatures = match secrets.map(sign).collect::<Result<Vec<_>, _>>() {
             Ok(signatures) => signatures.join(" "),
-            Err(error) => return Completion::Failed(format!("cannot sign the event: {error}")),
+            Err(error) => return Completion::failed(format!("cannot sign the event: {error}")),
         };
         let request = Request::post(url)
             .header(header::CONTENT_TYPE, "application/cloudevents+json")
@@ -59,20 +59,19 @@ impl OutgoingHttp {
         let (head, body) = match response.unwrap_or_else(|_| Err(no_response(self.webhook_timeout)))
         {
             Ok(response) => response.into_parts(),
-            Err(error) => return Completion::Failed(error),
+            Err(error) => return Completion::failed(error),
         };
         self.discard(body).await;
+        let kind = match head.status {
+            status if status.is_success() => return Completion::Posted,
+            StatusCode::GONE => FailureKind::Gone,
+            status if is_temporary(status) => FailureKind::Temporary,
+            _ => FailureKind::Rejected,
+        };
         let error = format!("the receiver returned {} for event {}", head.status, event.sequence);
-        match (head.status, retry_after(&head.headers, SystemTime::now())) {
-            (status, _) if status.is_success() => Completion::Posted,
-            (StatusCode::GONE, _) => Completion::Gone(error),
-            (status, Some(delay)) => {
-                let is_rejection = !is_temporary(status);
-                Completion::Postponed { error, micros: micros(delay), is_rejection }
-            }
-            (status, None) if !is_temporary(status) => Completion::Rejected(error),
-            (_, None) => Completion::Failed(error),
-        }
+        let pause = retry_after(&head.headers, SystemTime::now());
+        let retry_after = pause.filter(|_| kind != FailureKind::Gone).map_or(0, micros);
+        Completion::Failed(Failure { retry_after, ..Failure::new(kind, error) })
     }
 
     async fn discard(&self, body: Body) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use onebox_gateway::{Backend, EventsQuery, SharedPort, erased};
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Answer, Completion, Dispatcher, DispatcherConfig, TaskId,
+    Action, Answer, Completion, Dispatcher, DispatcherConfig, Failure, TaskId,
 };
 use onebox_service::delivery::{BATCH_BYTES, DeliveryCommand, Operation};
 use onebox_service::{Schema, pushed};
@@ -73,10 +73,7 @@ pub(crate) fn run(
         interval = if leads && !is_idle { POLL_INTERVAL } else { IDLE_INTERVAL };
         handle.dispatcher_bell.set_armed(leads && is_idle);
         for (id, completion) in first.into_iter().chain(completions.try_iter()) {
-            if let Completion::Failed(error)
-            | Completion::Rejected(error)
-            | Completion::Gone(error)
-            | Completion::Postponed { error, .. } = &completion
+            if let Completion::Failed(Failure { error, .. }) = &completion
                 && !handle.is_stopping()
                 && may_warn()
             {

@@ -16,6 +16,7 @@ mod outbox;
 mod parallel_webhook;
 mod producer;
 mod resend;
+mod retry;
 mod slots;
 mod value_queues;
 mod webhook;
@@ -38,8 +39,9 @@ use self::calls::Calls;
 pub use self::calls::{Answer, CALLS_IN_PROGRESS_DEFAULT};
 pub use self::consumer::{Fetch, OtherPartitions};
 pub use self::producer::Produce;
+use self::retry::{Backoff, RETRY_FIRST};
+pub use self::retry::{Failure, FailureKind};
 use self::slots::Slots;
-use super::shortened;
 use crate::capabilities::moves::Residence;
 use crate::capabilities::recovery;
 use crate::capabilities::timelines;
@@ -47,8 +49,6 @@ use crate::limits::{ACTIONS_IN_PROGRESS_MAX, ACTIVE_ROWS_PER_POLL_MAX, PARALLEL_
 use crate::log::rows;
 use crate::tenants::directory;
 
-/// Microseconds until the first retry. Each further retry waits twice as long.
-const RETRY_FIRST: u64 = 100_000;
 /// Microseconds after which a task that waits checks for commands of operators.
 const CHECK_INTERVAL: u64 = 500_000;
 /// Milliseconds for which a read waits for new events.
@@ -169,26 +169,20 @@ pub enum Completion {
     Fetched(FetchedRecords),
     /// The receiver has accepted the event, or the broker all events.
     Posted,
-    /// The receiver is working, and has rejected the event for this reason.
-    Rejected(String),
-    /// The receiver has rejected the event with the status 410.
-    Gone(String),
-    /// The receiver has not accepted the event, and has requested a pause.
-    Postponed {
-        /// The reason.
-        error: String,
-        /// The length of the pause.
-        micros: u64,
-        /// False if the receiver is down or overloaded.
-        is_rejection: bool,
-    },
-    /// The action failed for this reason. It may have taken effect, or may still do so.
-    Failed(String),
+    /// The action has not succeeded.
+    Failed(Failure),
+}
+
+impl Completion {
+    /// Creates a [temporary](FailureKind::Temporary) failure.
+    pub fn failed(error: impl Into<String>) -> Completion {
+        Completion::Failed(Failure::new(FailureKind::Temporary, error))
+    }
 }
 
 impl From<Refusal> for Completion {
     fn from(refusal: Refusal) -> Completion {
-        Completion::Failed(shortened(&format!("{}: {}", refusal.code.name(), refusal.message)))
+        Completion::Failed(refusal.into())
     }
 }
 
@@ -276,27 +270,6 @@ impl TaskContext<'_> {
         let (limit, wait_ms) = (self.config.batch_max as u32, self.wait_ms);
         let read = ReadEvents { after: after.to_owned(), types: types.to_vec(), limit, wait_ms };
         Step::Perform(Box::new(Action::Read(Address::new(service, &self.own.tenant), read)))
-    }
-}
-
-/// The delay after consecutive failures.
-#[derive(Debug, Default)]
-struct Backoff {
-    failures: u32,
-    failed_at: u64,
-    /// The delay that the receiver has requested.
-    delay_min: u64,
-}
-
-impl Backoff {
-    fn fail(&mut self, now: u64) {
-        *self = Backoff { failures: self.failures.saturating_add(1), failed_at: now, delay_min: 0 };
-    }
-
-    /// Returns the time of the next attempt, unless it has come.
-    fn waits_until(&self, now: u64, delay_max: u64) -> Option<u64> {
-        let delay = RETRY_FIRST << self.failures.checked_sub(1)?.min(32);
-        Some(self.failed_at + delay.min(delay_max).max(self.delay_min)).filter(|until| *until > now)
     }
 }
 

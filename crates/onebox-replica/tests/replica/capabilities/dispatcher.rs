@@ -5,7 +5,7 @@ use std::sync::Arc;
 use onebox_replica::Limits;
 use onebox_replica::capabilities::deliveries::census::{Census, Part, Stuck};
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Completion, Dispatcher, DispatcherConfig, TaskKind,
+    Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, TaskKind,
 };
 use onebox_replica::limits::{CENSUS_ROWS_PER_STEP_MAX, RETURNED_MESSAGES_MAX};
 use onebox_service::delivery::{
@@ -88,7 +88,7 @@ impl Courier {
             Action::Produce(_) | Action::Fetch(_) => unreachable!("these tests have no topics"),
             Action::Read(_, read) => self.read(&read.after).map(Completion::Read),
             Action::Post { event, .. } if self.events[event.sequence as usize - 1] == REFUSED => {
-                Ok(Completion::Rejected("422".to_owned()))
+                Ok(Completion::Failed(Failure::new(FailureKind::Rejected, "422")))
             }
             Action::Post { event, .. } => {
                 self.posted.push(event.sequence);

@@ -2,7 +2,7 @@
 
 use onebox_replica::Limits;
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Completion, Dispatcher, DispatcherConfig, TaskKind,
+    Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, TaskKind,
 };
 use onebox_replica::limits::{OPEN_VALUES_MAX, PARALLEL_ACTIONS_MAX, QUEUED_EVENT_BYTES_MAX};
 use onebox_service::delivery::{
@@ -102,7 +102,7 @@ fn the_backlog_of_a_failing_value_stops_no_other_value_and_is_read_again() {
     let values = Vec::from_iter((1..=1_500).map(|it| if it % 10 == 0 { it % 3 + 1 } else { 0 }));
     let mut accepted = Vec::new();
     dispatch(harness, &values, |sequence| match sequence {
-        1 => Some(Completion::Rejected("422".to_owned())),
+        1 => Some(Completion::Failed(Failure::new(FailureKind::Rejected, "422"))),
         _ => {
             accepted.push(sequence);
             Some(Completion::Posted)

@@ -405,7 +405,7 @@ impl Simulation {
                             DeliveryResponse::decode(&response[..]).expect("the response is valid"),
                         ),
                         CallResult::Refused(refusal) => refusal.into(),
-                        CallResult::Unknown => Completion::Failed("timeout".to_owned()),
+                        CallResult::Unknown => Completion::failed("timeout"),
                     };
                     self.schedule_completion(origin, completion);
                 }

@@ -4,7 +4,9 @@
 //! Commands pass through a simulated gateway, with the faults of its network. While faults are
 //! injected, any action can also fail, or time out and take effect later.
 
-use onebox_replica::capabilities::deliveries::dispatcher::{Action, Completion};
+use onebox_replica::capabilities::deliveries::dispatcher::{
+    Action, Completion, Failure, FailureKind,
+};
 use onebox_replica::{Clock, Input};
 use onebox_service::attempt::Command;
 use onebox_service::delivery::{
@@ -71,7 +73,7 @@ impl Simulation {
     pub(crate) fn schedule_action(&mut self, mut origin: Origin, action: Action) {
         let mut delay = ACTION_DELAY;
         if self.fails_one_in(LATE_ONE_IN) {
-            self.schedule_completion(origin.clone(), Completion::Failed("timeout".to_owned()));
+            self.schedule_completion(origin.clone(), Completion::failed("timeout"));
             (origin.has_timed_out, delay) = (true, self.random.below(LATE_MAX));
         }
         self.at(self.now + delay, Event::Action(Box::new((origin, action))));
@@ -89,7 +91,7 @@ impl Simulation {
         let sender = self.partitions[origin.replica.partition].checker.ids[&origin.task.tenant];
         let service = self.service.schema().name;
         let completion = match action {
-            _ if self.fails_one_in(LATE_ONE_IN) => Completion::Failed("no connection".to_owned()),
+            _ if self.fails_one_in(LATE_ONE_IN) => Completion::failed("no connection"),
             Action::Execute(
                 to,
                 DeliveryCommand { operation: Some(Operation::Receive(batch)), .. },
@@ -160,15 +162,16 @@ impl Simulation {
         let Tenant { history, accepted, .. } = &self.tenants.all[tenant];
         self.require(history.webhook.check_order(sequence, accepted));
         if sequence.is_multiple_of(REJECTED) && self.fails_one_in(1) {
-            let error = "the event is invalid".to_owned();
-            return match self.random.below(8) {
-                0 => Completion::Gone(error),
-                1 => {
-                    let micros = self.random.below(500_000);
-                    Completion::Postponed { error, micros, is_rejection: micros.is_multiple_of(2) }
-                }
-                _ => Completion::Rejected(error),
-            };
+            let mut failure = Failure::new(FailureKind::Rejected, "the event is invalid");
+            match self.random.below(8) {
+                0 => failure.kind = FailureKind::Gone,
+                1 => failure.retry_after = self.random.below(500_000),
+                _ => {}
+            }
+            if !failure.retry_after.is_multiple_of(2) {
+                failure.kind = FailureKind::Temporary;
+            }
+            return Completion::Failed(failure);
         }
         self.tally.meet(Capability::Webhooks);
         self.tenants.all[tenant].accepted.insert(sequence);

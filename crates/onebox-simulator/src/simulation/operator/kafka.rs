@@ -60,7 +60,7 @@ impl Simulation {
             self.require(is_in_order);
             if fails_after == Some(position) {
                 self.tally.reach("kafka: batches written in part");
-                return Completion::Failed("the broker has failed".to_owned());
+                return Completion::failed("the broker has failed");
             }
         }
         Completion::Posted

@@ -97,7 +97,7 @@ impl Simulation {
                     Err((status, body)) => answer(status, Err(body), 0),
                 }
             }
-            HangsBefore | HangsAfter => Completion::Failed("timeout".to_owned()),
+            HangsBefore | HangsAfter => Completion::failed("timeout"),
             FailsBefore | FailsAfter => error(500, 0),
             Throttles => error(429, self.random.below(TIMEOUT)),
             Garbles => error(200, 0),

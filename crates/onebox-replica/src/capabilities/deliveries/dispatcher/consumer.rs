@@ -80,10 +80,10 @@ impl Task for ConsumerTask {
             Completion::Fetched(fetched) => self.store_if_new(fetched),
             Completion::Executed(_) | Completion::Failed(_) if self.stores_error => {}
             Completion::Executed(_) => self.backoff = Backoff::default(),
-            Completion::Failed(error) => {
+            Completion::Failed(failure) => {
                 self.backoff.fail(now);
                 self.stores_error = true;
-                let (lag, error) = (self.lag, shortened(&error));
+                let (lag, error) = (self.lag, shortened(&failure.error));
                 self.store_if_new(FetchedRecords { lag, error, ..FetchedRecords::default() });
             }
             other => unreachable!("a fetch or a command cannot end with {other:?}"),

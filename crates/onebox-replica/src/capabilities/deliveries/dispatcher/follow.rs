@@ -2,13 +2,13 @@
 //!
 //! The task needs no lease, because the leader executes events only at the stored position.
 
-use onebox_service::Fault;
 use onebox_service::delivery::{
     DeliveryCommand, EventsPage, FollowedEvents, Operation, Source, is_idle_store_due, is_parked,
 };
 use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::{Code, Fault, Refusal};
 
-use super::{Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
+use super::{Backoff, CHECK_INTERVAL, Completion, Failure, Step, Task, TaskContext};
 
 pub(super) struct FollowTask {
     types: Vec<String>,
@@ -82,11 +82,11 @@ impl Task for FollowTask {
                 if !page.deleted_until.is_empty() && self.row.position.is_empty() =>
             {
                 let error = format!(
-                    "OUT_OF_RANGE: the service has deleted its oldest events; to continue without \
-                     them, run `messages seek` with the position {}",
+                    "the service has deleted its oldest events; to continue without them, run \
+                     `messages seek` with the position {}",
                     page.deleted_until
                 );
-                self.complete(now, Completion::Failed(error));
+                self.complete(now, Refusal::platform(Code::OutOfRange, error).into());
             }
             Completion::Read(mut page) => {
                 self.passed += page.passed_or_many();
@@ -100,7 +100,7 @@ impl Task for FollowTask {
                 }
             }
             Completion::Executed(_) => {}
-            Completion::Failed(error) => {
+            Completion::Failed(Failure { error, .. }) => {
                 self.backoff.fail(now);
                 // A restore of the source may have lost the searched part of its log.
                 self.searched.clone_from(&self.row.position);
@@ -109,12 +109,7 @@ impl Task for FollowTask {
                     self.store(now, EventsPage { next, ..EventsPage::default() }, error);
                 }
             }
-            Completion::Answered(_)
-            | Completion::Fetched(_)
-            | Completion::Posted
-            | Completion::Rejected(_)
-            | Completion::Gone(_)
-            | Completion::Postponed { .. } => {
+            Completion::Answered(_) | Completion::Fetched(_) | Completion::Posted => {
                 unreachable!("the task of a followed service sends no webhooks")
             }
         }

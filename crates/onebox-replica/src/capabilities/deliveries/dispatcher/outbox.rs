@@ -76,15 +76,12 @@ impl Task for OutboxTask {
                 self.backoff = Backoff::default();
                 (response.receipts, String::new())
             }
-            Completion::Failed(error) if error == outbox.error => return,
-            Completion::Failed(error) => (Vec::new(), error),
+            Completion::Failed(failure) if failure.error == outbox.error => return,
+            Completion::Failed(failure) => (Vec::new(), failure.error),
             Completion::Read(_)
             | Completion::Answered(_)
             | Completion::Fetched(_)
-            | Completion::Posted
-            | Completion::Rejected(_)
-            | Completion::Gone(_)
-            | Completion::Postponed { .. } => {
+            | Completion::Posted => {
                 unreachable!("the task of an outbox only sends commands")
             }
         };

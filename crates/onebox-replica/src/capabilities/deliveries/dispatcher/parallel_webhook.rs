@@ -7,22 +7,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use onebox_service::Fault;
 use onebox_service::delivery::{
-    Acquire, Advance, CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, Subscription,
-    SubscriptionAction, is_idle_store_due,
+    Advance, DeliveryResponse, EventsPage, Subscription, SubscriptionAction, is_idle_store_due,
 };
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::ordering::{Mark, OrderingField, PageSummary, short_value};
-use onebox_service::{Fault, Time};
 
 use super::resend::Resend;
-use super::value_queues::{Failure, Queue, ValueQueues};
-use super::webhook::STORE_INTERVAL;
-use super::{
-    Action, Backoff, CHECK_INTERVAL, Completion, DispatcherConfig, Step, Task, TaskContext,
-};
+use super::retry::{Failure, has_room_to_park};
+use super::value_queues::{Queue, ValueQueues};
+use super::webhook::{STORE_INTERVAL, acquire, command, post};
+use super::{Backoff, CHECK_INTERVAL, Completion, DispatcherConfig, Step, Task, TaskContext};
 use crate::capabilities::deliveries::open_values::OpenValues;
-use crate::limits::PARKED_EVENTS_MAX;
 
 pub(super) struct ParallelWebhookTask {
     config: DispatcherConfig,
@@ -130,11 +127,7 @@ impl Task for ParallelWebhookTask {
         let next = match &mut self.lease {
             Some(lease) => lease.next_work(context, &busy)?,
             None if busy.has_command || wake.is_some() => None,
-            None => {
-                let Subscription { epoch, position, .. } = stored;
-                let acquire = Acquire { epoch, position, ..Acquire::default() };
-                Some((Work::Command(None), command(context, SubscriptionAction::Acquire(acquire))))
-            }
+            None => Some((Work::Command(None), acquire(context, stored))),
         };
         let Some((work, Step::Perform(action))) = next else {
             wake = wake.or_else(|| self.lease.as_ref()?.next_time(context));
@@ -157,7 +150,7 @@ impl Task for ParallelWebhookTask {
                 Completion::Read(page) => {
                     lease.add_page(now, (purpose, after), page, self.config.batch_max);
                 }
-                Completion::Failed(error) => lease.fail_read(now, purpose, error),
+                Completion::Failed(failure) => lease.fail_read(now, purpose, failure),
                 other => unreachable!("{other:?} is not the result of a read"),
             },
             (Some(Work::Post(purpose, value)), Some(lease)) => {
@@ -265,10 +258,10 @@ impl Lease {
             .due_values(context, busy)
             .filter_map(|(value, queue)| Some((value, queue, queue.next_event()?)))
             .min_by_key(|(_, it, event)| {
-                (!it.is_failing(), it.backoff().failed_at, event.sequence)
+                (!it.is_failing(), it.backoff().failed_at(), event.sequence)
             })?;
         let purpose = if queue.is_failing() { Purpose::Again } else { Purpose::First };
-        Some(self.post(purpose, value.clone(), event))
+        Some((Work::Post(purpose, value.clone()), post(&self.row, event)))
     }
 
     fn next_resend(&self, context: &TaskContext<'_>, busy: &Busy<'_>) -> Option<(Work, Step)> {
@@ -278,7 +271,8 @@ impl Lease {
         }
         let event = self.resend.due_event(context).filter(|_| !busy.is_resending)?;
         let value = short_value(self.field.value_of(event));
-        (!busy.values.contains(&value)).then(|| self.post(Purpose::Resend, value, event))
+        (!busy.values.contains(&value))
+            .then(|| (Work::Post(Purpose::Resend, value), post(&self.row, event)))
     }
 
     /// Reads events, because a request is free and no due value has an event in memory.
@@ -314,18 +308,11 @@ impl Lease {
         })
     }
 
-    fn post(&self, purpose: Purpose, value: String, event: &CommittedEvent) -> (Work, Step) {
-        let (url, secret, event) = (self.row.url.clone(), self.row.secret.clone(), event.clone());
-        let old_secret = (self.row.old_secret.clone(), Time(self.row.old_secret_until));
-        let action = Action::Post { url, secret, old_secret, event };
-        (Work::Post(purpose, value), Step::Perform(Box::new(action)))
-    }
-
     /// Stores the progress, together with the result of a resend or with one event to park.
     fn store(&mut self, context: &TaskContext<'_>) -> (Work, Step) {
         let (resent, mut park) = self.resend.take_result().unwrap_or_default();
         let value = if resent == 0 { self.parking.pop_first() } else { None };
-        if let Some(value) = value.as_ref().filter(|_| self.has_room_to_park()) {
+        if let Some(value) = value.as_ref().filter(|_| has_room_to_park(&self.row)) {
             park = self.queues.finish(value);
         }
         let read_error = self.failed_reads.values().map(|(_, error)| error.as_str()).next();
@@ -340,10 +327,6 @@ impl Lease {
         };
         (self.has_changed, self.stored_at, self.passed) = (false, context.now, 0);
         (Work::Command(value), command(context, SubscriptionAction::Advance(advance)))
-    }
-
-    fn has_room_to_park(&self) -> bool {
-        (self.row.parked as usize) < PARKED_EVENTS_MAX
     }
 
     fn add_page(
@@ -371,45 +354,32 @@ impl Lease {
         }
     }
 
-    fn fail_read(&mut self, now: u64, purpose: Purpose, error: String) {
-        if purpose == Purpose::Resend && self.resend.search_from_beginning(&error) {
+    fn fail_read(&mut self, now: u64, purpose: Purpose, failure: Failure) {
+        if purpose == Purpose::Resend && self.resend.search_from_beginning(&failure) {
             return;
         }
         let (backoff, last_error) = self.failed_reads.entry(purpose).or_default();
         backoff.fail(now);
-        self.has_changed |= *last_error != error;
-        *last_error = error;
+        self.has_changed |= *last_error != failure.error;
+        *last_error = failure.error;
     }
 
     fn complete_post(&mut self, now: u64, purpose: Purpose, value: String, completion: Completion) {
-        let failed =
-            |error, is_rejection, delay_min| Some(Failure { error, is_rejection, delay_min });
         let failure = match completion {
             Completion::Posted => None,
-            Completion::Gone(error) if self.row.pauses_if_gone => {
-                self.pauses = true;
-                failed(error, false, 0)
-            }
-            Completion::Rejected(error) | Completion::Gone(error) => failed(error, true, 0),
-            Completion::Postponed { error, micros, is_rejection } => {
-                failed(error, is_rejection, micros)
-            }
-            Completion::Failed(error) => failed(error, false, 0),
+            Completion::Failed(failure) => Some(failure),
             other => unreachable!("{other:?} is not the result of a post"),
         };
         self.has_changed = true;
+        self.pauses |= failure.as_ref().is_some_and(|it| it.pauses(&self.row));
         if purpose == Purpose::Resend {
-            return self.resend.complete_post(now, failure);
+            return self.resend.complete_post(now, failure, &self.row);
         }
         let Some(failure) = failure else { return drop(self.queues.finish(&value)) };
-        if self.queues.fail(now, &value, &failure, &self.row) && self.has_room_to_park() {
+        if self.queues.fail(now, &value, &failure, &self.row) {
             self.parking.insert(value);
         } else {
             self.queues.unload(&value);
         }
     }
-}
-
-fn command(context: &TaskContext<'_>, action: SubscriptionAction) -> Step {
-    context.execute(DeliveryCommand::subscription(context.name, action))
 }

@@ -1,14 +1,13 @@
-//! Sends the parked events of a parallel webhook again, one after the other, while its other events
-//! continue.
+//! Sends the parked events of a webhook again, one after the other.
 
-use onebox_service::delivery::{CommittedEvent, EventsPage, ParkedEvent};
+use onebox_service::delivery::{CommittedEvent, EventsPage, ParkedEvent, Subscription};
 use onebox_service::{Code, Fault};
 
-use super::value_queues::Failure;
-use super::webhook::GIVEN_UP;
-use super::{Backoff, TaskContext};
+use super::{Backoff, Failure, TaskContext};
 use crate::capabilities::deliveries::subscriptions::parked_events;
-use crate::limits::RETRY_AFTER_MAX;
+
+/// The error of a parked event that the log no longer has.
+const GIVEN_UP: &str = "the original event is given up; another `resend` removes it from this list";
 
 #[derive(Default)]
 pub(super) enum Resend {
@@ -53,9 +52,14 @@ impl Resend {
     }
 
     /// Returns true if the position before the event is given up. The event itself may be left.
-    pub(super) fn search_from_beginning(&mut self, error: &str) -> bool {
+    pub(super) fn search_from_beginning(&mut self, failure: &Failure) -> bool {
         let Resend::Searching(parked) = self else { return false };
-        error.starts_with(Code::OutOfRange.name()) && !std::mem::take(&mut parked.after).is_empty()
+        failure.code == Some(Code::OutOfRange) && !std::mem::take(&mut parked.after).is_empty()
+    }
+
+    pub(super) fn event(&self) -> Option<&CommittedEvent> {
+        let Resend::Posting(_, event, _) = self else { return None };
+        Some(event)
     }
 
     pub(super) fn due_event(&self, context: &TaskContext<'_>) -> Option<&CommittedEvent> {
@@ -66,16 +70,15 @@ impl Resend {
             .then_some(&**event)
     }
 
-    pub(super) fn complete_post(&mut self, now: u64, failure: Option<Failure>) {
+    pub(super) fn complete_post(&mut self, now: u64, failure: Option<Failure>, row: &Subscription) {
         let Resend::Posting(parked, event, mut backoff) = std::mem::take(self) else { return };
         *self = match failure {
             None => Resend::Done(parked.sequence, None),
-            Some(Failure { error, is_rejection: true, .. }) => {
-                Resend::Done(parked.sequence, Some(ParkedEvent { error, ..parked }))
+            Some(failure) if failure.rejects(row) => {
+                Resend::Done(parked.sequence, Some(ParkedEvent { error: failure.error, ..parked }))
             }
-            Some(Failure { error, delay_min, .. }) => {
-                backoff.fail(now);
-                backoff.delay_min = delay_min.min(RETRY_AFTER_MAX);
+            Some(Failure { error, retry_after, .. }) => {
+                backoff.postpone(now, retry_after);
                 Resend::Posting(ParkedEvent { error, ..parked }, event, backoff)
             }
         };
@@ -83,8 +86,8 @@ impl Resend {
 
     /// Returns the reason why the receiver has not responded to the event, or an empty text.
     pub(super) fn error(&self) -> &str {
-        let Resend::Posting(parked, _, Backoff { failures: 1.., .. }) = self else { return "" };
-        &parked.error
+        let Resend::Posting(parked, _, backoff) = self else { return "" };
+        if backoff.failed_at().is_some() { &parked.error } else { "" }
     }
 
     pub(super) fn has_result(&self) -> bool {

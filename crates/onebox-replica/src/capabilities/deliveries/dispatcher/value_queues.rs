@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 use onebox_service::delivery::{CommittedEvent, ParkedEvent, Subscription};
 use onebox_service::ordering::{Mark, PageSummary, ValueProgress};
 
-use super::Backoff;
+use super::retry::{Backoff, Failure, Patience};
 use crate::capabilities::deliveries::open_values::OpenValues;
 use crate::capabilities::deliveries::shortened;
-use crate::limits::{QUEUED_EVENT_BYTES_MAX, RETRY_AFTER_MAX, SECOND};
+use crate::limits::QUEUED_EVENT_BYTES_MAX;
 
 pub(super) struct ValueQueues {
     open: OpenValues,
@@ -28,16 +28,7 @@ pub(super) struct Queue {
     /// The events of the value up to this mark are finished or queued.
     loaded: Mark,
     backoff: Backoff,
-    /// The time of the first rejection of the next event. Under a new lease, the time begins again.
-    rejected_at: Option<u64>,
-}
-
-/// A request that the receiver has not accepted.
-pub(super) struct Failure {
-    pub(super) error: String,
-    pub(super) is_rejection: bool,
-    /// The pause that the receiver has requested, in microseconds.
-    pub(super) delay_min: u64,
+    patience: Patience,
 }
 
 impl ValueQueues {
@@ -90,7 +81,7 @@ impl ValueQueues {
         let (open, queue) = (self.open.values.get_mut(value)?, self.queues.get_mut(value)?);
         let (before, event) = queue.events.pop_front()?;
         self.bytes -= size(&event);
-        (queue.backoff, queue.rejected_at) = (Backoff::default(), None);
+        (queue.backoff, queue.patience) = Default::default();
         (open.finished, open.rejections) = (queue.finished().clone(), 0);
         let error = std::mem::take(&mut open.error);
         if open.finished.sequence >= open.last {
@@ -112,16 +103,12 @@ impl ValueQueues {
         let found = self.open.values.get_mut(value).zip(self.queues.get_mut(value));
         let (open, queue) = found.expect("a value with a request in progress is open");
         open.error = shortened(&failure.error);
-        queue.backoff.fail(now);
-        queue.backoff.delay_min = failure.delay_min.min(RETRY_AFTER_MAX);
-        if !failure.is_rejection {
+        queue.backoff.postpone(now, failure.retry_after);
+        if !failure.rejects(row) {
             return false;
         }
         open.rejections = open.rejections.saturating_add(1);
-        let rejected_at = *queue.rejected_at.get_or_insert(now);
-        (row.park_after > 0 || row.park_after_seconds > 0)
-            && open.rejections >= row.park_after
-            && now >= rejected_at + u64::from(row.park_after_seconds) * SECOND
+        queue.patience.reject(now, open.rejections, row)
     }
 
     /// Frees the memory of a failing value for the other values, if it is scarce.
@@ -150,7 +137,7 @@ impl Queue {
     }
 
     pub(super) fn is_failing(&self) -> bool {
-        self.backoff.failures > 0
+        self.backoff.failed_at().is_some()
     }
 
     pub(super) fn backoff(&self) -> &Backoff {

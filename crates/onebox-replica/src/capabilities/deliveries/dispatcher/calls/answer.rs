@@ -15,9 +15,8 @@ use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallResult, DueCall, EndpointCalled, refusal_of_status};
 
-use crate::capabilities::deliveries::dispatcher::{Completion, RETRY_FIRST};
+use crate::capabilities::deliveries::dispatcher::{Completion, retry};
 use crate::capabilities::deliveries::shortened;
-use crate::limits::RETRY_AFTER_MAX;
 
 /// Bytes of an endpoint's error that the `reason` of a reply keeps.
 const CALL_REASON_BYTES_MAX: usize = 4 * 1024;
@@ -45,7 +44,7 @@ pub(super) struct Attempt {
 impl Attempt {
     pub(super) fn new(row: &DueCall, call: &EndpointCalled, delay_max: u64) -> Attempt {
         let DueCall { number, due, failures, .. } = *row;
-        let longest = (RETRY_FIRST << failures.min(32)).min(delay_max);
+        let longest = retry::delay(failures, delay_max);
         // Calls that have failed together do not return together.
         let jitter = xxhash_rust::xxh3::xxh3_64_with_seed(call.key.as_bytes(), due);
         let (key, delay) = (call.key.clone(), longest - jitter % (longest / 4 + 1));
@@ -59,7 +58,7 @@ impl Attempt {
     pub(super) fn complete(self, completion: Completion) -> CallResult {
         let Answer { status, body, retry_after } = match completion {
             Completion::Answered(answer) => answer,
-            Completion::Failed(error) => return self.retry(&error, 0),
+            Completion::Failed(failure) => return self.retry(&failure.error, failure.retry_after),
             other => unreachable!("a call has completed with {other:?}"),
         };
         let text = match body {
@@ -96,7 +95,7 @@ impl Attempt {
     }
 
     fn retry(self, error: &str, retry_after: u64) -> CallResult {
-        let delay = self.result.delay.max(retry_after.min(RETRY_AFTER_MAX));
+        let delay = retry::with_pause(self.result.delay, retry_after);
         CallResult { error: shortened(error), delay, ..self.result }
     }
 
