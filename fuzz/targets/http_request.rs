@@ -17,7 +17,7 @@ use onebox_gateway::{
     Answer, Backend, Call, EventsQuery, GatewaySettings, Health, Metrics, Pending, RequestOutcome,
 };
 use onebox_service::delivery::EventsPage;
-use onebox_service::{Caller, Code, Refusal, Service};
+use onebox_service::{Caller, Refusal, Service};
 use tokio::runtime::{Builder, Runtime};
 
 static RUNTIME: LazyLock<Runtime> =
@@ -70,7 +70,7 @@ fn frame(flag: u8, message: &[u8]) -> Vec<u8> {
 struct Node(Arc<dyn Service>);
 
 fn refusal() -> Refusal {
-    Refusal::platform(Code::InvalidArgument, onebox_service::budget::KEY_TOO_LONG)
+    onebox_service::Reason::KeyTooLong.refusal("a key is too long")
 }
 
 fn answer() -> Pending<Answer> {

@@ -25,7 +25,7 @@ use onebox_gateway::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 use onebox_service::delivery::{
     COMMAND_BYTES_MAX, DeliveryResponse, EventsPage, MessageBatch, ReadEvents,
 };
-use onebox_service::{Address, Code, Refusal};
+use onebox_service::{Address, Code, Reason, Refusal, released_texts};
 use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::Semaphore;
@@ -221,11 +221,30 @@ fn refusal_of(status: StatusCode, body: &[u8]) -> Refusal {
     let problem: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     let code = Code::ALL.into_iter().find(|code| problem["code"] == code.name());
     let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
-    Refusal::platform(code.unwrap_or(Code::Unavailable), detail)
+    match problem["reason"].as_str().and_then(Reason::from_name) {
+        Some(reason) => reason.refusal(detail),
+        None => released_texts::refusal(code.unwrap_or(Code::Unavailable), detail),
+    }
 }
 
 fn not_a_service(address: &Address) -> Refusal {
     let name = &address.service;
     let message = format!("the response of {name} is invalid; check the setting services");
     Refusal::platform(Code::Unavailable, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_service_names_its_reason_or_has_the_text_of_a_release() {
+        let reason = |members: &str| {
+            let body = format!(r#"{{"code":"NOT_FOUND",{members}}}"#);
+            Reason::of(&refusal_of(StatusCode::NOT_FOUND, body.as_bytes()))
+        };
+        assert_eq!(reason(r#""reason":"TENANT_MISSING""#), Some(Reason::TenantMissing));
+        assert_eq!(reason(r#""detail":"there is no tenant a""#), Some(Reason::TenantMissing));
+        assert_eq!(reason(r#""reason":"OF_A_LATER_RELEASE""#), None);
+    }
 }

@@ -1,6 +1,8 @@
 //! The names of methods in the release 9932910. A trait includes its former methods with a
 //! macro, because Rust has no other way to add them.
 
+pub mod released_texts;
+
 use crate::Refusal;
 
 impl Refusal {

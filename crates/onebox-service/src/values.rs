@@ -9,6 +9,7 @@ pub(crate) mod failure;
 pub mod fault;
 pub mod identifiers;
 pub mod prost_with_text;
+pub(crate) mod reason;
 pub mod refusal;
 pub(crate) mod structure;
 pub(crate) mod text;

@@ -779,7 +779,7 @@ fn has_events(got: &Then, expected: &[EncodedEvent]) -> bool {
 pub fn same_refusal(got: &Refusal, expected: &Refusal) -> bool {
     let any_text = !expected.kind.is_empty() || expected.message.is_empty();
     (got.code, got.kind) == (expected.code, expected.kind)
-        && got.detail == expected.detail
+        && (expected.kind.is_empty() || got.detail == expected.detail)
         && (any_text || got.message == expected.message)
 }
 

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use onebox_service::budget::KEY_TOO_LONG;
-use onebox_service::{MethodId, Refusal, Schema};
+use onebox_service::{MethodId, Reason, Refusal, Schema};
 use prost::Message;
 use prost::encoding::{self, DecodeContext, WireType};
 use prost_types::field_descriptor_proto::{Label, Type};
@@ -12,7 +11,7 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 /// Adds the field to a refusal of a long key. `request` is the canonical encoding.
 pub(crate) fn add_field(refusal: &mut Refusal, schema: &Schema, method: MethodId, request: &[u8]) {
-    if !refusal.message.starts_with(KEY_TOO_LONG) {
+    if !Reason::KeyTooLong.explains(refusal) {
         return;
     }
     let files = FileDescriptorSet::decode(schema.descriptors).unwrap_or_default().file;

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use onebox_service::{BadRequest, Code, Refusal, Service};
+use onebox_service::{BadRequest, Code, Reason, Refusal, Service};
 use prost::Message;
 use prost_types::Any;
 use serde::Serialize;
@@ -72,13 +72,10 @@ impl Problem {
     /// this attempt had no effect, so callers must not use it for a write that took effect. An earlier
     /// attempt with the same idempotency key may have had one.
     pub(crate) fn overloaded(resource: &str) -> Box<Problem> {
-        let refusal = Refusal::platform(
-            Code::ResourceExhausted,
-            format!(
-                "the node is overloaded: too many {resource} in flight; this attempt had no \
+        let refusal = Reason::Overloaded.refusal(format!(
+            "the node is overloaded: too many {resource} in flight; this attempt had no \
                  effect; retry later"
-            ),
-        );
+        ));
         Problem::from_refusal(refusal, Some(RETRY_AFTER))
     }
 
@@ -116,6 +113,7 @@ impl Problem {
             },
             detail: &self.refusal.message,
             code: self.refusal.code.name(),
+            reason: Reason::of(&self.refusal).map(Reason::name),
             field: &self.field,
             line: self.location.map(|(line, _)| line),
             column: self.location.map(|(_, column)| column),
@@ -168,6 +166,11 @@ impl Problem {
             let info = pb::RequestInfo { request_id: request_id.to_owned(), ..Default::default() };
             details.push(any("google.rpc.RequestInfo", info.encode_to_vec()));
         }
+        if let Some(reason) = Reason::of(&self.refusal) {
+            let reason = reason.name().to_owned();
+            let info = pb::ErrorInfo { reason, domain: "onebox".to_owned(), ..Default::default() };
+            details.push(any("google.rpc.ErrorInfo", info.encode_to_vec()));
+        }
         details
     }
 }
@@ -188,6 +191,8 @@ struct ProblemJson<'a> {
     title: &'a str,
     detail: &'a str,
     code: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
     #[serde(skip_serializing_if = "str::is_empty")]
     field: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use http::header::HeaderMap;
 use http::{StatusCode, Uri};
 use onebox_service::pushed::published_schema;
-use onebox_service::{Caller, Code, MethodId, Refusal, Schema, Service};
+use onebox_service::{Caller, Code, MethodId, Reason, Schema, Service};
 use tokio::time::Instant;
 
 use crate::backend::spec_runner::SpecRunner;
@@ -212,7 +212,7 @@ impl Gateway {
              no effect; retry later, or send a token",
             self.schema().info(method).name
         );
-        let refusal = Refusal::platform(Code::ResourceExhausted, message);
+        let refusal = Reason::RateExceeded.refusal(message);
         Err(Problem::from_refusal(refusal, Some(RETRY_AFTER)))
     }
 

@@ -24,7 +24,7 @@ async fn calls_in_flight_are_limited() {
         onebox-request-id: local-1
         retry-after: 1
 
-        {"status":429,"title":"Too Many Requests","detail":"the node is overloaded: too many requests in flight; this attempt had no effect; retry later","code":"RESOURCE_EXHAUSTED"}
+        {"status":429,"title":"Too Many Requests","detail":"the node is overloaded: too many requests in flight; this attempt had no effect; retry later","code":"RESOURCE_EXHAUSTED","reason":"OVERLOADED"}
     "#]]).await;
     assert!(
         gateway.request("GET /health/ready").await.starts_with("200"),
@@ -56,7 +56,7 @@ async fn request_bytes_in_flight_are_limited() {
         onebox-request-id: local-1
         retry-after: 1
 
-        {"status":429,"title":"Too Many Requests","detail":"the node is overloaded: too many request bytes in flight; this attempt had no effect; retry later","code":"RESOURCE_EXHAUSTED"}
+        {"status":429,"title":"Too Many Requests","detail":"the node is overloaded: too many request bytes in flight; this attempt had no effect; retry later","code":"RESOURCE_EXHAUSTED","reason":"OVERLOADED"}
     "#]]).await;
     gateway.node.release_call();
     assert!(first.response().await.starts_with("200"));

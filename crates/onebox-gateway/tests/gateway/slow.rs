@@ -112,7 +112,7 @@ async fn response_bytes_are_limited_until_received(request: Request<()>, body: &
         onebox-request-id: local-1
         retry-after: 1
 
-        {"status":429,"title":"Too Many Requests","detail":"the node is overloaded: too many response bytes in flight; this attempt had no effect; retry later","code":"RESOURCE_EXHAUSTED"}
+        {"status":429,"title":"Too Many Requests","detail":"the node is overloaded: too many response bytes in flight; this attempt had no effect; retry later","code":"RESOURCE_EXHAUSTED","reason":"OVERLOADED"}
     "#]]).await;
     assert!(
         gateway.request("POST /v1/shelves/5:put").await.starts_with("429"),

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::PauseOutgoing;
-use onebox_replica::capabilities::versions::ALREADY_ACTIVE;
 use onebox_replica::entry::RecordKind;
 use onebox_service::attempt::Reply;
-use onebox_service::{Format, Schema};
+use onebox_service::{Format, Reason, Refusal, Schema};
 
 use crate::admin::Address;
 use crate::admin::client::{
@@ -158,15 +157,21 @@ impl AdminClient<'_> {
             if partitions > 1 && command.is_complete(&client.holder(address).await?.1) {
                 continue;
             }
-            match client.execute(address, command).await {
-                Ok(()) => {}
-                Err(error) if partitions == 1 => return Err(error),
+            let outcome = match command {
+                Command::Activate => client.offer_to_leader(address, command).await,
+                _ => client.execute(address, command).await.map(Ok),
+            };
+            match outcome {
+                Ok(Ok(())) => {}
+                Ok(Err(Refusal { message: error, .. })) | Err(error) if partitions == 1 => {
+                    return Err(error);
+                }
                 // A partition whose first write came after the upgrade has activated the newest
                 // version by itself.
-                Err(error) if command == Command::Activate && error.contains(ALREADY_ACTIVE) => {
-                    already_active.push(error)
+                Ok(Err(refusal)) if Reason::AlreadyActive.explains(&refusal) => {
+                    already_active.push(refusal.message)
                 }
-                Err(error) => {
+                Ok(Err(Refusal { message: error, .. })) | Err(error) => {
                     return Err(format!("partition {partition} of {partitions}: {error}"));
                 }
             }
@@ -297,15 +302,23 @@ impl AdminClient<'_> {
         Err(format!("node {node:x} has not stopped after {seconds} s; check its log"))
     }
 
-    /// Sends a command to the leader. The status of the node at an address contains the leader.
     async fn send_to_leader(self, address: &Address, command: Command) -> Result<(), String> {
+        self.offer_to_leader(address, command).await?.map_err(|refusal| refusal.message)
+    }
+
+    /// Sends a command to the leader. The status of the node at an address contains the leader.
+    async fn offer_to_leader(
+        self,
+        address: &Address,
+        command: Command,
+    ) -> Result<Result<(), Refusal>, String> {
         for attempt in 0..LEADER_ATTEMPTS_MAX {
             let status = self.status(address).await?;
             if (attempt > 0
                 || !matches!(command, Command::Remove(_) | Command::Pause | Command::Resume))
                 && command.is_complete(&status)
             {
-                return Ok(());
+                return Ok(Ok(()));
             }
             // The membership change of an earlier attempt may be in progress. In this case the next
             // attempt waits.
@@ -316,8 +329,8 @@ impl AdminClient<'_> {
                 let reply = response
                     .map(|response| response.response.reply.map(|reply| reply.decode(self.schema)));
                 match reply {
-                    Ok(Some(Ok(Reply::Done { .. }))) => return Ok(()),
-                    Ok(Some(Ok(Reply::Refused(refusal)))) => return Err(refusal.message),
+                    Ok(Some(Ok(Reply::Done { .. }))) => return Ok(Ok(())),
+                    Ok(Some(Ok(Reply::Refused(refusal)))) => return Ok(Err(refusal)),
                     // This node is not the leader anymore. The next status shows whether the
                     // command took effect.
                     Ok(Some(Ok(Reply::NotLeader(_) | Reply::Unknown(_)))) | Err(_) => {}

@@ -1,7 +1,7 @@
 //! Queries the status of a cluster, as one node reports it.
 
 use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
-use onebox_service::{Format, Schema, Time, Timestamp};
+use onebox_service::{Format, Schema, Time, Timestamp, released_texts};
 use serde_json::{Value, json};
 
 use crate::admin::Address;
@@ -36,6 +36,10 @@ pub struct ClusterStatus {
     pub is_changing: bool,
     /// All nodes in the node's peer registry.
     pub known: Vec<KnownNode>,
+    /// Whether the node serves the partition.
+    pub is_ready: bool,
+    /// Whether another timeline has replaced that of the node.
+    pub is_fenced: bool,
     /// The reason why the node is ready or not.
     pub health: String,
     /// The low half of the state digest. Equal states have equal digests.
@@ -107,8 +111,7 @@ impl ClusterStatus {
 
     fn copy_facts(&self) -> CopyFacts {
         CopyFacts {
-            // The status has no flag for this. All releases begin the reason with the same word.
-            unready_reason: (!self.health.starts_with("ready")).then(|| self.health.clone()),
+            unready_reason: (!self.is_ready).then(|| self.health.clone()),
             is_remote: self.is_remote,
             events_missing: self.events_missing,
             has_damaged_entries: self.has_damaged_entries,
@@ -235,6 +238,8 @@ pub(super) fn cluster_status(
                 is_connected: peer.is_connected,
             })
             .collect(),
+        is_ready: status.is_ready.unwrap_or_else(|| released_texts::is_ready(&status.health)),
+        is_fenced: status.is_fenced.unwrap_or_else(|| released_texts::is_fenced(&status.health)),
         health: status.health,
         digest: status.digest,
         partitions: status.partitions.max(1),

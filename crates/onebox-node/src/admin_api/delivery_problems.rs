@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use onebox_replica::capabilities::deliveries::census::{Counted, Stuck};
-use onebox_service::delivery::{Source, Subscription, is_parked};
+use onebox_service::Reason;
+use onebox_service::delivery::{Source, Subscription};
+use onebox_service::delivery_rows::LastError;
 use onebox_service::kafka::Consumer;
 use onebox_service::message::Outbox;
 use onebox_service::outside_call::DueCall;
@@ -48,9 +50,9 @@ fn of_outbox(program: &str, at: &str, tenant: &str, row: &Outbox) -> Problem {
     let Outbox { to, error, delivered, .. } = row;
     let (remedy, words) = if row.lacks_tenant() {
         ("Create the tenant, or return the messages to their sender:", "return --missing".into())
-    } else if is_parked(error) {
+    } else if row.is_parked() {
         ("Deploy the corrected build, and then retry:", format!("retry {to}"))
-    } else if error.starts_with("DATA_LOSS") {
+    } else if row.reason() == Some(Reason::NumberingBroken) {
         ("Compare the data of both sides, and then continue:", format!("reset {to}"))
     } else {
         let remedy = "onebox retries. If you cannot correct the cause, skip the first message:";
@@ -66,7 +68,7 @@ fn of_outbox(program: &str, at: &str, tenant: &str, row: &Outbox) -> Problem {
 
 fn of_source(program: &str, at: &str, tenant: &str, row: &Source) -> Problem {
     let Source { service, error, .. } = row;
-    let (remedy, words) = match is_parked(error) {
+    let (remedy, words) = match row.is_parked() {
         true => {
             ("Deploy the corrected build, and then retry:", format!(" retry {service} --source"))
         }
@@ -99,7 +101,7 @@ fn of_consumer(program: &str, at: &str, tenant: &str, row: &Consumer) -> Problem
         let advice = "Use `consumer retry` or `consumer discard`. This command shows the reasons:";
         return Problem::new("recordsParked", title, advice, &command(format!("parked {name}")));
     }
-    let (remedy, words) = match is_parked(error) {
+    let (remedy, words) = match row.is_parked() {
         true => ("Deploy the corrected build, and then continue:", format!("resume {name}")),
         false => ("onebox retries. This command shows the offsets:", "list".to_owned()),
     };

@@ -15,7 +15,7 @@ use onebox_replica::capabilities::migrations::Verb;
 use onebox_replica::capabilities::timers::TimerAction;
 use onebox_replica::peer::PeerBody;
 use onebox_service::attempt::Reply;
-use onebox_service::{Code, Outcome, Refusal};
+use onebox_service::{Code, Outcome, Reason, Refusal};
 use prost::Message;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -74,7 +74,7 @@ impl Relay {
         self.require_tokens()?;
         let _permit = self.packets.try_acquire().map_err(|_| {
             let message = format!("this node relays {RELAYED_PACKETS_MAX} packets; retry later");
-            Refusal::platform(Code::ResourceExhausted, message)
+            Reason::Overloaded.refusal(message)
         })?;
         let node = named_node(request)?.unwrap_or_else(|| self.default_node());
         let hello = decode(request, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;

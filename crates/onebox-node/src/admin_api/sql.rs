@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use onebox_gateway::AdminRequest;
-use onebox_service::{Code, Outcome, Refusal, Schema, migration};
+use onebox_service::{Code, Outcome, Reason, Refusal, Schema, migration};
 use onebox_sql::limits::{SQL_MEMORY_BYTES_MAX, SQL_QUERIES_MAX};
 use onebox_sql::{Engine, Query};
 use prometheus_client::registry::Registry;
@@ -93,7 +93,7 @@ impl SqlQueries {
             let message = format!(
                 "this node already runs {SQL_QUERIES_MAX} SQL queries; retry, or use another node"
             );
-            Refusal::platform(Code::ResourceExhausted, message)
+            Reason::Overloaded.refusal(message)
         })
     }
 }

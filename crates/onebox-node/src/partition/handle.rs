@@ -43,7 +43,7 @@ use onebox_replica::{
     Consistency, EndedTimelines, Input, Membership, PeerId, PeerMessage, Status, Token,
 };
 use onebox_service::attempt::{Reply, RequestId};
-use onebox_service::{Code, Fault, MethodId, Refusal, Schema, Service, Time};
+use onebox_service::{Code, Fault, MethodId, Reason, Refusal, Schema, Service, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prometheus_client::metrics::histogram::Histogram;
@@ -96,6 +96,7 @@ pub(crate) struct PartitionStatus {
     pub(crate) is_paused: bool,
     /// Whether the setting `start_paused` still pauses this replica.
     pub(crate) has_started_paused: bool,
+    pub(crate) is_fenced: bool,
     /// The timelines that the current one continues.
     pub(crate) ended_timelines: EndedTimelines,
     /// The API keys, in the first partition.
@@ -366,7 +367,7 @@ pub(crate) fn refusal_of(reply: Reply) -> Refusal {
     match reply {
         Reply::Refused(refusal) | Reply::RefusedEarlier(refusal) => refusal,
         Reply::Overloaded => {
-            Refusal::platform(Code::ResourceExhausted, "too many requests are waiting; retry later")
+            Reason::Overloaded.refusal("too many requests are waiting; retry later")
         }
         Reply::NotLeader(_) => {
             Refusal::platform(Code::Unavailable, "the leader of the partition changed; retry later")

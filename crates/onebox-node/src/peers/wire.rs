@@ -570,6 +570,11 @@ pub(crate) struct StatusMessage {
     /// The archive is known to restore all writes up to this time, or 0.
     #[prost(fixed64, tag = "28")]
     pub(crate) restorable_until: u64,
+    /// Builds up to format 4 report these two only in `health`.
+    #[prost(bool, optional, tag = "29")]
+    pub(crate) is_ready: Option<bool>,
+    #[prost(bool, optional, tag = "30")]
+    pub(crate) is_fenced: Option<bool>,
 }
 
 /// A gateway node or an observer with an older build.

@@ -13,7 +13,6 @@ use std::{fs, thread};
 use onebox_client::home_partition;
 use onebox_replica::Bootstrap;
 pub use onebox_replica::TimelineId;
-use onebox_replica::capabilities::timelines::FENCED_PREFIX;
 use onebox_replica::copies::mirror::{Cluster, Mirror, Progress, Source, Stop};
 pub use onebox_replica::copies::mirror::{
     Commit, Database, Header, Owner, Position, Row, Target, Tenants,
@@ -188,7 +187,7 @@ fn usable_timeline(
     let connected = status.known.iter().filter(|it| it.is_connected).map(|it| it.node);
     if ended.contains(&timeline) {
         Err("belongs to a timeline that has ended; remove it from --at, or use an empty --data")
-    } else if status.health.contains(FENCED_PREFIX) {
+    } else if status.is_fenced {
         Err("is fenced; mirror the promoted site")
     } else if connected.chain([status.node]).all(|node| Some(node) != status.leader) {
         Err("has no leader")
@@ -326,10 +325,7 @@ mod tests {
     #[test]
     fn a_mirror_chooses_a_timeline_with_a_leader_and_without_a_fence() {
         let (old, new) = (status(1, Some(1)), status(2, Some(2)));
-        let fenced = ClusterStatus {
-            health: onebox_replica::capabilities::timelines::FENCED.to_owned(),
-            ..old.clone()
-        };
+        let fenced = ClusterStatus { is_fenced: true, ..old.clone() };
         for unusable in [status(1, None), status(1, Some(3)), fenced, status(ENDED, Some(1))] {
             check(None, &[&unusable, &new, &new], Some(2));
             check(Some(1), &[&unusable, &new], Some(2));

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use onebox_gateway::{Answer, Call, Pending};
 use onebox_replica::Consistency;
-use onebox_service::{Code, Entropy, Outcome, Preparation, Refusal};
+use onebox_service::{Code, Entropy, Outcome, Preparation, Reason, Refusal};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
@@ -135,7 +135,7 @@ impl PrepareThreads {
                 "this node prepares {PREPARING_PER_TENANT_MAX} requests of {tenant:?} already; \
                  retry later, or raise prepare_threads"
             );
-            return Err(Refusal::platform(Code::ResourceExhausted, message));
+            return Err(Reason::Overloaded.refusal(message));
         }
         Ok(Arc::clone(queue))
     }

@@ -10,7 +10,7 @@
 use onebox_service::attempt::{Attempt, Reply};
 use onebox_service::execute::{Failure, RecordedEvents};
 use onebox_service::function::services::first_uses;
-use onebox_service::{Code, Fault, Format, Refusal, Schema, Service, TenantId, Time};
+use onebox_service::{Code, Fault, Format, Reason, Refusal, Schema, Service, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;
@@ -120,6 +120,10 @@ impl From<Fault> for CommandError {
 
 pub(crate) fn refuse<T>(code: Code, message: impl Into<String>) -> Result<T, CommandError> {
     Err(CommandError::Refused(Refusal::platform(code, message)))
+}
+
+pub(crate) fn refuse_for<T>(reason: Reason, message: String) -> Result<T, CommandError> {
+    Err(CommandError::Refused(reason.refusal(message)))
 }
 
 /// A change that the log stores, and that every replica applies.

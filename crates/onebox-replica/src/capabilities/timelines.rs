@@ -155,8 +155,6 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
 pub const FENCED: &str = "this cluster is fenced, because a second site was promoted; use that \
                           site (see docs/operate/recovery.md#the-old-primary); a recovery and \
                           `restore --fence` have the same effect";
-/// The beginning of [`FENCED`] in all releases. Their status has no flag for a fence.
-pub const FENCED_PREFIX: &str = "this cluster is fenced";
 
 /// Ends the writes of a timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

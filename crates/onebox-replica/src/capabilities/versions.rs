@@ -9,18 +9,15 @@ use onebox_service::attempt::Reply;
 use onebox_service::function::registry::Registry;
 use onebox_service::migration::Migration;
 use onebox_service::{
-    Code, Fault, FaultKind, Format, Keyspace, Service, TenantId, added_index, format, version,
+    Code, Fault, FaultKind, Format, Keyspace, Reason, Service, TenantId, added_index, format,
+    version,
 };
 
 use super::seam::{
     AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, refuse,
+    Policy, Response, Room, RunsOn, refuse, refuse_for,
 };
 use crate::log::entry::RecordKind;
-
-/// A part of the refusal of a partition that has the newest version. Released builds mark this
-/// refusal in no other way.
-pub const ALREADY_ACTIVE: &str = "is already active";
 
 /// Activates the newest version of `apply` that the leader's build supports. The response is the
 /// version (4 bytes, big endian).
@@ -45,9 +42,9 @@ impl Command for ActivateVersion {
         // A push activates its own version.
         if active >= newest || writer.service.pushed().is_some() {
             let message = format!(
-                "apply version {active} {ALREADY_ACTIVE}, and this build supports no newer one"
+                "apply version {active} is already active, and this build supports no newer one"
             );
-            return refuse(Code::FailedPrecondition, message);
+            return refuse_for(Reason::AlreadyActive, message);
         }
         let migration = Migration::after(writer.service.schema(), active);
         let newest = migration.map_or(newest, |migration| newest.min(migration.version - 1));

@@ -6,7 +6,9 @@ use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::{check_again, with_active};
-use onebox_service::{Caller, Code, Fault, Format, MethodId, Refusal, TenantId, function, webhook};
+use onebox_service::{
+    Caller, Code, Fault, Format, MethodId, Reason, Refusal, TenantId, function, webhook,
+};
 use onebox_store::state::Savepoint;
 use prost::Message;
 
@@ -20,7 +22,7 @@ use crate::requests::REFUSED;
 use crate::requests::idempotency_keys::KnownKey;
 use crate::requests::import_marks::{KnownRow, Mark};
 use crate::tenants::directory;
-use crate::writer::outcome::{ExecutionOutcome, done, refuse, unconfirmed_reply};
+use crate::writer::outcome::{ExecutionOutcome, done, refuse, refuse_for, unconfirmed_reply};
 use crate::writer::records::platform_record;
 use crate::writer::samples::Unlogged;
 use crate::writer::seeds::request_seed;
@@ -221,7 +223,7 @@ impl Executor {
         (attempt, disk_is_low): (&Attempt, bool),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
         if let Err(message) = self.writer.open.format.require(Format::V4, "an import") {
-            return Ok(Some(refuse(Code::FailedPrecondition, message)));
+            return Ok(Some(refuse_for(Reason::FormatInactive, message)));
         }
         let reply = match mark.look_up(&self.writer.state, self.writer.limits.import_rows_max)? {
             KnownRow::New if mark.row.former_key.is_empty() => return Ok(None),
@@ -325,7 +327,7 @@ impl Executor {
                         "tenant {name:?} has too many idempotency keys: its quota is {max}; retry \
                      when some have expired"
                     );
-                    Some(refuse(Code::ResourceExhausted, message))
+                    Some(refuse_for(Reason::BacklogFull, message))
                 }
             },
         )

@@ -1,6 +1,6 @@
 //! The encoding of refusals, for the log, the request table and messages between nodes.
 
-use onebox_service::{Code, Refusal, Schema, WRONG_PARTITION};
+use onebox_service::{Code, Refusal, Schema, WRONG_PARTITION, released_texts};
 
 /// An encoded [`Refusal`].
 #[derive(Clone, PartialEq, prost::Message)]
@@ -15,7 +15,7 @@ pub struct RefusalMessage {
     /// The text for people.
     #[prost(string, tag = "3")]
     pub message: String,
-    /// The encoded refusal message of the schema.
+    /// The encoded refusal message of the schema, or the reason of the platform.
     #[prost(bytes = "vec", tag = "4")]
     pub detail: Vec<u8>,
     /// True for `Reply::RefusedEarlier`. Only replies to other nodes set it, and no row has it.
@@ -46,6 +46,9 @@ impl RefusalMessage {
             }
             Some(known) => {
                 Refusal { code, kind: known.name, message: self.message, detail: self.detail }
+            }
+            None if self.kind.is_empty() && self.detail.is_empty() => {
+                released_texts::refusal(code, self.message)
             }
             None if self.kind.is_empty() => {
                 Refusal { code, kind: "", message: self.message, detail: self.detail }

@@ -2,7 +2,7 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, TenantId, Time};
+use onebox_service::{Code, Fault, Format, Reason, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 
@@ -87,7 +87,9 @@ impl Replica {
             && let Err(why) = self.executor.writer.active_format()?.require(format, name)
             && !mutant("record written before its format is active")
         {
-            return Ok(Some(Response::AfterCommit(Reply::refused(Code::FailedPrecondition, why))));
+            return Ok(Some(Response::AfterCommit(Reply::Refused(
+                Reason::FormatInactive.refusal(why),
+            ))));
         }
         if policy.needs_disk_space && self.is_disk_low() {
             let message = "the disk is nearly full; free some space, and repeat the command";

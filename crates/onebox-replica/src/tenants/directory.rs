@@ -4,7 +4,7 @@
 use std::ops::ControlFlow;
 
 use onebox_service::{
-    Code, Fault, Keyspace, KeyspaceMut, Refusal, TenantId, keyspace, row_numbers,
+    Fault, Keyspace, KeyspaceMut, Reason, Refusal, TenantId, keyspace, row_numbers,
 };
 use prost::Message;
 
@@ -162,10 +162,9 @@ pub fn absent_tenant(space: &dyn Keyspace, name: &str) -> Result<Refusal, Fault>
     }
     Ok(match placement(space, name)? {
         Some(partition) => Refusal::wrong_partition(name, partition),
-        None => Refusal::platform(
-            Code::NotFound,
-            format!("there is no tenant {name:?}; create it with POST /onebox/v1/tenants"),
-        ),
+        None => Reason::TenantMissing.refusal(format!(
+            "there is no tenant {name:?}; create it with POST /onebox/v1/tenants"
+        )),
     })
 }
 

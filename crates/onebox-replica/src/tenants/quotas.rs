@@ -10,13 +10,11 @@ use onebox_service::keyspace::end_of_prefix;
 use onebox_service::message::Outbox;
 use onebox_service::outside_call::CallQueue;
 use onebox_service::usage::Quota;
-use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, row_numbers};
+use onebox_service::{Code, Fault, Keyspace, Reason, Refusal, TenantId, row_numbers};
 use prost::Message;
 
 use crate::log::rows;
 use crate::tenants::tenant_rows::TenantRows;
-
-const RATE_ADVICE: &str = "requests per second; retry later, or raise it with `tenant quota`";
 
 /// Returns the bytes of a tenant that count towards its quota.
 ///
@@ -24,11 +22,6 @@ const RATE_ADVICE: &str = "requests per second; retry later, or raise it with `t
 /// The fault of reading a row.
 pub fn stored_bytes(space: &dyn Keyspace, tenant: TenantId) -> Result<u64, Fault> {
     Ok(TenantRows::default().get(space, tenant)?.map_or(0, |row| row.bytes))
-}
-
-/// Returns true if a request was refused for its tenant's rate, so that a later retry can succeed.
-pub fn is_rate_exceeded(refusal: &Refusal) -> bool {
-    refusal.code == Code::ResourceExhausted && refusal.message.ends_with(RATE_ADVICE)
 }
 
 /// Returns the tenant's own limits. The limits of the platform's tenant are the default.
@@ -43,8 +36,10 @@ pub(crate) fn maximum(limit: Option<u64>) -> u64 {
 }
 
 pub(crate) fn rate_exceeded(tenant: &str, max: u64) -> Refusal {
-    let message = format!("tenant {tenant:?} exceeds its quota of {max} {RATE_ADVICE}");
-    Refusal::platform(Code::ResourceExhausted, message)
+    Reason::RateExceeded.refusal(format!(
+        "tenant {tenant:?} exceeds its quota of {max} requests per second; retry later, or raise it \
+         with `tenant quota`"
+    ))
 }
 
 pub(crate) fn bytes_exceeded(tenant: &str, needed: u64, max: u64) -> Refusal {
@@ -81,5 +76,17 @@ pub(crate) fn messages_exceeded(tenant: &str, max: u64) -> Refusal {
         "tenant {tenant:?} would exceed its quota of {max} waiting messages; nothing was changed; \
          retry later, see `messages` and `outside-calls`, or raise the quota with `tenant quota`"
     );
-    Refusal::platform(Code::ResourceExhausted, message)
+    Reason::BacklogFull.refusal(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use onebox_service::released_texts;
+
+    #[test]
+    fn the_wording_is_that_which_released_nodes_read() {
+        for current in [super::rate_exceeded("a", 1), super::messages_exceeded("a", 1)] {
+            assert_eq!(released_texts::refusal(current.code, current.message.clone()), current);
+        }
+    }
 }

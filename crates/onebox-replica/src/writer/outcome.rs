@@ -1,7 +1,7 @@
 //! The results of executing an attempt.
 
-use onebox_service::Code;
 use onebox_service::attempt::Reply;
+use onebox_service::{Code, Reason};
 
 /// The result of executing an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,10 @@ pub enum ExecutionOutcome {
 
 pub(crate) fn refuse(code: Code, message: impl Into<String>) -> ExecutionOutcome {
     ExecutionOutcome::NoEffect(Reply::refused(code, message))
+}
+
+pub(crate) fn refuse_for(reason: Reason, message: String) -> ExecutionOutcome {
+    ExecutionOutcome::NoEffect(Reply::Refused(reason.refusal(message)))
 }
 
 pub(crate) fn deadline_exceeded() -> ExecutionOutcome {

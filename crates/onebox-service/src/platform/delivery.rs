@@ -22,18 +22,9 @@ pub const COMMAND_BYTES_MAX: usize = 2 * 1024 * 1024;
 pub const BATCH_MAX: usize = 256;
 /// The size at which a batch of messages, events or receipts ends. Its last item may exceed it.
 pub const BATCH_BYTES: usize = 128 * 1024;
-/// The beginning of the message of an `ABORTED` that [parks](is_parked) a delivery.
-pub const PARKED: &str = "parked until `messages retry`: ";
 const MINUTE: u64 = 60_000_000;
 /// The number of other events that a reader may have to search again after a failover.
 const PASSED_EVENTS_MAX: u64 = 10_000;
-
-/// Returns true if the error of an outbox or a follower makes it wait for an operator. Another
-/// attempt would stop another leader.
-#[must_use]
-pub fn is_parked(error: &str) -> bool {
-    error.strip_prefix("ABORTED: ").is_some_and(|message| message.starts_with(PARKED))
-}
 
 /// Returns true if a reader should store a position that no event of its own has moved. It stored
 /// the last one `micros` ago, and has [passed](EventsPage::passed) so many events since.
@@ -328,6 +319,9 @@ pub struct ParkedEvent {
     /// The last rejection.
     #[prost(string, tag = "4")]
     pub error: String,
+    /// The number of the reason for `error`, or 0. Needs format 5.
+    #[prost(uint32, tag = "5")]
+    pub reason_number: u32,
 }
 
 /// The encoding of a [`SubscriptionAction`].
@@ -479,6 +473,9 @@ pub struct Source {
     /// The reason why the last attempt to read or execute events failed. Empty if it succeeded.
     #[prost(string, tag = "3")]
     pub error: String,
+    /// The number of the reason for `error`, or 0. Needs format 5.
+    #[prost(uint32, tag = "4")]
+    pub reason_number: u32,
 }
 
 /// The next events of a followed service.
@@ -493,6 +490,9 @@ pub struct FollowedEvents {
     /// See [`Source::error`].
     #[prost(string, tag = "3")]
     pub error: String,
+    /// See [`Source::reason_number`].
+    #[prost(uint32, tag = "4")]
+    pub reason_number: u32,
 }
 
 /// The encoding of a [`ProgressAction`].
@@ -521,10 +521,10 @@ pub enum ProgressAction {
     /// Refuses the waiting messages up to this number, without their destination.
     #[prost(uint64, tag = "5")]
     Return(u64),
-    /// Continues a [parked](is_parked) outbox.
+    /// Continues a parked outbox.
     #[prost(message, tag = "6")]
     Retry(()),
-    /// Continues a [parked](is_parked) follower.
+    /// Continues a parked follower.
     #[prost(message, tag = "7")]
     RetrySource(()),
 }

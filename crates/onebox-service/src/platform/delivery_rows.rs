@@ -8,12 +8,15 @@ use std::ops::ControlFlow;
 use prost::Message;
 
 use crate::platform::delivery::{Inbox, ParkedEvent, Source, Subscription};
+use crate::platform::kafka::Consumer;
 use crate::platform::message::{MessageSent, Outbox, OutboxCount, Receipt};
 use crate::platform::ordering::OpenValue;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers;
 pub use crate::storage::row_numbers::ACTIVE;
-use crate::{Fault, FaultKind, Key, Keyspace, KeyspaceMut, TenantId};
+use crate::{
+    Fault, FaultKind, Format, Key, Keyspace, KeyspaceMut, Reason, TenantId, format, released_texts,
+};
 
 /// A row in the platform table of a tenant. All methods return the fault of reading a row.
 pub trait DeliveryRow: Message + Default {
@@ -83,6 +86,63 @@ rows! {
     ParkedEvent = row_numbers::PARKED_EVENT;
     OpenValue = row_numbers::OPEN_VALUE;
 }
+
+/// A row with the error of its last delivery.
+pub trait LastError {
+    /// Returns the reason for the error, if it has one.
+    fn reason(&self) -> Option<Reason>;
+
+    /// Replaces the error.
+    ///
+    /// # Errors
+    /// The fault of reading the active format.
+    fn set_error(
+        &mut self,
+        space: &dyn Keyspace,
+        error: String,
+        reason_number: u32,
+    ) -> Result<(), Fault>;
+
+    /// Returns this row as after a success.
+    #[must_use]
+    fn without_error(self) -> Self;
+
+    /// Returns true if the delivery waits for an operator. Another attempt would stop another leader.
+    fn is_parked(&self) -> bool {
+        self.reason() == Some(Reason::DeliveryParked)
+    }
+}
+
+macro_rules! last_errors {
+    ($($row:ident),+) => {
+        $(impl LastError for $row {
+            fn reason(&self) -> Option<Reason> {
+                match self.reason_number {
+                    0 => released_texts::reason_of_delivery(&self.error),
+                    number => Reason::from_number(number),
+                }
+            }
+
+            fn set_error(
+                &mut self,
+                space: &dyn Keyspace,
+                error: String,
+                reason_number: u32,
+            ) -> Result<(), Fault> {
+                // An older follower drops the field when it applies the next message of an outbox.
+                let is_stored = reason_number != 0 && format::active(space)? >= Format::V5;
+                self.reason_number = if is_stored { reason_number } else { 0 };
+                self.error = error;
+                Ok(())
+            }
+
+            fn without_error(self) -> Self {
+                $row { error: String::new(), reason_number: 0, ..self }
+            }
+        })+
+    };
+}
+last_errors!(Outbox, Source, Consumer, ParkedEvent);
 
 /// Adds a row to the index of active rows.
 ///

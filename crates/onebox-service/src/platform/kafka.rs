@@ -87,6 +87,9 @@ pub struct Consumer {
     /// The number of records whose type has no method.
     #[prost(uint64, tag = "15")]
     pub ignored: u64,
+    /// The number of the reason for `error`, or 0. Needs format 5.
+    #[prost(uint32, tag = "16")]
+    pub reason_number: u32,
 }
 
 impl Consumer {
@@ -225,6 +228,9 @@ pub struct FetchedRecords {
     /// See [`Consumer::error`].
     #[prost(string, tag = "5")]
     pub error: String,
+    /// See [`Consumer::reason_number`].
+    #[prost(uint32, tag = "6")]
+    pub reason_number: u32,
 }
 
 /// A record of a topic.

@@ -11,14 +11,14 @@ use prost::encoding::{bytes, string};
 
 use crate::author::spec::Spec;
 use crate::author::tx::Tx;
-use crate::platform::delivery_rows::{self, DeliveryRow};
+use crate::platform::delivery_rows::{self, DeliveryRow, LastError};
 use crate::platform::timer::AnyRequest;
 pub use crate::values::caller::Address;
 use crate::values::failure::{Abort, or_abort};
 use crate::values::identifiers::check_tenant_name;
 use crate::{
-    Apply, Code, Fault, Keyspace, KeyspaceMut, Outcome, Read, Refusal, Request, Rows, TenantId,
-    Time,
+    Apply, Code, Fault, Keyspace, KeyspaceMut, Outcome, Read, Reason, Refusal, Request, Rows,
+    TenantId, Time,
 };
 
 /// Bytes of a message with its reply request, and of the response in a reply.
@@ -28,7 +28,8 @@ pub const OUTBOX_MESSAGES_MAX: u64 = 10_000_000;
 /// Destinations of one tenant.
 pub const OUTBOXES_MAX: usize = 10_000;
 
-/// The reason in the reply to a message that its destination may have executed.
+/// The reason in the reply to a message that its destination may have executed. Features
+/// and workflows compare it, so it never changes.
 pub const RETURNED: &str = "an operator has returned the message";
 
 /// A request that can be a message: one that changes data and has no secret fields. Generated code
@@ -198,6 +199,9 @@ pub struct Outbox {
     /// The [`Receipt::execution`] of the message `delivered`. 0 before format 5.
     #[prost(fixed64, tag = "8")]
     pub execution: u64,
+    /// The number of the reason for `error`, or 0. Needs format 5.
+    #[prost(uint32, tag = "9")]
+    pub reason_number: u32,
 }
 
 impl Outbox {
@@ -210,7 +214,7 @@ impl Outbox {
     /// Returns true if the destination has reported that it has no such tenant.
     #[must_use]
     pub fn lacks_tenant(&self) -> bool {
-        self.error.starts_with("NOT_FOUND: there is no tenant ")
+        self.reason() == Some(Reason::TenantMissing)
     }
 
     /// Deletes an outbox without messages.

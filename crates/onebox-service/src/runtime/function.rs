@@ -30,8 +30,8 @@ use crate::simulation_hooks::buggify::buggify;
 use crate::values::budget::MethodLimits;
 use crate::values::failure::{Failure, or_abort};
 use crate::{
-    Apply, Code, Keyspace, MethodId, MethodInfo, Outcome, Reader, Refusal, RefusalMessage, Schema,
-    Service, TenantId, Time, Tx,
+    Apply, Code, Keyspace, MethodId, MethodInfo, Outcome, Reader, Reason, Refusal, RefusalMessage,
+    Schema, Service, TenantId, Time, Tx,
 };
 
 /// The export of a batch function.
@@ -83,7 +83,7 @@ pub fn unimplemented<T>(method: &str) -> Outcome<T> {
 
 /// Returns true if a request did not run, because this node has yet to compile its function.
 pub fn is_compiling(refusal: &Refusal) -> bool {
-    refusal.code == Code::Unavailable && refusal.kind.is_empty() && refusal.message == COMPILING
+    Reason::Compiling.explains(refusal)
 }
 
 /// Returns the runtime for the functions of a schema.
@@ -141,7 +141,7 @@ pub(crate) fn execute(
     let schema = service.schema();
     if let Some(program) = active_program(schema.info(method), tx.keyspace())? {
         if buggify("a function is not compiled yet", 16) {
-            return Err(Refusal::platform(Code::Unavailable, COMPILING));
+            return Err(Reason::Compiling.refusal(COMPILING));
         }
         if let Some(response) = run_feature(&*program, (schema, method), tx, request)? {
             return Ok(response);
@@ -174,7 +174,9 @@ fn active_program(method: &MethodInfo, space: &dyn Keyspace) -> Outcome<Option<A
     let runtime = function.runtime.ok_or_else(|| unavailable(NO_RUNTIME))?();
     let compiled = match runtime.find(id) {
         Some(compiled) => compiled,
-        None if runtime.compiles_in_background() => return Err(unavailable(COMPILING)),
+        None if runtime.compiles_in_background() => {
+            return Err(Reason::Compiling.refusal(COMPILING));
+        }
         None => runtime.compile(&or_abort(registry::code(space, id))),
     };
     let failed = |why| unavailable(&format!("this node cannot compile module {id}: {why}"));

@@ -3,10 +3,7 @@
 
 use std::cell::Cell;
 
-use crate::{Code, Refusal};
-
-/// The beginning of the refusal of a key above [`Budget::key_bytes_max`].
-pub const KEY_TOO_LONG: &str = "a value in the request is too long for a table key";
+use crate::{Code, Reason, Refusal};
 
 /// The maximum of each resource for one request. `limits.rs` in `onebox-replica` defines the values
 /// for production.
@@ -183,8 +180,10 @@ impl Meter {
     #[cold]
     fn long_key(&self, bytes: usize) -> Refusal {
         let max = self.budget.key_bytes_max;
-        let message = format!("{KEY_TOO_LONG}: the key has {bytes} bytes, the maximum is {max}");
-        Refusal::platform(Code::InvalidArgument, message)
+        Reason::KeyTooLong.refusal(format!(
+            "a value in the request is too long for a table key: the key has {bytes} bytes, the \
+             maximum is {max}"
+        ))
     }
 
     /// Adds `amount` to the used amount of `resource`. Returns a refusal if the sum exceeds the

@@ -3,6 +3,8 @@
 
 use prost::Message;
 
+use super::reason::Reason;
+
 /// The status code of a refusal. Numbers, names and meanings are those of gRPC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(i32)]
@@ -92,15 +94,12 @@ pub struct Refusal {
     /// The human-readable error text, with the values of fields inserted.
     pub message: String,
     /// The encoded refusal message. For a refusal by the platform: empty, the partition number
-    /// in [`Refusal::wrong_partition`], or the marker of [`Refusal::erased_tenant`].
+    /// in [`Refusal::wrong_partition`], or its [`Reason`].
     pub detail: Vec<u8>,
 }
 
 /// The `kind` of the refusal that [`Refusal::wrong_partition`] creates.
 pub const WRONG_PARTITION: &str = "onebox.WrongPartition";
-
-/// The `detail` of the refusal that [`Refusal::erased_tenant`] creates.
-const ERASED_TENANT: &[u8] = b"erased";
 
 impl Refusal {
     /// Creates the refusal for a request to a partition that does not own the tenant. `detail`
@@ -127,12 +126,12 @@ impl Refusal {
             "tenant {tenant:?} was erased, and its name cannot be used again; the outcomes of its \
              earlier requests are no longer stored"
         );
-        Refusal { code: Code::NotFound, kind: "", message, detail: ERASED_TENANT.to_vec() }
+        Reason::TenantErased.refusal(message)
     }
 
     /// Returns true if [`Refusal::erased_tenant`] has created this refusal.
     pub fn is_tenant_erased(&self) -> bool {
-        self.kind.is_empty() && self.detail == ERASED_TENANT
+        Reason::TenantErased.explains(self)
     }
 
     /// Creates a refusal by the platform, which is onebox itself. The schema does not declare such

@@ -127,8 +127,10 @@ class _Attempts:
     def record_batch_error(self, line: dict[str, Any]) -> None:
         error = line.get("error") or line.get("end") or {}
         code, detail = error.get("code", "UNKNOWN"), error.get("detail", "")
-        # In a line of a batch, only the text distinguishes overload from an exceeded limit.
-        if error.get("retryAfter") or (code == "RESOURCE_EXHAUSTED" and "retry" in detail):
+        reason = error.get("reason")
+        # Nodes up to format 4 name no reason.
+        is_load = reason in ("OVERLOADED", "RATE_EXCEEDED", "BACKLOG_FULL") if reason else "retry" in detail
+        if error.get("retryAfter") or (code == "RESOURCE_EXHAUSTED" and is_load):
             self._record_overload(detail, error.get("retryAfter", ""))
         self._may_have_effect |= code in ("UNKNOWN", "DEADLINE_EXCEEDED", "DATA_LOSS")
 

@@ -554,6 +554,7 @@ fn problem_schema() -> Value {
             "title": { "type": "string" },
             "detail": { "type": "string", "description": "What is wrong, for people." },
             "code": { "type": "string", "enum": Code::ALL.map(Code::name) },
+            "reason": { "type": "string", "description": "Refines the code, for programs." },
             "field": { "type": "string", "description": "The path of the invalid field." },
             "line": { "type": "integer", "description": "The line in the body, from 1." },
             "column": { "type": "integer" },

@@ -6,10 +6,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use onebox_client::{CallId, CallResult, NetworkEffect, Now, Outcome};
-use onebox_replica::quotas::is_rate_exceeded;
 use onebox_replica::{Consistency, Input, Read, Token};
 use onebox_service::attempt::{Attempt, Reply};
-use onebox_service::{Code, Refusal};
+use onebox_service::{Code, Reason, Refusal};
 use onebox_store::LogIndex;
 
 use super::requests::{ReplyTo, Requests};
@@ -203,7 +202,8 @@ impl PartitionHandle {
         let (outcome, repeated, retry_after) = match result.outcome {
             Outcome::Done { response, repeated } => (Ok(response), repeated, None),
             Outcome::Refused(refusal) => {
-                let is_temporary = refusal.code == Code::Unavailable || is_rate_exceeded(&refusal);
+                let is_temporary =
+                    refusal.code == Code::Unavailable || Reason::RateExceeded.explains(&refusal);
                 let retry_after = is_temporary.then_some(RETRY_AFTER);
                 (Err(refusal), false, retry_after)
             }
@@ -229,7 +229,7 @@ impl PartitionHandle {
     ) {
         let Some(sender) = requests.reads.remove(&number) else { return };
         let is_temporary = matches!(reply, Some(Reply::Overloaded | Reply::Retry(_)))
-            || matches!(&reply, Some(Reply::Refused(refusal)) if is_rate_exceeded(refusal));
+            || matches!(&reply, Some(Reply::Refused(refusal)) if Reason::RateExceeded.explains(refusal));
         let retry_after = is_temporary.then_some(RETRY_AFTER);
         let outcome = match reply {
             Some(Reply::Done { response, .. }) => Ok(response),

@@ -189,12 +189,14 @@ impl PartitionHandle {
         let known = self.peers.get().map_or_else(Vec::new, |peers| peers.known());
         let outdated = self.peers.get().map_or_else(Vec::new, |peers| peers.outdated_clients());
         let format = self.format().to_field();
-        let (health, partitions) = (self.health().reason, self.partitions());
-        let Some(PartitionStatus { replica, members, digest, is_paused, .. }) = self.status()
+        let (health, partitions) = (self.health(), self.partitions());
+        let Some(PartitionStatus { replica, members, digest, is_paused, is_fenced, .. }) =
+            self.status()
         else {
             return StatusMessage {
                 known,
-                health,
+                health: health.reason,
+                is_ready: Some(health.ready),
                 partitions,
                 format,
                 outdated,
@@ -215,12 +217,14 @@ impl PartitionHandle {
             voters: members.voters,
             learners: members.learners,
             known,
-            health,
+            health: health.reason,
+            is_ready: Some(health.ready),
             digest,
             partitions,
             events_from: replica.events_from.0,
             events_missing: replica.events_missing,
             is_paused,
+            is_fenced: Some(is_fenced),
             last_term: replica.last_term.0,
             is_rejoining: replica.is_rejoining,
             archived: replica.archive.map(|archive| archive.end.index.0),

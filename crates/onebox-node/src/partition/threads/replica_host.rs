@@ -138,6 +138,7 @@ impl ReplicaHost {
         }
         let (api_keys_version, api_keys) = self.api_keys.clone();
         let status = PartitionStatus {
+            is_fenced: self.replica.readiness(&replica) == Readiness::Fenced,
             replica,
             members,
             digest,

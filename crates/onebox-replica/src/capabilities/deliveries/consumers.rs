@@ -6,15 +6,15 @@
 mod records;
 
 use onebox_service::delivery::DeliveryResponse;
-use onebox_service::delivery_rows::{DeliveryRow, activate, deactivate};
+use onebox_service::delivery_rows::{DeliveryRow, LastError, activate, deactivate};
 use onebox_service::kafka::{
     CONSUMER_SERIES_MAX, CONSUMERS_MAX, Consumer, ConsumerAction, PARKED_RECORDS_MAX, ParkedRecord,
     RecordId, SeriesMark,
 };
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, format};
+use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, format};
 
 use super::Scope;
-use crate::capabilities::seam::{CommandError, EntryContext, refuse};
+use crate::capabilities::seam::{CommandError, EntryContext, refuse, refuse_for};
 use crate::log::row_changes::{LoggedKeyspace, RowChanges};
 
 /// Executes an action on the consumer of `scope`.
@@ -51,7 +51,7 @@ pub(super) fn execute(
                 true => deactivate::<Consumer>(space, tenant, name)?,
                 false => activate::<Consumer>(space, tenant, name)?,
             }
-            store(space, scope, Consumer { is_paused, error: String::new(), ..row })?
+            store(space, scope, Consumer { is_paused, ..row.without_error() })?
         }
         (ConsumerAction::Seek(to), Some(row)) => seek(space, scope, row, to)?,
         (ConsumerAction::Retry(()), Some(row)) => {
@@ -77,7 +77,7 @@ fn create(
     new: Consumer,
 ) -> Result<Consumer, CommandError> {
     if let Err(message) = format::active(space)?.require(Format::V4, "a Kafka consumer") {
-        return refuse(Code::FailedPrecondition, message);
+        return refuse_for(Reason::FormatInactive, message);
     }
     if Consumer::all(space, scope.tenant, CONSUMERS_MAX)?.len() == CONSUMERS_MAX {
         let message = format!("the tenant has {CONSUMERS_MAX} consumers already; delete one");
@@ -112,7 +112,7 @@ fn seek(
         row.parked -=
             delete_parked(space, scope, |id| id.partition == partition && id.offset >= offset)?;
     }
-    Ok(store(space, scope, Consumer { retrying: None, error: String::new(), ..row })?)
+    Ok(store(space, scope, Consumer { retrying: None, ..row.without_error() })?)
 }
 
 fn store(space: &mut dyn KeyspaceMut, scope: Scope<'_>, row: Consumer) -> Result<Consumer, Fault> {

@@ -7,10 +7,10 @@
 use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
 use onebox_service::delivery::{
     BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, Delivered, DeliveryCommand, DeliveryResponse,
-    FollowedEvents, MessageBatch, Operation, PARKED, ProgressAction, ProgressCommand, Source,
-    Subscription, SubscriptionAction, SubscriptionCommand,
+    FollowedEvents, MessageBatch, Operation, ProgressAction, ProgressCommand, Source, Subscription,
+    SubscriptionAction, SubscriptionCommand,
 };
-use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::kafka::{ConsumerAction, ConsumerCommand};
 use onebox_service::message::{
@@ -21,14 +21,16 @@ use onebox_service::pushed::with_active;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use onebox_service::workflow::Wake;
-use onebox_service::{Address, Caller, Code, Event, Fault, Format, MethodId, Refusal, TenantId};
+use onebox_service::{
+    Address, Caller, Code, Event, Fault, Format, MethodId, Reason, Refusal, TenantId,
+};
 use prost::Message;
 
 use super::inboxes::OpenInbox;
 use super::parking::Parking;
 use super::replies::Replies;
 use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
-use crate::capabilities::seam::{CommandError, EntryContext, refuse};
+use crate::capabilities::seam::{CommandError, EntryContext, refuse, refuse_for};
 use crate::limits::{SUBSCRIPTIONS_MAX, TURN_MICROS_MAX};
 use crate::log::entry::NewRecord;
 use crate::log::record_kind::RecordKind;
@@ -161,10 +163,12 @@ fn run_operation(
             ProgressAction::Retry(()) => outboxes::retry(space, scope),
             ProgressAction::RetrySource(()) => {
                 let row = Source::get(space, scope.tenant, &scope.name)?.unwrap_or_default();
-                store_source(space, scope, row.position, "")
+                store_source(space, scope, row.without_error())
             }
             ProgressAction::Reset(()) => outboxes::reset(space, scope),
-            ProgressAction::SeekSource(position) => store_source(space, scope, position, ""),
+            ProgressAction::SeekSource(position) => {
+                store_source(space, scope, Source { position, ..Source::default() })
+            }
         },
         Some(Operation::CallResults(results)) => {
             calls::store_results(space, scope, (&*entry.writer.service, replies), results)
@@ -252,7 +256,7 @@ fn receive(
     if is_own {
         // The outbox is in this partition, so its receipts need no entry of their own.
         let scope = Scope { tenant, name: &outbox_name, now };
-        let before = Outbox { error: String::new(), ..batch.outbox.clone() };
+        let before = batch.outbox.clone().without_error();
         outboxes::store_receipts(space, scope, (service, replies), (&before, &receipts))?;
     }
     Ok(DeliveryResponse { receipts, ..DeliveryResponse::default() })
@@ -295,7 +299,7 @@ fn follow(
     entry: &mut EntryContext<'_>,
     scope: Scope<'_>,
     tenant_name: &str,
-    FollowedEvents { after, page, error }: FollowedEvents,
+    FollowedEvents { after, page, error, reason_number }: FollowedEvents,
     log: &mut RowChanges,
 ) -> Result<DeliveryResponse, CommandError> {
     let stored = Source::get(&entry.writer.state, scope.tenant, &scope.name)?.unwrap_or_default();
@@ -328,12 +332,9 @@ fn follow(
     }
     let is_complete = executed == page.events.len() || mutant("rest of followed events lost");
     let position = if is_complete { page.next } else { page.events[executed - 1].position() };
-    store_source(
-        &mut LoggedKeyspace { space: &mut entry.writer.state, log },
-        scope,
-        position,
-        &error,
-    )
+    let mut source = Source { position, ..Source::default() };
+    source.set_error(&entry.writer.state, shortened(&error), reason_number)?;
+    store_source(&mut LoggedKeyspace { space: &mut entry.writer.state, log }, scope, source)
 }
 
 /// Returns true if the entry is full, or if the batch has used the time or the rows of a turn.
@@ -431,7 +432,8 @@ fn method_of(
     match entry.writer.slow_requests.reply_to(tenant_name, info.name, body) {
         None => Ok(method),
         Some(Reply::Refused(refusal)) => {
-            refuse(Code::Aborted, format!("{PARKED}{}", refusal.message))
+            let message = format!("parked until `messages retry`: {}", refusal.message);
+            refuse_for(Reason::DeliveryParked, message)
         }
         Some(_) => {
             let message = format!("another node still runs a request to {}", info.name);
@@ -520,10 +522,9 @@ fn is_read_only(operation: &Operation) -> bool {
 fn store_source(
     space: &mut LoggedKeyspace<'_>,
     scope: Scope<'_>,
-    position: String,
-    error: &str,
+    source: Source,
 ) -> Result<DeliveryResponse, CommandError> {
-    let source = Source { service: scope.name.to_owned(), position, error: shortened(error) };
+    let source = Source { service: scope.name.to_owned(), ..source };
     source.put(space, scope.tenant, &scope.name)?;
     Ok(DeliveryResponse { sources: vec![source], ..DeliveryResponse::default() })
 }

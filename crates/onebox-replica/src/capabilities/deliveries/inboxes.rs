@@ -8,21 +8,9 @@ use onebox_service::delivery::{Inbox, MessageBatch};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{Outbox, Receipt};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, Reason, TenantId};
 
-use crate::capabilities::seam::{CommandError, refuse};
-
-/// The end of the error that allows a reset of the outbox. It is part of the protocol between
-/// services: senders of release 0.2.0 compare it, path included, so it never changes.
-const RESTORED: &str = "one side was restored (see docs/build/messages.md#after-a-restore)";
-/// The same report from a destination of release 0.1.0, or in an outbox that this release stored.
-const RESTORED_IN_V3: &str = "one side was restored (see docs/messages.md#after-a-restore)";
-
-/// Returns true if the error of an outbox is the report of a restore, from any release. The code
-/// `DATA_LOSS` alone is no proof, because a disputed response has it, too.
-pub(super) fn reports_restore(error: &str) -> bool {
-    [RESTORED, RESTORED_IN_V3].iter().any(|report| error.ends_with(report))
-}
+use crate::capabilities::seam::{CommandError, refuse_for};
 
 /// An inbox while it receives a batch.
 pub(crate) struct OpenInbox {
@@ -97,7 +85,19 @@ impl OpenInbox {
 fn numbers_differ<T>(number: u64, executed: u64) -> Result<T, CommandError> {
     let message = format!(
         "message {number} does not continue the {executed} messages that the destination has \
-         executed: {RESTORED}"
+         executed: one side was restored (see docs/build/messages.md#after-a-restore)"
     );
-    refuse(Code::DataLoss, message)
+    refuse_for(Reason::NumberingBroken, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wording_is_that_which_senders_of_format_4_read() {
+        let Err(CommandError::Refused(refusal)) = numbers_differ::<()>(1, 5) else { panic!() };
+        let end = "one side was restored (see docs/build/messages.md#after-a-restore)";
+        assert!(refusal.message.ends_with(end), "{refusal:?}");
+    }
 }

@@ -4,13 +4,12 @@
 //! Invariant: a message leaves its outbox only with a receipt of its destination, or because an
 //! operator returns it. The same entry sends its reply, so there is exactly one reply.
 
-use onebox_service::delivery::{DeliveryResponse, is_parked};
-use onebox_service::delivery_rows::{DeliveryRow, deactivate};
+use onebox_service::delivery::DeliveryResponse;
+use onebox_service::delivery_rows::{DeliveryRow, LastError, deactivate};
 use onebox_service::message::{MessageSent, Origin, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Refusal, format};
+use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, Refusal, format};
 
-use super::inboxes::reports_restore;
 use super::replies::Replies;
 use super::{Scope, shortened};
 use crate::capabilities::seam::{CommandError, refuse};
@@ -25,8 +24,8 @@ pub(crate) fn store_receipts(
     (before, receipts): (&Outbox, &[Receipt]),
 ) -> Result<(), Fault> {
     let outbox = Outbox::get(space, scope.tenant, &scope.name)?;
-    if let Some(outbox) = outbox.filter(|outbox| awaits_receipts(outbox, before)) {
-        let outbox = Outbox { error: shortened(&before.error), ..outbox };
+    if let Some(mut outbox) = outbox.filter(|outbox| awaits_receipts(outbox, before)) {
+        outbox.set_error(space, shortened(&before.error), before.reason_number)?;
         complete(space, scope, (service, replies), outbox, receipts)?;
     }
     Ok(())
@@ -80,8 +79,8 @@ pub(crate) fn skip(
     if outbox.lacks_tenant() {
         return give_back(space, scope, (service, replies), number);
     }
-    let error = if is_parked(&outbox.error) { String::new() } else { outbox.error };
-    store(space, scope, Outbox { skipped: number, error, ..outbox })
+    let outbox = if outbox.is_parked() { outbox.without_error() } else { outbox };
+    store(space, scope, Outbox { skipped: number, ..outbox })
 }
 
 /// Refuses the first waiting messages up to a number in the name of their destination.
@@ -113,8 +112,8 @@ pub(crate) fn give_back(
     // In a new epoch, the destination continues after the returned messages.
     let mut outbox = Outbox { epoch: scope.next_epoch(outbox.epoch), before_epoch: last, ..outbox };
     let is_obsolete = last == outbox.sent && outbox.lacks_tenant();
-    if last == outbox.sent || (last == number && is_parked(&outbox.error)) {
-        outbox.error.clear();
+    if last == outbox.sent || (last == number && outbox.is_parked()) {
+        outbox = outbox.without_error();
     }
     let outbox = complete(space, scope, (service, replies), outbox, &receipts)?;
     if is_obsolete {
@@ -129,9 +128,7 @@ pub(crate) fn retry(
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     match find(space, scope)? {
-        outbox if is_parked(&outbox.error) => {
-            store(space, scope, Outbox { error: String::new(), ..outbox })
-        }
+        outbox if outbox.is_parked() => store(space, scope, outbox.without_error()),
         outbox => Ok(response(outbox)),
     }
 }
@@ -142,7 +139,8 @@ pub(crate) fn reset(
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find(space, scope)?;
-    if !reports_restore(&outbox.error) {
+    // The code `DATA_LOSS` alone is no proof, because a disputed response has it, too.
+    if outbox.reason() != Some(Reason::NumberingBroken) {
         let message = format!(
             "cannot reset the outbox {}: its destination has not reported a restore, and a reset \
              can execute messages twice",
@@ -151,7 +149,7 @@ pub(crate) fn reset(
         return refuse(Code::FailedPrecondition, message);
     }
     let (epoch, before_epoch) = (scope.next_epoch(outbox.epoch), outbox.delivered);
-    store(space, scope, Outbox { epoch, before_epoch, error: String::new(), ..outbox })
+    store(space, scope, Outbox { epoch, before_epoch, ..outbox.without_error() })
 }
 
 fn find(

@@ -12,14 +12,14 @@ use onebox_service::delivery::{
     Acquire, Advance, DeliveryResponse, ParkedEvent, Subscription, SubscriptionAction,
     WebhookUpdate,
 };
-use onebox_service::delivery_rows::{DeliveryRow, activate, deactivate};
+use onebox_service::delivery_rows::{DeliveryRow, LastError, activate, deactivate};
 use onebox_service::mutant::mutant;
 use onebox_service::ordering::OpenValue;
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, TenantId, format};
+use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, TenantId, format};
 
 use super::open_values::{OpenValues, stored_values};
 use super::{Scope, shortened, value_leases};
-use crate::capabilities::seam::{CommandError, refuse};
+use crate::capabilities::seam::{CommandError, refuse, refuse_for};
 use crate::limits::{PARKED_EVENTS_MAX, SECOND};
 
 /// Executes an action on the subscription of `scope`.
@@ -33,7 +33,7 @@ pub(crate) fn execute(
     if let Some(feature) = feature_of_format_4(&action)
         && let Err(message) = format::active(space)?.require(Format::V4, feature)
     {
-        return refuse(Code::FailedPrecondition, message);
+        return refuse_for(Reason::FormatInactive, message);
     }
     let Some(mut row) = Subscription::get(space, tenant, &name)? else {
         let SubscriptionAction::Create(new) = action else {
@@ -273,11 +273,12 @@ fn advance(
         let next = parked_events(space, tenant, name, resent, 1)?;
         row.resend_from = next.first().map_or(0, |event| event.sequence);
     }
-    if let Some(event) = park.filter(|_| !mutant("parked event not stored")) {
+    if let Some(mut event) = park.filter(|_| !mutant("parked event not stored")) {
         let key = (name, event.sequence);
         // After a seek, the same event can be parked again.
         row.parked += u32::from(ParkedEvent::get(space, tenant, &key)?.is_none());
-        ParkedEvent { error: shortened(&event.error), ..event }.put(space, tenant, &key)?;
+        event.set_error(space, shortened(&event.error), event.reason_number)?;
+        event.put(space, tenant, &key)?;
     }
     let mut row = Subscription { position, rejections, error: shortened(&error), ..row };
     if let Some(progress) = progress {

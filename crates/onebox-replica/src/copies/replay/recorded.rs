@@ -205,7 +205,9 @@ impl Refused<'_> {
     fn matches(&self, got: &Refusal) -> bool {
         match self {
             Refused::Sample(RefusalMessage { code, kind, detail, .. }) => {
-                *code == got.code as u32 && kind == got.kind && *detail == got.detail
+                *code == got.code as u32
+                    && kind == got.kind
+                    && (kind.is_empty() || *detail == got.detail)
             }
             Refused::Timer(failed) => failed.code == got.code as i32,
             Refused::Message(refused) if got.kind.is_empty() => refused.refusal == got.code.name(),

@@ -10,10 +10,11 @@ use onebox_replica::capabilities::deliveries::dispatcher::{
 use onebox_replica::limits::{CENSUS_ROWS_PER_STEP_MAX, RETURNED_MESSAGES_MAX};
 use onebox_service::delivery::{
     CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, Operation, ProgressAction,
-    Subscription, SubscriptionAction, is_parked,
+    Subscription, SubscriptionAction,
 };
+use onebox_service::delivery_rows::LastError;
 use onebox_service::message::{MessageSent, Outbox};
-use onebox_service::{Address, Code, Refusal, TenantId, Time};
+use onebox_service::{Address, Code, Reason, Refusal, TenantId, Time, released_texts};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{Chain, State, StateOptions, View};
 use onebox_store::{NodeId, Term};
@@ -42,6 +43,8 @@ pub(crate) struct Courier {
     batches: Vec<usize>,
     /// The number of commands for outboxes.
     commands: usize,
+    /// Refusals reach the dispatcher with other words, so that only their reasons can decide.
+    rewords: bool,
 }
 
 impl Courier {
@@ -55,7 +58,12 @@ impl Courier {
             posted: Vec::new(),
             batches: Vec::new(),
             commands: 0,
+            rewords: false,
         }
+    }
+
+    fn rewording() -> Courier {
+        Courier { rewords: true, ..Courier::new() }
     }
 
     /// Polls once a minute, and performs the actions.
@@ -67,7 +75,12 @@ impl Courier {
             self.dispatcher.poll(now, self.harness.replica.view(), perform).unwrap();
             for (task, action) in actions {
                 self.commands += usize::from(task.kind == TaskKind::Outbox);
-                let completion = self.perform(action).unwrap_or_else(Completion::from);
+                let completion = self.perform(action).unwrap_or_else(|mut refusal| {
+                    if self.rewords {
+                        refusal.message = "other words".to_owned();
+                    }
+                    refusal.into()
+                });
                 self.dispatcher.complete(now, task, completion);
             }
         }
@@ -195,7 +208,7 @@ fn a_batch_to_the_own_tenant_takes_one_entry_and_any_other_batch_two() {
 
 #[test]
 fn returning_all_messages_of_a_missing_tenant_removes_their_outbox() {
-    let (mut courier, to, last) = (Courier::new(), "cells/typo", RETURNED_MESSAGES_MAX + 1);
+    let (mut courier, to, last) = (Courier::rewording(), "cells/typo", RETURNED_MESSAGES_MAX + 1);
     (0..last).for_each(|_| courier.send(to, "returned"));
     assert_eq!(courier.operate(to, ProgressAction::Return(1)), Err(Code::FailedPrecondition));
     courier.run(4);
@@ -239,14 +252,14 @@ fn a_destination_that_may_have_executed_messages_keeps_its_outbox() {
 #[test]
 fn a_message_whose_request_does_not_end_waits_for_a_retry_or_a_skip() {
     for action in [ProgressAction::Retry(()), ProgressAction::Skip(2)] {
-        let mut courier = Courier::new();
+        let mut courier = Courier::rewording();
         courier.send("cells", "endless");
         courier.run(2);
         refuse_last_request(&mut courier.harness);
         ["endless", "next"].into_iter().for_each(|key| courier.send("cells", key));
         courier.run(2 * REFUSAL_TIME / (60 * SECOND));
         let outbox = courier.outbox();
-        assert!(is_parked(&outbox.error) && outbox.waiting() == 2, "{outbox:?}");
+        assert!(outbox.is_parked() && outbox.waiting() == 2, "{outbox:?}");
         let before = courier.harness.event_counts()[&TenantId::DEFAULT];
         courier.operate("cells", action).unwrap();
         courier.run(2);
@@ -256,14 +269,28 @@ fn a_message_whose_request_does_not_end_waits_for_a_retry_or_a_skip() {
 }
 
 #[test]
-fn a_followed_event_whose_request_does_not_end_waits_for_a_retry() {
+fn the_wording_of_stuck_outboxes_is_that_which_released_nodes_read() {
     let mut courier = Courier::new();
+    courier.send("cells", "endless");
+    courier.run(2);
+    refuse_last_request(&mut courier.harness);
+    ["cells", "cells/typo"].into_iter().for_each(|to| courier.send(to, "endless"));
+    courier.run(3);
+    let outboxes = courier.list().outboxes;
+    let reasons =
+        Vec::from_iter(outboxes.iter().map(|it| released_texts::reason_of_delivery(&it.error)));
+    assert_eq!(reasons, [Reason::DeliveryParked, Reason::TenantMissing].map(Some));
+}
+
+#[test]
+fn a_followed_event_whose_request_does_not_end_waits_for_a_retry() {
+    let mut courier = Courier::rewording();
     courier.events.push("endless");
     courier.run(2);
     refuse_last_request(&mut courier.harness);
     courier.events.extend(["endless", "next"]);
     courier.run(2 * REFUSAL_TIME / (60 * SECOND));
-    assert!(is_parked(&courier.list().sources[0].error));
+    assert!(courier.list().sources[0].is_parked());
     assert_eq!(courier.census().sources.count, 1);
     assert_eq!(courier.harness.event_counts()[&TenantId::DEFAULT], 1);
     courier.operate("source", ProgressAction::RetrySource(())).unwrap();
@@ -308,7 +335,7 @@ fn an_event_is_parked_only_after_its_time() {
 
 #[test]
 fn a_parked_event_that_is_given_up_does_not_block_its_webhook() {
-    let mut courier = Courier::new();
+    let mut courier = Courier::rewording();
     courier.events = vec!["a", REFUSED, REFUSED];
     courier.add_webhook();
     courier.run(15);

@@ -2,12 +2,10 @@
 //!
 //! Invariant: no idempotency key decodes as a row, because a key has no control characters.
 
-use crate::{Code, Refusal};
+use crate::{Reason, Refusal};
 
 /// Precedes each part of the encoding.
 const SEPARATOR: char = '\u{1f}';
-/// The message of [`ImportRow::imported_earlier`]. Gateways compare it, so it never changes.
-const IMPORTED_EARLIER: &str = "the row was imported earlier";
 
 /// A call that takes effect once, until an operator forgets its import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,14 +64,12 @@ impl<'r> ImportRow<'r> {
     /// response is stored, and the step `finish` of a prepared call must not run without one.
     #[must_use]
     pub fn imported_earlier() -> Refusal {
-        Refusal::platform(Code::AlreadyExists, IMPORTED_EARLIER)
+        Reason::ImportedEarlier.refusal("the row was imported earlier")
     }
 
     /// Recognizes [`ImportRow::imported_earlier`].
     #[must_use]
     pub fn is_imported_earlier(refusal: &Refusal) -> bool {
-        refusal.code == Code::AlreadyExists
-            && refusal.kind.is_empty()
-            && refusal.message == IMPORTED_EARLIER
+        Reason::ImportedEarlier.explains(refusal)
     }
 }

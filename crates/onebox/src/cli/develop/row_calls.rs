@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onebox_service::attempt::ImportRow;
+use onebox_service::{Reason, released_texts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -40,6 +41,7 @@ pub(super) struct Failure {
 #[derive(Deserialize)]
 struct Problem {
     code: String,
+    reason: Option<String>,
     detail: String,
     /// Present if the service has refused the call, and not the platform.
     refusal: Option<IgnoredAny>,
@@ -75,6 +77,16 @@ impl Success {
     }
 }
 
+impl Problem {
+    fn reason(&self) -> Option<Reason> {
+        match &self.reason {
+            Some(name) => Reason::from_name(name),
+            None if self.refusal.is_none() => released_texts::reason(&self.code, &self.detail),
+            None => None,
+        }
+    }
+}
+
 impl Failure {
     pub(super) fn reason(&self) -> &str {
         match self.is_of_old_node() {
@@ -88,12 +100,12 @@ impl Failure {
 
     /// Returns true if the cluster has a format without imports.
     pub(super) fn lacks_imports(&self) -> bool {
-        self.is_of_old_node() || self.is("FAILED_PRECONDITION", "an import needs format 4")
+        self.is_of_old_node() || self.error.reason() == Some(Reason::FormatInactive)
     }
 
     fn is_of_old_node(&self) -> bool {
-        self.is("INVALID_ARGUMENT", "not a call: unknown field `importName`")
-            || self.is("UNIMPLEMENTED", "an import needs format 4")
+        self.error.refusal.is_none()
+            && released_texts::lacks_imports(&self.error.code, &self.error.detail)
     }
 
     /// Returns true if all further rows would fail in the same way.
@@ -105,17 +117,16 @@ impl Failure {
             "UNAUTHENTICATED",
             "UNIMPLEMENTED",
         ];
-        self.lacks_imports() || codes.iter().any(|code| self.is(code, ""))
+        self.lacks_imports() || codes.iter().any(|code| self.is(code))
     }
 
-    /// A stream has no `Retry-After`, so only the text tells an overload from an exceeded limit.
     fn is_temporary(&self) -> bool {
-        ["UNAVAILABLE", "UNKNOWN", "DEADLINE_EXCEEDED"].iter().any(|code| self.is(code, ""))
-            || self.is("RESOURCE_EXHAUSTED", "retry")
+        ["UNAVAILABLE", "UNKNOWN", "DEADLINE_EXCEEDED"].iter().any(|code| self.is(code))
+            || self.error.reason().is_some_and(Reason::is_load)
     }
 
-    fn is(&self, code: &str, words: &str) -> bool {
-        self.error.refusal.is_none() && self.error.code == code && self.error.detail.contains(words)
+    fn is(&self, code: &str) -> bool {
+        self.error.refusal.is_none() && self.error.code == code
     }
 }
 
@@ -148,7 +159,7 @@ pub(super) fn send(api: &AdminApi, calls: &[&str]) -> Result<Vec<Outcome>, Strin
         if obstacle.is_some() || open.len() == sent {
             // While rows still end, a long pause would leave a part of a rate quota unused.
             let is_shed = open.len() == sent
-                && obstacle.is_some_and(|failure| failure.is("RESOURCE_EXHAUSTED", ""));
+                && obstacle.is_some_and(|failure| failure.is("RESOURCE_EXHAUSTED"));
             std::thread::sleep(with_jitter(if is_shed { OVERLOAD_BACKOFF } else { BACKOFF }));
         }
     }

@@ -72,10 +72,11 @@ export class Attempts {
     this.#waitMs = Math.min(BACKOFF_MS * 2 ** this.#failures++, BACKOFF_MS_MAX) * (0.5 + Math.random());
   }
 
-  /** @param {{ code?: string, detail?: string, retryAfter?: string | null }} [error] */
-  recordBatchError({ code = "UNKNOWN", detail = "no response", retryAfter } = {}) {
-    // In a line of a batch, only the text distinguishes overload from an exceeded limit.
-    if (retryAfter || (code === "RESOURCE_EXHAUSTED" && detail.includes("retry"))) this.recordOverload(detail, retryAfter);
+  /** @param {{ code?: string, reason?: string, detail?: string, retryAfter?: string | null }} [error] */
+  recordBatchError({ code = "UNKNOWN", reason, detail = "no response", retryAfter } = {}) {
+    // Nodes up to format 4 name no reason.
+    const isLoad = reason ? ["OVERLOADED", "RATE_EXCEEDED", "BACKLOG_FULL"].includes(reason) : detail.includes("retry");
+    if (retryAfter || (code === "RESOURCE_EXHAUSTED" && isLoad)) this.recordOverload(detail, retryAfter);
     else this.mayHaveEffect ||= ["UNKNOWN", "DEADLINE_EXCEEDED", "DATA_LOSS"].includes(code);
   }
 

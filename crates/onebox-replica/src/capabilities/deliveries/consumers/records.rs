@@ -4,9 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use onebox_service::Code;
 use onebox_service::delivery::BATCH_MAX;
-use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::kafka::{
     CONSUMER_SERIES_MAX, Consumer, FetchedRecord, FetchedRecords, PARKED_RECORDS_MAX, ParkedRecord,
     RecordContent, RecordId, SeriesMark,
@@ -14,6 +13,7 @@ use onebox_service::kafka::{
 use onebox_service::message::Origin;
 use onebox_service::mutant::mutant;
 use onebox_service::timer::AnyRequest;
+use onebox_service::{Code, Refusal};
 
 use super::{parked, parked_key, store};
 use crate::capabilities::deliveries::execution::{Incoming, execute_incoming, must_end_batch};
@@ -72,15 +72,21 @@ impl Progress<'_> {
         fetched: &FetchedRecords,
     ) -> Result<(), CommandError> {
         self.row.offsets.extend(&fetched.offsets);
-        (self.row.lag, self.row.error) = (fetched.lag, shortened(&fetched.error));
+        self.row.lag = fetched.lag;
+        self.row.set_error(
+            &entry.writer.state,
+            shortened(&fetched.error),
+            fetched.reason_number,
+        )?;
         let rows_before = entry.writer.rows_used;
         for (position, record) in fetched.records.iter().enumerate().take(BATCH_MAX) {
             let RecordId { partition, offset } = record.id;
             match self.finish_unless_repeated(entry, record) {
                 Err(CommandError::Refused(_)) if position > 0 => break,
                 Err(CommandError::Refused(it)) => {
-                    let place = format!("partition {partition}, offset {offset}");
-                    return refuse(it.code, format!("{} ({place})", it.message));
+                    let message =
+                        format!("{} (partition {partition}, offset {offset})", it.message);
+                    return Err(CommandError::Refused(Refusal { message, ..it }));
                 }
                 result => result?,
             }

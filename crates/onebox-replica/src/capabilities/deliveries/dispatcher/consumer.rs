@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 
 use onebox_service::Fault;
-use onebox_service::delivery::is_parked;
-use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::kafka::{Consumer, ConsumerAction, FetchedRecords};
 
 use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
@@ -67,7 +66,7 @@ impl Task for ConsumerTask {
         if let Some(until) = self.backoff.waits_until(now, config.service_retry_max) {
             return Ok(Step::SleepUntil(until));
         }
-        if is_parked(&row.error) {
+        if row.is_parked() {
             return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
         }
         let fetch = next_fetch(context, &row);
@@ -83,8 +82,12 @@ impl Task for ConsumerTask {
             Completion::Failed(failure) => {
                 self.backoff.fail(now);
                 self.stores_error = true;
-                let (lag, error) = (self.lag, shortened(&failure.error));
-                self.store_if_new(FetchedRecords { lag, error, ..FetchedRecords::default() });
+                self.store_if_new(FetchedRecords {
+                    lag: self.lag,
+                    error: shortened(&failure.error),
+                    reason_number: failure.reason_number,
+                    ..FetchedRecords::default()
+                });
             }
             other => unreachable!("a fetch or a command cannot end with {other:?}"),
         }

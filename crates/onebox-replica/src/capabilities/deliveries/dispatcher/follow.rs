@@ -3,9 +3,9 @@
 //! The task needs no lease, because the leader executes events only at the stored position.
 
 use onebox_service::delivery::{
-    DeliveryCommand, EventsPage, FollowedEvents, Operation, Source, is_idle_store_due, is_parked,
+    DeliveryCommand, EventsPage, FollowedEvents, Operation, Source, is_idle_store_due,
 };
-use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::{Code, Fault, Refusal};
 
 use super::{Backoff, CHECK_INTERVAL, Completion, Failure, Step, Task, TaskContext};
@@ -37,9 +37,11 @@ impl FollowTask {
         }
     }
 
-    fn store(&mut self, now: u64, page: EventsPage, error: String) {
+    fn store(&mut self, now: u64, page: EventsPage, failure: Option<Failure>) {
+        let Failure { error, reason_number, .. } = failure.unwrap_or_default();
         (self.stored_at, self.passed) = (now, 0);
-        self.command = Some(FollowedEvents { after: self.row.position.clone(), page, error });
+        self.command =
+            Some(FollowedEvents { after: self.row.position.clone(), page, error, reason_number });
     }
 }
 
@@ -64,7 +66,7 @@ impl Task for FollowTask {
             return Ok(context.execute(DeliveryCommand::new(name, Operation::Follow(command))));
         }
         let row = Source::get(state, tenant, &name)?.unwrap_or_default();
-        if is_parked(&row.error) {
+        if row.is_parked() {
             return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
         }
         if row.position != self.row.position {
@@ -96,17 +98,17 @@ impl Task for FollowTask {
                     self.searched = page.next;
                 } else {
                     page.events.iter_mut().for_each(|event| event.json.clear());
-                    self.store(now, page, String::new());
+                    self.store(now, page, None);
                 }
             }
             Completion::Executed(_) => {}
-            Completion::Failed(Failure { error, .. }) => {
+            Completion::Failed(failure) => {
                 self.backoff.fail(now);
                 // A restore of the source may have lost the searched part of its log.
                 self.searched.clone_from(&self.row.position);
-                if error != self.row.error {
+                if failure.error != self.row.error {
                     let next = self.row.position.clone();
-                    self.store(now, EventsPage { next, ..EventsPage::default() }, error);
+                    self.store(now, EventsPage { next, ..EventsPage::default() }, Some(failure));
                 }
             }
             Completion::Answered(_) | Completion::Fetched(_) | Completion::Posted => {

@@ -4,15 +4,15 @@
 
 use onebox_service::delivery::{
     BATCH_BYTES, BatchedMessage, Delivered, DeliveryCommand, MessageBatch, Operation,
-    ProgressAction, is_parked,
+    ProgressAction,
 };
-use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
-use onebox_service::{Address, Code, Fault};
+use onebox_service::{Address, Fault, Reason};
 use prost::Message;
 
-use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
+use super::{Action, Backoff, CHECK_INTERVAL, Completion, Failure, Step, Task, TaskContext};
 use crate::capabilities::deliveries::outboxes::awaits_receipts;
 
 #[derive(Default)]
@@ -46,11 +46,12 @@ impl Task for OutboxTask {
         if outbox.waiting() == 0 {
             return Ok(Step::End);
         }
-        if is_parked(&outbox.error) && !mutant("parked message sent again") {
+        if outbox.is_parked() && !mutant("parked message sent again") {
             return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
         }
         // A missing tenant is often a typing error, so the failure can last for ever.
-        let is_missing = outbox.error.starts_with(Code::NotFound.name());
+        let is_missing =
+            matches!(outbox.reason(), Some(Reason::TenantMissing | Reason::TenantErased));
         let delay_max = if is_missing { config.slow_retry_max } else { config.service_retry_max };
         if let Some(until) = self.backoff.waits_until(now, delay_max) {
             return Ok(Step::SleepUntil(until));
@@ -71,13 +72,15 @@ impl Task for OutboxTask {
             self.backoff.fail(now);
         }
         let Phase::Sending(outbox) = std::mem::take(&mut self.phase) else { return };
-        let (receipts, error) = match completion {
+        let (receipts, outbox) = match completion {
             Completion::Executed(response) => {
                 self.backoff = Backoff::default();
-                (response.receipts, String::new())
+                (response.receipts, outbox.without_error())
             }
             Completion::Failed(failure) if failure.error == outbox.error => return,
-            Completion::Failed(failure) => (Vec::new(), failure.error),
+            Completion::Failed(Failure { error, reason_number, .. }) => {
+                (Vec::new(), Outbox { error, reason_number, ..outbox })
+            }
             Completion::Read(_)
             | Completion::Answered(_)
             | Completion::Fetched(_)
@@ -85,7 +88,7 @@ impl Task for OutboxTask {
                 unreachable!("the task of an outbox only sends commands")
             }
         };
-        self.phase = Phase::Sent(Delivered { outbox: Outbox { error, ..outbox }, receipts });
+        self.phase = Phase::Sent(Delivered { outbox, receipts });
     }
 }
 

@@ -1,7 +1,8 @@
 //! Sends the parked events of a webhook again, one after the other.
 
 use onebox_service::delivery::{CommittedEvent, EventsPage, ParkedEvent, Subscription};
-use onebox_service::{Code, Fault};
+use onebox_service::delivery_rows::LastError;
+use onebox_service::{Code, Fault, Reason};
 
 use super::{Backoff, Failure, TaskContext};
 use crate::capabilities::deliveries::subscriptions::parked_events;
@@ -39,14 +40,18 @@ impl Resend {
         let sequence = parked.sequence;
         *self = match page.events.into_iter().find(|event| event.sequence >= sequence) {
             Some(event) if event.sequence == sequence => {
-                Resend::Posting(parked, Box::new(event), Backoff::default())
+                Resend::Posting(parked.without_error(), Box::new(event), Backoff::default())
             }
             None if !page.is_at_end => {
                 Resend::Searching(ParkedEvent { after: page.next, ..parked })
             }
-            Some(_) | None if parked.error == GIVEN_UP => Resend::Done(sequence, None),
+            Some(_) | None if parked.reason() == Some(Reason::EventGivenUp) => {
+                Resend::Done(sequence, None)
+            }
             Some(_) | None => {
-                Resend::Done(sequence, Some(ParkedEvent { error: GIVEN_UP.to_owned(), ..parked }))
+                let reason_number = Reason::EventGivenUp as u32;
+                let parked = ParkedEvent { error: GIVEN_UP.to_owned(), reason_number, ..parked };
+                Resend::Done(sequence, Some(parked))
             }
         };
     }

@@ -2,7 +2,7 @@
 //! the parking of a rejected event.
 
 use onebox_service::delivery::Subscription;
-use onebox_service::{Code, Refusal};
+use onebox_service::{Code, Reason, Refusal};
 
 use crate::capabilities::deliveries::shortened;
 use crate::limits::{PARKED_EVENTS_MAX, RETRY_AFTER_MAX, SECOND};
@@ -19,6 +19,8 @@ pub struct Failure {
     pub kind: FailureKind,
     /// The code, if a service has refused the action.
     pub code: Option<Code>,
+    /// The number of the [`Reason`] for that refusal, or 0.
+    pub reason_number: u32,
     /// The microseconds of a pause that the receiver has requested, or 0.
     pub retry_after: u64,
 }
@@ -56,6 +58,7 @@ impl From<Refusal> for Failure {
         Failure {
             error: shortened(&format!("{}: {}", refusal.code.name(), refusal.message)),
             code: Some(refusal.code),
+            reason_number: Reason::of(&refusal).map_or(0, |reason| reason as u32),
             ..Failure::default()
         }
     }

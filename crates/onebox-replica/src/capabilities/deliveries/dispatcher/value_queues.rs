@@ -89,7 +89,7 @@ impl ValueQueues {
             self.queues.remove(value);
         }
         let (sequence, id) = (event.sequence, event.position());
-        Some(ParkedEvent { sequence, id, after: before.position, error })
+        Some(ParkedEvent { sequence, id, after: before.position, error, reason_number: 0 })
     }
 
     /// Delays the next attempt of a value. Returns true if the options of `row` park its event.

@@ -166,7 +166,13 @@ impl Lease {
         };
         let (id, sequence) = (event.position(), event.sequence);
         let after = std::mem::replace(&mut self.row.position, id.clone());
-        let park = rejection.map(|it| ParkedEvent { sequence, id, after, error: it.error });
+        let park = rejection.map(|it| ParkedEvent {
+            sequence,
+            id,
+            after,
+            error: it.error,
+            reason_number: 0,
+        });
         if park.is_some() || self.events.is_empty() || now >= self.stored_at + STORE_INTERVAL {
             self.store().park = park;
         }
