@@ -9,7 +9,6 @@ mod backward_log;
 mod batch;
 pub(crate) mod chaos;
 mod data;
-mod delivery_problems;
 mod event_history;
 mod functions;
 mod holders;

@@ -9,6 +9,7 @@
 //! directly.
 
 pub mod api_keys;
+pub mod census;
 pub mod deliveries;
 pub mod erasure;
 pub mod events;
@@ -17,6 +18,7 @@ pub mod growth;
 pub mod imports;
 mod indexes;
 pub mod migrations;
+pub mod monitor;
 pub mod moves;
 pub mod placement;
 pub(crate) mod quotas;
@@ -228,6 +230,18 @@ pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReas
     migrations::schedule::step(leader)?;
     timers::firing::step(leader)
 }
+
+/// The rows that a census reads for metrics and problems. The console lists problems in this order.
+const MONITORS: &[&dyn monitor::AnyMonitor] = &[
+    &deliveries::monitors::OUTBOXES,
+    &deliveries::monitors::SOURCES,
+    &deliveries::monitors::SUBSCRIPTIONS,
+    &deliveries::monitors::CALL_QUEUES,
+    &deliveries::monitors::CALLS,
+    &deliveries::monitors::CONSUMERS,
+    &timers::monitor::TIMERS,
+    &workflows::monitor::PARKED_RUNS,
+];
 
 /// The capabilities that bring their own part for the simulator. Append a new one, so that the
 /// seeds keep their other draws.

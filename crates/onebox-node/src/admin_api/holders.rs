@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::limits::REPORT_TIME_MAX;
-use super::{AdminApi, delivery_problems, relay, sql};
+use super::{AdminApi, problems, relay, sql};
 use crate::machine::mutex::lock;
 use crate::partitions::node_report::name;
 use crate::partitions::tenant_search::remote_partition;
@@ -59,9 +59,9 @@ impl AdminApi {
     /// Returns the problems with the deliveries, timers and runs of some local partitions.
     pub(super) fn stuck_work(&self, partitions: impl Iterator<Item = u32>) -> Vec<Value> {
         let handles = partitions.filter_map(|partition| self.partitions.get(partition));
-        let stuck = Vec::from_iter(handles.map(|it| Arc::clone(&lock(&it.stuck))));
+        let stuck = Vec::from_iter(handles.map(|it| lock(&it.stuck).clone()));
         let addresses = (&self.settings.listen.to_string()[..], &self.address()[..]);
-        delivery_problems::find(&stuck, self.schema().name, addresses)
+        problems::of_census(&stuck, self.schema().name, addresses)
             .iter()
             .map(|it| json!(it))
             .collect()

@@ -24,8 +24,6 @@ pub(super) const WINDOW_ENTRIES_MAX: u64 = 4_096;
 pub(super) const RESPONSE_DISTANCE_ENTRIES_MAX: u64 = 32;
 /// The largest request or response from the log that the API converts to JSON.
 pub(super) const SHOWN_BODY_BYTES_MAX: usize = 256 << 10;
-/// Problems about each kind of delivery.
-pub(super) const DELIVERY_PROBLEMS_MAX: usize = 10;
 
 /// The time after which a recording ends, unless a request renews it.
 pub(super) const RECORDING_TIME_MAX: Duration = Duration::from_secs(15 * 60);

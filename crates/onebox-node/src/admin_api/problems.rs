@@ -1,5 +1,7 @@
 //! Turns the reports of the members into problems: a cause in words, and the command that helps.
 
+use onebox_replica::capabilities::census::{self, Findings};
+use onebox_replica::capabilities::monitor::Remedy;
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use serde::Serialize;
 
@@ -70,6 +72,25 @@ pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str))
         problems.push(Problem::new("paused", title, advice, &command("resume")));
     }
     problems
+}
+
+/// Returns the stuck work of some partitions.
+pub(super) fn of_census(
+    all: &[Findings],
+    program: &str,
+    (listen, at): (&str, &str),
+) -> Vec<Problem> {
+    let problems = census::problems(all).map(|(tenant, problem)| {
+        let (verb, at) = match &problem.remedy {
+            Remedy::ClientVerb(verb) => (verb, listen),
+            Remedy::AdminVerb(verb) => {
+                (verb, crate::peers::admin_socket::directory(at).unwrap_or(at))
+            }
+        };
+        let command = format!("{program} {verb} --tenant {tenant} --at {at}");
+        Problem::new(problem.kind, problem.title.clone(), &problem.advice, &command)
+    });
+    problems.collect()
 }
 
 pub(super) fn of_placement(obstacle: &str, program: &str, at: &str) -> Problem {

@@ -169,7 +169,7 @@ pub(crate) struct PartitionHandle {
     pub(crate) run_ends: RunEnds,
     pub(crate) watched: WatchedQueries,
     /// The result of the last census.
-    pub(crate) stuck: Mutex<Arc<onebox_replica::capabilities::deliveries::census::Stuck>>,
+    pub(crate) stuck: Mutex<onebox_replica::capabilities::census::Findings>,
     pub(crate) recent_load: Mutex<RecentLoad>,
     pub(crate) recent_syncs: Arc<RecentSyncs>,
     pub(crate) disk_faults: Arc<DiskFaults>,

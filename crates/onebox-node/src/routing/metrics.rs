@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::{fmt, fs};
 
 use onebox_replica::Status;
-use onebox_replica::capabilities::deliveries::census::Stuck;
+use onebox_replica::capabilities::census;
 use onebox_service::Format;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -65,28 +65,6 @@ const ARCHIVE_GAUGES: [StatusGauge; 4] = [
     }),
 ];
 
-/// A result of the census of a partition, with its name and its description.
-type CensusGauge = (&'static str, &'static str, fn(&Stuck) -> u64);
-
-const CENSUS_GAUGES: [CensusGauge; 14] = [
-    ("messages_waiting", "Messages in all outboxes", |it| it.waiting_messages),
-    ("outboxes_stuck", "Outboxes whose last delivery failed", |it| it.outboxes.count),
-    ("followers_stuck", "Tenants that cannot follow a service, per service", |it| it.sources.count),
-    ("subscription_values_open", "Ordering values with unfinished events", |it| it.open_values),
-    ("subscription_values_failing", "Ordering values whose delivery fails", |it| it.failing_values),
-    ("webhooks_stuck", "Webhooks with an error or parked events", |it| it.webhooks.count),
-    ("outside_calls_waiting", "Outside calls without a result", |it| it.waiting_calls),
-    ("outside_calls_stuck", "Waiting calls with five or more failures", |it| it.calls.count),
-    ("outside_calls_unknown", "Calls that have ended with an unknown outcome", |it| {
-        it.unknown_calls
-    }),
-    ("kafka_records_waiting", "Lag of all consumers at their last fetch", |it| it.waiting_records),
-    ("kafka_records_parked", "Records that consumers could not read", |it| it.parked_records),
-    ("kafka_consumers_stuck", "Consumers with an error or parked records", |it| it.consumers.count),
-    ("timers_stuck", "Timers that fail, or wait for an operator", |it| it.timers.count),
-    ("workflows_stuck", "Parked runs of workflows", |it| it.workflows.count),
-];
-
 /// The folders and files of a partition whose sizes are reported.
 const DISK_PARTS: [&str; 3] = ["log", "history", "checkpoint.redb"];
 
@@ -137,10 +115,11 @@ impl Collector for NodeMetrics {
             }
         }
         self.encode_health(&mut encoder)?;
-        for (name, about, value) in CENSUS_GAUGES {
+        for (name, about) in census::gauges() {
             let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
             for handle in &handles {
-                metric.encode_family(&label(handle))?.encode_gauge(&value(&lock(&handle.stuck)))?;
+                let value = lock(&handle.stuck).gauge(name).unwrap_or(0);
+                metric.encode_family(&label(handle))?.encode_gauge(&value)?;
             }
         }
         if let Some(version) = self.partitions.service().pushed().and_then(|it| it.published().id) {

@@ -1,10 +1,10 @@
-//! Repeats the [census](onebox_replica::capabilities::deliveries::census) of a partition, for its
+//! Repeats the [census](onebox_replica::capabilities::census) of a partition, for its
 //! metrics and the console.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onebox_replica::capabilities::deliveries::census::{Census, Part, Stuck};
+use onebox_replica::capabilities::census::Census;
+use onebox_replica::capabilities::monitor::Part;
 use onebox_service::Fault;
 
 use crate::machine::mutex::lock;
@@ -14,15 +14,13 @@ use crate::partition::handle::PartitionHandle;
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct CensusTaker {
-    timers: Census,
-    others: Census,
+    parts: [Census; 2],
     stepped_at: Option<Instant>,
 }
 
 impl Default for CensusTaker {
     fn default() -> CensusTaker {
-        let (timers, others) = (Census::of(Part::Timers), Census::of(Part::Others));
-        CensusTaker { timers, others, stepped_at: None }
+        CensusTaker { parts: [Part::Numerous, Part::Few].map(Census::of), stepped_at: None }
     }
 }
 
@@ -33,12 +31,10 @@ impl CensusTaker {
             return Ok(());
         }
         let Some(view) = handle.published_view() else { return Ok(()) };
-        if let Some(found) = self.timers.step(&view)? {
-            Arc::make_mut(&mut *lock(&handle.stuck)).timers = found.timers;
-        }
-        if let Some(found) = self.others.step(&view)? {
-            let mut stuck = lock(&handle.stuck);
-            *stuck = Arc::new(Stuck { timers: stuck.timers.clone(), ..found });
+        for part in &mut self.parts {
+            if let Some(found) = part.step(&view)? {
+                lock(&handle.stuck).update(found);
+            }
         }
         self.stepped_at = Some(Instant::now());
         Ok(())

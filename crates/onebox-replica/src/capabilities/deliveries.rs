@@ -5,11 +5,11 @@
 //! event would be the next event of its subscription.
 
 pub mod calls;
-pub mod census;
 mod consumers;
 pub mod dispatcher;
 pub(crate) mod execution;
 pub(crate) mod inboxes;
+pub(super) mod monitors;
 mod open_values;
 pub(crate) mod outboxes;
 mod parking;

@@ -2,6 +2,7 @@
 //! executes their requests, and `onebox-service` has their rows.
 
 pub(crate) mod firing;
+pub(super) mod monitor;
 
 use std::ops::ControlFlow;
 

@@ -2,6 +2,7 @@
 //! their rows, and executes them.
 
 mod decisions;
+pub(super) mod monitor;
 mod reads;
 
 use onebox_service::{Code, Format, Keyspace, TenantId};

@@ -2,7 +2,6 @@
 //! catches up, or it is removed. The handle then works with the status of the leader, as on a gateway
 //! node.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -62,7 +61,7 @@ impl PartitionHandle {
         if !is_remote {
             self.update_nodes(&self.overview().members);
         }
-        *lock(&self.stuck) = Arc::default();
+        *lock(&self.stuck) = Default::default();
         self.events.clear_caches();
         self.events.wake();
     }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use onebox_replica::Limits;
-use onebox_replica::capabilities::deliveries::census::{Census, Part, Stuck};
+use onebox_replica::capabilities::census::{self, Census, Findings};
 use onebox_replica::capabilities::deliveries::dispatcher::{
     Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, TaskKind,
 };
+use onebox_replica::capabilities::monitor::Part;
 use onebox_replica::limits::{CENSUS_ROWS_PER_STEP_MAX, RETURNED_MESSAGES_MAX};
 use onebox_service::delivery::{
     CommittedEvent, DeliveryCommand, DeliveryResponse, EventsPage, Operation, ProgressAction,
@@ -155,10 +156,17 @@ impl Courier {
         self.list().outboxes.remove(0)
     }
 
-    fn census(&self) -> Stuck {
-        let mut census = Census::default();
-        let found = (0..100).find_map(|_| census.step(self.harness.replica.view()).unwrap());
-        found.expect("the census ends")
+    fn census(&self) -> Findings {
+        let mut all = Findings::default();
+        for mut census in [Part::Numerous, Part::Few].map(Census::of) {
+            let found = (0..100).find_map(|_| census.step(self.harness.replica.view()).unwrap());
+            all.update(found.expect("the census ends"));
+        }
+        all
+    }
+
+    fn problems(&self) -> Vec<String> {
+        census::problems(&[self.census()]).map(|(_, problem)| problem.title.clone()).collect()
     }
 }
 
@@ -291,12 +299,13 @@ fn a_followed_event_whose_request_does_not_end_waits_for_a_retry() {
     courier.events.extend(["endless", "next"]);
     courier.run(2 * REFUSAL_TIME / (60 * SECOND));
     assert!(courier.list().sources[0].is_parked());
-    assert_eq!(courier.census().sources.count, 1);
+    assert_eq!(courier.census().gauge("followers_stuck"), Some(1));
     assert_eq!(courier.harness.event_counts()[&TenantId::DEFAULT], 1);
     courier.operate("source", ProgressAction::RetrySource(())).unwrap();
     courier.run(2);
     assert_eq!(courier.harness.event_counts()[&TenantId::DEFAULT], 3);
-    assert_eq!(courier.census(), Stuck::default());
+    assert!(census::gauges().all(|(name, _)| courier.census().gauge(name) == Some(0)));
+    assert_eq!(courier.problems(), [""; 0]);
 }
 
 #[test]
@@ -339,7 +348,7 @@ fn a_parked_event_that_is_given_up_does_not_block_its_webhook() {
     courier.events = vec!["a", REFUSED, REFUSED];
     courier.add_webhook();
     courier.run(15);
-    assert_eq!(courier.census().webhooks.examples[0].1.parked, 2);
+    assert_eq!(courier.problems(), ["The webhook hook of the tenant default has parked events: 2"]);
     (courier.events, courier.given_up) = (vec!["a", "b", "c", "d"], 2);
     let resend = |courier: &mut Courier| {
         act(&mut courier.harness, "hook", SubscriptionAction::Resend(())).unwrap();
@@ -367,10 +376,12 @@ fn a_census_counts_each_row_once_although_it_needs_several_steps() {
     schedule(&mut courier.harness, REFUSED, SECOND, SECOND, false);
     ["gone", "gone", "cells/typo", "cells"].into_iter().for_each(|to| courier.send(to, "a"));
     courier.run(3);
-    let Stuck { timers: found, outboxes, waiting_messages, .. } = courier.census();
-    assert_eq!((found.count, outboxes.count, waiting_messages), (timers as u64, 2, 3));
-    assert_eq!((found.examples.len(), &found.examples[0].0[..]), (1, "default"));
-    let others = Census::of(Part::Others).step(courier.harness.replica.view()).unwrap();
+    let found = [courier.census()];
+    let gauges = ["timers_stuck", "outboxes_stuck", "messages_waiting"];
+    assert_eq!(gauges.map(|name| found[0].gauge(name).unwrap()), [timers as u64, 2, 3]);
+    let problems = census::problems(&found).map(|(tenant, problem)| (&tenant[..], problem.kind));
+    assert_eq!(Vec::from_iter(problems), [("default", "outboxStuck"), ("default", "timerStuck")]);
+    let others = Census::of(Part::Few).step(courier.harness.replica.view()).unwrap();
     let others = others.expect("timers do not delay the census of the other rows");
-    assert_eq!((others.timers.count, others.outboxes.count), (0, 2));
+    assert_eq!(gauges.map(|name| others.gauge(name)), [None, Some(2), Some(3)]);
 }
