@@ -21,6 +21,15 @@ fn the_help_lists_each_visible_verb_once() {
 }
 
 #[test]
+fn a_verb_reaches_a_data_directory_with_a_long_path() {
+    let folder = TestFolder::new("long-path");
+    let data = folder.join("a long name ".repeat(15).trim_end());
+    let _server = Server::start(&data, &[]);
+    let status = run(&["cluster", "status", "--at", data.to_str().unwrap()]).unwrap();
+    assert!(status.contains("leader"), "{status}");
+}
+
+#[test]
 fn a_healthy_local_cluster_prints_only_its_nodes_and_ready() {
     let (_turn, folder) = (turn(), TestFolder::new("cluster-local"));
     let addresses = free_addresses(6).unwrap();

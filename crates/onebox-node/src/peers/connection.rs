@@ -230,7 +230,11 @@ impl From<DialError> for String {
 /// Connects the transport: TCP, TLS and HTTP/2.
 async fn dial(security: &Security, address: &str) -> Result<Channel, DialError> {
     let endpoint = endpoint(security, address).map_err(DialError::Other)?;
-    endpoint.connect().await.map_err(|error| match is_refused(&error) {
+    let connected = match address.strip_prefix(admin_socket::SCHEME) {
+        Some(path) => endpoint.connect_with_connector(admin_socket::Connector(path.into())).await,
+        None => endpoint.connect().await,
+    };
+    connected.map_err(|error| match is_refused(&error) {
         true => DialError::Refused(with_sources(&error)),
         false => DialError::Other(with_tls_hint(security, &with_sources(&error))),
     })
