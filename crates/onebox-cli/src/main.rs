@@ -22,12 +22,15 @@ mod server;
 const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 5)");
 
+const SERVER_VERBS: &str = "A TypeScript service also has the following verbs. A Rust service runs \
+    its own with `cargo run -- VERB`.";
+/// Replaces these verbs if the generic server is missing.
 const OTHER_VERBS: &str = "A TypeScript service also has `onebox push`, `onebox serve` and many \
     more; `onebox verbs` lists them.";
 
 /// Creates services that run on onebox
 #[derive(Parser)]
-#[command(name = "onebox", version = VERSION, after_help = OTHER_VERBS)]
+#[command(name = "onebox", version = VERSION)]
 enum Verb {
     /// Creates the project of a new service
     New {
@@ -44,7 +47,6 @@ enum Verb {
         #[arg(long, value_name = "URL")]
         git: Option<String>,
     },
-    Completions(completions::Args),
     /// Builds and runs the service in this folder, again after each change, and runs its specs
     ///
     /// Prints requests and events as they come in. The service keeps its data in ./data. Settings
@@ -65,6 +67,7 @@ enum Verb {
     },
     /// Lists the verbs of a TypeScript service
     Verbs,
+    Completions(completions::Args),
     #[command(external_subcommand)]
     Other(Vec<OsString>),
 }
@@ -115,8 +118,17 @@ fn parse_verb() -> Verb {
     let is_own = |verb| verb == "help" || Verb::command().find_subcommand(verb).is_some();
     match &words[..] {
         [first, verb, ..] if first == "help" && !is_own(verb) => Verb::Other(words),
+        [] => exit_with_help(),
+        [only] if only == "help" || only == "-h" || only == "--help" => exit_with_help(),
         _ => Verb::parse(),
     }
+}
+
+fn exit_with_help() -> ! {
+    let others = server::verb_lists()
+        .map_or(OTHER_VERBS.to_owned(), |lists| format!("{SERVER_VERBS}\n\n{lists}"));
+    let help = Verb::command().after_help(others).try_get_matches();
+    help.expect_err("the command line has no verb").exit()
 }
 
 /// Creates a project and returns the next steps.

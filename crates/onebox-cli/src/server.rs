@@ -18,6 +18,17 @@ pub(crate) fn is_typescript(folder: &Path) -> bool {
     folder.join("package.json").exists() && !folder.join("Cargo.toml").exists()
 }
 
+/// Returns the paragraphs of the server's help that list its verbs, without the verb for shells.
+pub(crate) fn verb_lists() -> Option<String> {
+    let ran = Command::new(path()).arg("--help").output().ok().filter(|it| it.status.success())?;
+    let help = String::from_utf8(ran.stdout).ok()?;
+    let lists = help.split("\n\n").filter(|paragraph| {
+        let entries = paragraph.split_once(":\n  ").map(|(_, entries)| entries);
+        entries.is_some_and(|it| !it.starts_with('-') && !it.starts_with("completions"))
+    });
+    Some(Vec::from_iter(lists).join("\n\n"))
+}
+
 /// Replaces this process by the server. Returns only an error.
 pub(crate) fn run(arguments: impl Iterator<Item = std::ffi::OsString>) -> String {
     cannot_start(&Command::new(path()).args(arguments).exec())

@@ -131,3 +131,13 @@ fn the_version_states_the_formats_of_services() {
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.ends_with(&format!(", formats {oldest} to {newest})\n")), "{text}");
 }
+
+#[cfg(feature = "server")]
+#[test]
+fn the_help_lists_the_everyday_verbs_first() {
+    let output = Command::new(env!("CARGO_BIN_EXE_onebox")).arg("--help").output().unwrap();
+    let help = String::from_utf8(output.stdout).unwrap();
+    let place = |verb| help.find(&format!("\n  {verb} ")).expect(verb);
+    assert!(["new", "dev", "push", "serve", "cluster", "backup"].map(place).is_sorted(), "{help}");
+    assert_eq!(help.matches("--version").count(), 1, "{help}");
+}
