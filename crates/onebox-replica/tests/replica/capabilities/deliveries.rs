@@ -10,7 +10,7 @@ use onebox_service::delivery::{
 };
 use onebox_service::message::Outbox;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Address, Code, Outcome};
+use onebox_service::{Address, Code, Outcome, Reason};
 use prost::Message;
 
 use crate::capabilities::time_reset;
@@ -137,10 +137,14 @@ fn a_skipped_message_from_before_a_reset_has_an_unknown_outcome() {
 
 /// Stores the error of a delivery in an outbox, and resets the outbox.
 fn reset_after(error: &str) -> Result<(), Code> {
-    let harness = &mut Harness::new(Limits::default());
+    reset_for_reason(&mut Harness::new(Limits::default()), error, 0)
+}
+
+fn reset_for_reason(harness: &mut Harness, error: &str, reason_number: u32) -> Result<(), Code> {
     send(harness, "sink", "a");
     let listed = execute(harness, &DeliveryCommand::new("", Operation::List(())));
-    let outbox = Outbox { error: error.to_owned(), ..listed.unwrap().outboxes.remove(0) };
+    let outbox =
+        Outbox { error: error.to_owned(), reason_number, ..listed.unwrap().outboxes.remove(0) };
     let name = outbox.to.to_string();
     let failed = ProgressAction::Delivered(Delivered { outbox, receipts: Vec::new() });
     execute(harness, &DeliveryCommand::progress(&name, failed)).unwrap();
@@ -157,6 +161,15 @@ fn a_reset_accepts_the_report_of_a_restore_from_each_release() {
         assert_eq!(reset_after(&error), Ok(()), "{page}");
     }
     assert_eq!(reset_after("DATA_LOSS: the replicas disagree"), Err(Code::FailedPrecondition));
+}
+
+#[test]
+fn an_outbox_stores_its_reason_only_in_format_5() {
+    let reset = |mut harness: Harness| {
+        reset_for_reason(&mut harness, "other words", Reason::NumberingBroken as u32)
+    };
+    assert_eq!(reset(Harness::new(Limits::default())), Ok(()));
+    assert_eq!(reset(super::formats::upgraded()), Err(Code::FailedPrecondition));
 }
 
 #[test]
