@@ -24,7 +24,7 @@ const VERSION: &str =
 
 const SERVER_VERBS: &str = "A TypeScript service also has the following verbs. A Rust service runs \
     its own with `cargo run -- VERB`.";
-/// Replaces these verbs if the generic server is missing.
+/// The help has this text instead of the lists if the generic server is missing.
 const OTHER_VERBS: &str = "A TypeScript service also has `onebox push`, `onebox serve` and many \
     more; `onebox verbs` lists them.";
 

@@ -400,7 +400,7 @@ pub const RETURNED_MESSAGES_MAX: u64 = 256;
 /// Rows that one step of a [census](crate::capabilities::census) reads.
 pub const CENSUS_ROWS_PER_STEP_MAX: usize = 2_000;
 
-/// Stuck deliveries of each kind that a [census](crate::capabilities::census) keeps as
+/// Problems of each monitor that a [census](crate::capabilities::census) keeps as
 /// examples.
 pub const CENSUS_EXAMPLES_MAX: usize = 10;
 

@@ -1,5 +1,5 @@
 //! The names of methods in the release 9932910. A trait includes its former methods with a
-//! macro, because Rust has no other way to add them.
+//! macro, because Rust has no other way to add them. [`released_texts`] has the words of old errors.
 
 pub mod released_texts;
 

@@ -74,7 +74,7 @@ impl Problem {
     pub(crate) fn overloaded(resource: &str) -> Box<Problem> {
         let refusal = Reason::Overloaded.refusal(format!(
             "the node is overloaded: too many {resource} in flight; this attempt had no \
-                 effect; retry later"
+             effect; retry later"
         ));
         Problem::from_refusal(refusal, Some(RETRY_AFTER))
     }

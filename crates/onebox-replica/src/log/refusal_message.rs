@@ -1,6 +1,6 @@
 //! The encoding of refusals, for the log, the request table and messages between nodes.
 
-use onebox_service::{Code, Refusal, Schema, WRONG_PARTITION, released_texts};
+use onebox_service::{Code, Reason, Refusal, Schema, WRONG_PARTITION, released_texts};
 
 /// An encoded [`Refusal`].
 #[derive(Clone, PartialEq, prost::Message)]
@@ -15,22 +15,28 @@ pub struct RefusalMessage {
     /// The text for people.
     #[prost(string, tag = "3")]
     pub message: String,
-    /// The encoded refusal message of the schema, or the reason of the platform.
+    /// The encoded refusal message of the schema, or the marker of an erased tenant.
     #[prost(bytes = "vec", tag = "4")]
     pub detail: Vec<u8>,
     /// True for `Reply::RefusedEarlier`. Only replies to other nodes set it, and no row has it.
     #[prost(bool, tag = "5")]
     pub repeated: bool,
+    /// The number of the [`Reason`], or 0. A released gateway would pass a `detail` on to its caller.
+    #[prost(uint32, tag = "6")]
+    pub reason_number: u32,
 }
 
 impl From<Refusal> for RefusalMessage {
-    fn from(Refusal { code, kind, message, detail }: Refusal) -> RefusalMessage {
+    fn from(refusal: Refusal) -> RefusalMessage {
+        let reason = Reason::of(&refusal).filter(|reason| *reason != Reason::TenantErased);
+        let Refusal { code, kind, message, detail } = refusal;
         RefusalMessage {
             code: code as u32,
             kind: kind.to_owned(),
             message,
-            detail,
+            detail: if reason.is_some() { Vec::new() } else { detail },
             repeated: false,
+            reason_number: reason.map_or(0, |reason| reason as u32),
         }
     }
 }
@@ -48,7 +54,10 @@ impl RefusalMessage {
                 Refusal { code, kind: known.name, message: self.message, detail: self.detail }
             }
             None if self.kind.is_empty() && self.detail.is_empty() => {
-                released_texts::refusal(code, self.message)
+                match Reason::from_number(self.reason_number) {
+                    Some(reason) => reason.refusal(self.message),
+                    None => released_texts::refusal(code, self.message),
+                }
             }
             None if self.kind.is_empty() => {
                 Refusal { code, kind: "", message: self.message, detail: self.detail }

@@ -1,7 +1,8 @@
 //! The reasons for refusals of the platform on which a program branches. Their messages are only
 //! for people.
 //!
-//! Invariant: a name or a number never changes. Refusals carry the name, and rows the number.
+//! Invariant: a name or a number never changes. Callers receive the name. Rows and messages between
+//! nodes have the number.
 
 use super::refusal::{Code, Refusal};
 

@@ -3,6 +3,7 @@
 
 use onebox_replica::Limits;
 use onebox_replica::limits::SUBSCRIPTIONS_MAX;
+use onebox_replica::refusal_message::RefusalMessage;
 use onebox_service::attempt::{Attempt, Command, Reply};
 use onebox_service::delivery::{
     Acquire, BATCH_MAX, BatchedMessage, COMMAND_BYTES_MAX, Delivered, DeliveryCommand,
@@ -10,13 +11,13 @@ use onebox_service::delivery::{
 };
 use onebox_service::message::Outbox;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Address, Code, Outcome, Reason};
+use onebox_service::{Address, Code, Outcome, Reason, Service};
 use prost::Message;
 
 use crate::capabilities::time_reset;
 use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, SECOND, call, touch};
-use crate::service::{PANICS, REFUSED, Request, SEND, WITH_CODE};
+use crate::service::{Cells, PANICS, REFUSED, Replay, Request, SEND, WITH_CODE};
 
 pub(crate) fn execute(
     harness: &mut Harness,
@@ -170,6 +171,15 @@ fn an_outbox_stores_its_reason_only_in_format_5() {
     };
     assert_eq!(reset(Harness::new(Limits::default())), Ok(()));
     assert_eq!(reset(super::formats::upgraded()), Err(Code::FailedPrecondition));
+}
+
+#[test]
+fn a_reason_reaches_another_node_without_a_new_detail() {
+    for reason in Reason::ALL {
+        let sent = RefusalMessage::from(reason.refusal("other words"));
+        assert!(sent.detail.is_empty() || sent.detail == b"erased", "{sent:?}");
+        assert_eq!(sent.refusal(Cells(Replay::Correct).schema()), reason.refusal("other words"));
+    }
 }
 
 #[test]

@@ -358,7 +358,10 @@ fn a_parked_event_that_is_given_up_does_not_block_its_webhook() {
     };
     let parked = resend(&mut courier);
     assert_eq!(courier.posted, [1, 3, 4]);
-    assert!(matches!(&parked[..], [it] if it.error.contains("is given up")), "{parked:?}");
+    assert!(
+        matches!(&parked[..], [it] if released_texts::reason_of_delivery(&it.error) == Some(Reason::EventGivenUp)),
+        "{parked:?}"
+    );
     assert_eq!(resend(&mut courier), []);
 }
 

@@ -9,7 +9,7 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
-use onebox_service::{Address, Fault, Reason};
+use onebox_service::{Address, Code, Fault};
 use prost::Message;
 
 use super::{Action, Backoff, CHECK_INTERVAL, Completion, Failure, Step, Task, TaskContext};
@@ -19,6 +19,8 @@ use crate::capabilities::deliveries::outboxes::awaits_receipts;
 pub(super) struct OutboxTask {
     phase: Phase,
     backoff: Backoff,
+    /// The last batch has not found its tenant or service. A typing error lasts for ever.
+    is_missing: bool,
 }
 
 #[derive(Default)]
@@ -49,10 +51,8 @@ impl Task for OutboxTask {
         if outbox.is_parked() && !mutant("parked message sent again") {
             return Ok(Step::SleepUntil(now + CHECK_INTERVAL));
         }
-        // A missing tenant is often a typing error, so the failure can last for ever.
-        let is_missing =
-            matches!(outbox.reason(), Some(Reason::TenantMissing | Reason::TenantErased));
-        let delay_max = if is_missing { config.slow_retry_max } else { config.service_retry_max };
+        let delay_max =
+            if self.is_missing { config.slow_retry_max } else { config.service_retry_max };
         if let Some(until) = self.backoff.waits_until(now, delay_max) {
             return Ok(Step::SleepUntil(until));
         }
@@ -72,6 +72,8 @@ impl Task for OutboxTask {
             self.backoff.fail(now);
         }
         let Phase::Sending(outbox) = std::mem::take(&mut self.phase) else { return };
+        self.is_missing =
+            matches!(&completion, Completion::Failed(it) if it.code == Some(Code::NotFound));
         let (receipts, outbox) = match completion {
             Completion::Executed(response) => {
                 self.backoff = Backoff::default();

@@ -151,6 +151,7 @@ impl Lease {
         true
     }
 
+    /// A topic parks no events, so no resend ends here.
     fn finish_batch(&mut self, now: u64) -> bool {
         self.events.drain(..producer::batch_length(&self.events) - 1);
         self.finish_event(now, None)
