@@ -15,3 +15,4 @@ pub(crate) mod spec_report;
 pub(crate) mod terminal_text;
 pub(crate) mod testing;
 pub(crate) mod times;
+pub(crate) mod web_file;

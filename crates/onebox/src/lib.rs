@@ -2,6 +2,19 @@
 //! code generated from its schema, its `main`, and checks for its tests.
 //!
 //! A service needs no other crate of onebox, except `onebox-schema` in its `build.rs`.
+//!
+//! The private modules form layers. Each imports only from the rows above its own.
+//!
+//! | module | job |
+//! |---|---|
+//! | `api` | the API for authors, and the support for generated code |
+//! | `describe` | the comments and options in the descriptors of a schema |
+//! | `clients` | the generators of the TypeScript and Python clients, and of OpenAPI |
+//! | `console` | the pages of the console |
+//! | `web` | the list of served pages, the page `/docs`, and conversions to JSON |
+//! | `exports` | tables as files of SQLite and Parquet |
+//! | `mirror` | the databases of a mirror: PostgreSQL and SQLite |
+//! | `cli` | the verbs of the binary |
 
 pub use api::load::{Load, ServiceClient};
 pub use api::saved_journals::check_workflows;
@@ -9,6 +22,7 @@ pub use api::scenario::{Check, Scenario, ServiceClients};
 #[cfg(feature = "functions")]
 pub use api::testing::check_function;
 pub use api::testing::{check_specs, uncovered_by_specs};
+pub use api::web_file::WebFile;
 pub use cli::binary::{Binary, main};
 #[doc(hidden)]
 pub use cli::generic_server;
@@ -31,14 +45,18 @@ pub use onebox_service::{
 pub use onebox_simulator::{
     Call, CallResult, Operation, ProviderCall, ProviderResponse, Random, SentMessage, Workload,
 };
-pub use web::WebFile;
 
 mod api;
 mod cli;
+mod clients;
+mod console;
+mod describe;
+mod exports;
 mod legacy;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod mirror;
 #[doc(hidden)]
 pub mod private;
-mod sql;
 mod web;
 
 /// Everything that a feature, a query or an `apply` needs: `use onebox::prelude::*;`

@@ -3,12 +3,7 @@
 //! pages of its own.
 
 mod admin_formats;
-pub(crate) mod console;
-pub(crate) mod describe;
-mod openapi;
-pub(crate) mod python;
 mod run_format;
-pub(crate) mod typescript;
 
 use std::sync::Arc;
 
@@ -21,15 +16,9 @@ use onebox_sql::struct_numbers::{has_struct, restore_integers};
 use prost_reflect::{DynamicMessage, ReflectMessage, SerializeOptions};
 use serde_json::json;
 
-/// A file that the binary of a service contains and serves below `/web/`. [`web!`](crate::web)
-/// creates it.
-#[derive(Debug, Clone, Copy)]
-pub struct WebFile {
-    /// The path, for example `/web/index.html`. `index.html` is also the page `/web/`.
-    pub path: &'static str,
-    /// The content of the file.
-    pub content: &'static [u8],
-}
+use crate::api::web_file::WebFile;
+use crate::clients::{openapi, typescript};
+use crate::console;
 
 const INDEX: &str = "/web/index.html";
 const DOCS: &str = include_str!("web/docs.html");

@@ -1,7 +1,7 @@
 //! The SQL mirror in PostgreSQL and SQLite, and the export to Parquet.
 //! `tests/system/install/postgres` installs the server.
 
-#[path = "../../../crates/onebox/src/sql/mirror/test_server.rs"]
+#[path = "../../../crates/onebox/src/mirror/test_server.rs"]
 mod test_server;
 
 use std::collections::BTreeSet;

@@ -12,7 +12,7 @@ use super::context::{Context, NewWorkload};
 use super::process::{exit_code, this_program};
 use super::verbs;
 use crate::api::load::Load;
-use crate::web::WebFile;
+use crate::api::web_file::WebFile;
 
 /// Runs the binary of a service. Use [`Binary`] instead to set a workload for `simulate` or a load
 /// for `demo`.

@@ -9,7 +9,7 @@ use onebox_service::{Schema, Service};
 use onebox_simulator::Workload;
 
 use crate::api::load::Load;
-use crate::web::WebFile;
+use crate::api::web_file::WebFile;
 
 /// Makes a new workload for each tenant.
 pub(crate) type NewWorkload<'w> = dyn Fn() -> Box<dyn Workload> + Sync + 'w;

@@ -8,7 +8,7 @@ use onebox_service::{Key, Timestamp, keyspace};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
 
-use super::describe::{is_unsigned, value_kind, value_names};
+use crate::describe::{is_unsigned, value_kind, value_names};
 
 /// Stands for a secret field, which would otherwise look as if the caller had left it empty.
 const SECRET: &str = "(secret)";

@@ -19,7 +19,7 @@ use crate::cli::context::Context;
 use crate::cli::target;
 use crate::cli::terminal::{ProgressBar, grouped, print};
 use crate::cli::values;
-use crate::sql::sqlite;
+use crate::exports::sqlite;
 
 /// Writes current or former rows to SQLite or Parquet
 #[derive(clap::Args)]
@@ -140,7 +140,7 @@ fn write_parquet(
     (data, out): (&Path, &Path),
 ) -> Result<String, String> {
     let mut files =
-        crate::sql::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
+        crate::exports::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
     let (mut tenants, mut bar) = (0, ProgressBar::begin());
     let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
         tenants += 1;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::api::terminal_text::escaped;
 use crate::cli::context::Context;
 use crate::cli::target::Target;
-use crate::web::describe::json_of;
+use crate::describe::json_of;
 
 /// Prints the requests that changed something, with their events
 #[derive(clap::Args)]

@@ -13,7 +13,7 @@ use crate::cli::process::signals::stop_signal;
 use crate::cli::process::{logging, runtime};
 use crate::cli::target::Target;
 use crate::cli::values;
-use crate::sql::mirror::statements::SqlDatabase;
+use crate::mirror::statements::SqlDatabase;
 
 /// Keeps the tables of a cluster in PostgreSQL or SQLite
 #[derive(clap::Args)]
@@ -44,7 +44,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         }
     };
     let schema = arguments.schema.as_deref().unwrap_or(service.schema().name);
-    let mut connection = crate::sql::mirror::connection(&arguments.to, schema)?;
+    let mut connection = crate::mirror::connection(&arguments.to, schema)?;
     let data = arguments.data.clone();
     let (service, settings) = (Arc::clone(service), Settings { data, ..settings.clone() });
     logging::start(&settings)?;

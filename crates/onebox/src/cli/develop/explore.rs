@@ -14,7 +14,7 @@ use crate::api::run_specs::require_distinct;
 use crate::cli::context::Context;
 use crate::cli::develop::spec::matches;
 use crate::cli::terminal::print;
-use crate::sql::sqlite;
+use crate::exports::sqlite;
 
 /// The maximum number of rows to print for each table. The database contains all rows.
 const ROWS_SHOWN_MAX: usize = 50;

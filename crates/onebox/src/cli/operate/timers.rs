@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::cli::context::Context;
 use crate::cli::target::Target;
 use crate::cli::terminal::print;
-use crate::web::describe::json_of;
+use crate::describe::json_of;
 
 /// Lists the requests that the service will execute later
 #[derive(clap::Args)]

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use onebox_node::CONSOLE_POLICY;
 
 use super::timeline::Timeline;
-use crate::web::{console, media_type};
+use crate::console;
+use crate::web::media_type;
 
 /// An open page sends requests at shorter intervals than this one.
 pub(super) const REQUEST_EVERY_MAX: Duration = Duration::from_secs(1);

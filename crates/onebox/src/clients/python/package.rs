@@ -11,7 +11,7 @@ use super::{
     arguments, attribute, class_name, class_text, docstring, enum_text, method_row, module, safe,
     type_of, values,
 };
-use crate::web::describe::{Paging, Types, events, method_comment, name_helpers, snake};
+use crate::describe::{Paging, Types, events, method_comment, name_helpers, snake};
 
 /// The modules that are the same for all services.
 const SHARED: [(&str, &str); 6] = [

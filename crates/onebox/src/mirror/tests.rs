@@ -245,7 +245,7 @@ fn sqlite_opens_a_replaced_or_deleted_file_again() {
 fn parquet_has_all_types_and_bounded_row_groups() {
     use parquet::file::reader::{FileReader, SerializedFileReader};
 
-    use crate::sql::parquet::{GROUP_BYTES_MAX, GROUP_ROWS_MAX, ParquetFiles};
+    use crate::exports::parquet::{GROUP_BYTES_MAX, GROUP_ROWS_MAX, ParquetFiles};
 
     struct Rows(Vec<Vec<u8>>);
     impl onebox_service::Keyspace for Rows {

@@ -9,7 +9,7 @@ use onebox_service::service::MethodInfo;
 use onebox_spec::Catalogue;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
-use super::describe::{
+use crate::describe::{
     Types, WellKnown, client_route, comment, is_for_clients, is_long, method_comment,
     service_comment, short, snake, value_kind, value_names, verb_name, well_known,
 };

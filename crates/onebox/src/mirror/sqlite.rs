@@ -10,7 +10,7 @@ use rusqlite::params_from_iter;
 use rusqlite::types::ValueRef;
 
 use super::statements::Connection;
-use crate::sql::sqlite::value;
+use crate::exports::sqlite::value;
 
 /// The time for which a transaction waits for another writer.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);

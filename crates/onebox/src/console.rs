@@ -1,6 +1,6 @@
 //! The files of the console. They are public, and contain no data.
 
-use super::WebFile;
+use crate::api::web_file::WebFile;
 
 pub(crate) const PATH: &str = "/console";
 pub(crate) const INDEX: WebFile =

@@ -14,7 +14,7 @@ use onebox_spec::Catalogue;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
-use super::describe::{
+use crate::describe::{
     Paging, Rules, Types, WellKnown, comment, has_json_numbers, is_always_present, is_long,
     is_short, is_unsigned, json_of, method_comment, short, value_kind, value_names, well_known,
 };
@@ -32,7 +32,7 @@ fn first_sentence(text: &str) -> String {
 }
 
 /// Returns the OpenAPI document of a service.
-pub(super) fn document(service: &dyn Service) -> Value {
+pub(crate) fn document(service: &dyn Service) -> Value {
     let catalogue = Catalogue::new(service.schema());
     let types = Types::of(&catalogue);
     let json_numbers = has_json_numbers(&catalogue);

@@ -12,16 +12,16 @@ use prost_reflect::{
 
 /// The types of a schema that clients use, by their names without the package.
 #[derive(Default)]
-pub(super) struct Types {
+pub(crate) struct Types {
     /// Messages in requests.
-    pub(super) sent: BTreeMap<String, MessageDescriptor>,
+    pub(crate) sent: BTreeMap<String, MessageDescriptor>,
     /// Messages in responses and refusals.
-    pub(super) received: BTreeMap<String, MessageDescriptor>,
-    pub(super) enums: BTreeMap<String, EnumDescriptor>,
+    pub(crate) received: BTreeMap<String, MessageDescriptor>,
+    pub(crate) enums: BTreeMap<String, EnumDescriptor>,
 }
 
 impl Types {
-    pub(super) fn of(catalogue: &Catalogue) -> Types {
+    pub(crate) fn of(catalogue: &Catalogue) -> Types {
         let mut types = Types::default();
         for method in catalogue.schema.methods {
             types.add(catalogue, &catalogue.message(method.request), true);
@@ -34,7 +34,7 @@ impl Types {
     }
 
     /// Returns the types in the requests of webhooks.
-    pub(super) fn of_webhooks(catalogue: &Catalogue) -> Types {
+    pub(crate) fn of_webhooks(catalogue: &Catalogue) -> Types {
         let mut types = Types::default();
         for method in catalogue.schema.methods.iter().filter(|it| is_webhook(catalogue, it)) {
             types.add(catalogue, &catalogue.message(method.request), true);
@@ -43,13 +43,13 @@ impl Types {
     }
 
     /// Returns the types in events, as received ones.
-    pub(super) fn of_events(catalogue: &Catalogue) -> Types {
+    pub(crate) fn of_events(catalogue: &Catalogue) -> Types {
         let mut types = Types::default();
         events(catalogue).for_each(|event| types.add(catalogue, &event, false));
         types
     }
 
-    pub(super) fn names(&self) -> BTreeSet<&str> {
+    pub(crate) fn names(&self) -> BTreeSet<&str> {
         let messages = self.sent.keys().chain(self.received.keys());
         messages.chain(self.enums.keys()).map(String::as_str).collect()
     }
@@ -75,7 +75,7 @@ impl Types {
 }
 
 /// Returns the events that the service declares.
-pub(super) fn events(catalogue: &Catalogue) -> impl Iterator<Item = MessageDescriptor> {
+pub(crate) fn events(catalogue: &Catalogue) -> impl Iterator<Item = MessageDescriptor> {
     catalogue.schema.events.iter().filter_map(|event| catalogue.event(event.id))
 }
 
@@ -83,15 +83,15 @@ pub(super) fn events(catalogue: &Catalogue) -> impl Iterator<Item = MessageDescr
 const PAGE_SIZE_MAX: u32 = 1000;
 
 /// How a method returns a list in pages, as in Google's AIP-158.
-pub(super) struct Paging {
+pub(crate) struct Paging {
     /// The field of the response with the items.
-    pub(super) items: FieldDescriptor,
-    pub(super) size_max: u32,
+    pub(crate) items: FieldDescriptor,
+    pub(crate) size_max: u32,
 }
 
 impl Paging {
     /// Returns `None` if the method has no pages.
-    pub(super) fn of(catalogue: &Catalogue, method: &MethodInfo) -> Option<Paging> {
+    pub(crate) fn of(catalogue: &Catalogue, method: &MethodInfo) -> Option<Paging> {
         let field = |message: &str, name: &str, kinds: &[Kind]| {
             catalogue.message(message).get_field_by_name(name).filter(|field| {
                 kinds.contains(&field.kind())
@@ -113,7 +113,7 @@ impl Paging {
 
 /// Names the helpers of a client, which a template writes like `watch$`. If a method of the service
 /// has such a name, the method keeps it, and the helper becomes `watch_`.
-pub(super) fn name_helpers(
+pub(crate) fn name_helpers(
     template: &str,
     helpers: &[&str],
     schema: &Schema,
@@ -128,13 +128,13 @@ pub(super) fn name_helpers(
 
 /// A type of google.protobuf with a JSON form of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum WellKnown {
+pub(crate) enum WellKnown {
     Timestamp,
     Duration,
     Struct,
 }
 
-pub(super) fn well_known(message: &MessageDescriptor) -> Option<WellKnown> {
+pub(crate) fn well_known(message: &MessageDescriptor) -> Option<WellKnown> {
     match message.full_name() {
         "google.protobuf.Timestamp" => Some(WellKnown::Timestamp),
         "google.protobuf.Duration" => Some(WellKnown::Duration),
@@ -144,13 +144,13 @@ pub(super) fn well_known(message: &MessageDescriptor) -> Option<WellKnown> {
 }
 
 /// Returns the name of a type without the package of the schema.
-pub(super) fn short<'n>(catalogue: &Catalogue, full_name: &'n str) -> &'n str {
+pub(crate) fn short<'n>(catalogue: &Catalogue, full_name: &'n str) -> &'n str {
     let inside = full_name.strip_prefix(catalogue.package());
     inside.and_then(|name| name.strip_prefix('.')).unwrap_or(full_name)
 }
 
 /// Returns the type of a field, of its elements or of its map values.
-pub(super) fn value_kind(field: &FieldDescriptor) -> Kind {
+pub(crate) fn value_kind(field: &FieldDescriptor) -> Kind {
     match field.kind() {
         Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
         kind => kind,
@@ -158,23 +158,23 @@ pub(super) fn value_kind(field: &FieldDescriptor) -> Kind {
 }
 
 /// Returns true if a response always contains the field.
-pub(super) fn is_always_present(field: &FieldDescriptor) -> bool {
+pub(crate) fn is_always_present(field: &FieldDescriptor) -> bool {
     field.is_list() || field.is_map() || !field.supports_presence()
 }
 
 /// The rules of a field in requests.
 #[derive(Debug, Default)]
-pub(super) struct Rules {
-    pub(super) required: bool,
-    pub(super) min: Option<f64>,
-    pub(super) max: Option<f64>,
-    pub(super) max_length: Option<u32>,
-    pub(super) max_items: Option<u32>,
-    pub(super) pattern: Option<String>,
+pub(crate) struct Rules {
+    pub(crate) required: bool,
+    pub(crate) min: Option<f64>,
+    pub(crate) max: Option<f64>,
+    pub(crate) max_length: Option<u32>,
+    pub(crate) max_items: Option<u32>,
+    pub(crate) pattern: Option<String>,
 }
 
 impl Rules {
-    pub(super) fn of(field: &FieldDescriptor) -> Rules {
+    pub(crate) fn of(field: &FieldDescriptor) -> Rules {
         let options = field.options();
         let Some(options) = option(&options, "onebox.field") else { return Rules::default() };
         let value = |name: &str| {
@@ -205,7 +205,7 @@ impl DescriptorField for DynamicMessage {
 }
 
 /// Returns true if 64-bit integers are numbers in JSON responses.
-pub(super) fn has_json_numbers(catalogue: &Catalogue) -> bool {
+pub(crate) fn has_json_numbers(catalogue: &Catalogue) -> bool {
     let service = catalogue.pool().get_service_by_name(catalogue.schema.service);
     service.is_some_and(|service| {
         let options = service.options();
@@ -222,7 +222,7 @@ fn option(options: &DynamicMessage, name: &str) -> Option<DynamicMessage> {
 }
 
 /// Returns the comment above a declaration, or after it in the same line.
-pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
+pub(crate) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     let info = file.file_descriptor_proto().source_code_info.as_ref();
     let location =
         info.and_then(|info| info.location.iter().find(|location| location.path == path));
@@ -234,7 +234,7 @@ pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
 }
 
 /// Returns the comment above a method.
-pub(super) fn method_comment(catalogue: &Catalogue, method: &MethodInfo) -> String {
+pub(crate) fn method_comment(catalogue: &Catalogue, method: &MethodInfo) -> String {
     let service = catalogue.pool().get_service_by_name(catalogue.schema.service);
     let found = service.and_then(|service| service.methods().find(|m| m.name() == method.name));
     found.map_or_else(String::new, |method| comment(&method.parent_file(), method.path()))
@@ -247,33 +247,33 @@ pub(crate) fn json_of(message: MessageDescriptor, bytes: &[u8]) -> serde_json::V
 }
 
 /// Returns the names of an enum's values.
-pub(super) fn value_names(enumeration: &EnumDescriptor) -> Vec<String> {
+pub(crate) fn value_names(enumeration: &EnumDescriptor) -> Vec<String> {
     enumeration.values().map(|value| value.name().to_owned()).collect()
 }
 
 /// Returns true if the value is a 64-bit integer, which JSON contains as a string.
-pub(super) fn is_long(kind: &Kind) -> bool {
+pub(crate) fn is_long(kind: &Kind) -> bool {
     matches!(kind, Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64)
 }
 
 /// Returns true if the value is an integer with at most 32 bits.
-pub(super) fn is_short(kind: &Kind) -> bool {
+pub(crate) fn is_short(kind: &Kind) -> bool {
     matches!(kind, Kind::Int32 | Kind::Uint32 | Kind::Sint32 | Kind::Fixed32 | Kind::Sfixed32)
 }
 
 /// Returns true if the number cannot be negative.
-pub(super) fn is_unsigned(kind: &Kind) -> bool {
+pub(crate) fn is_unsigned(kind: &Kind) -> bool {
     matches!(kind, Kind::Uint32 | Kind::Uint64 | Kind::Fixed32 | Kind::Fixed64)
 }
 
 /// Returns the comment above the service.
-pub(super) fn service_comment(catalogue: &Catalogue) -> String {
+pub(crate) fn service_comment(catalogue: &Catalogue) -> String {
     let service = catalogue.pool().get_service_by_name(catalogue.schema.service);
     service.map_or_else(String::new, |service| comment(&service.parent_file(), service.path()))
 }
 
 /// Returns true if the generated clients have a function for the method.
-pub(super) fn is_for_clients(catalogue: &Catalogue, method: &MethodInfo) -> bool {
+pub(crate) fn is_for_clients(catalogue: &Catalogue, method: &MethodInfo) -> bool {
     !method.routes.is_empty() && !is_webhook(catalogue, method)
 }
 
@@ -288,12 +288,12 @@ fn is_webhook(catalogue: &Catalogue, method: &MethodInfo) -> bool {
 ///
 /// # Panics
 /// If the method has no route.
-pub(super) fn client_route(method: &MethodInfo) -> &'static Route {
+pub(crate) fn client_route(method: &MethodInfo) -> &'static Route {
     method.routes.first().expect("methods without a route are left out")
 }
 
 /// Returns the name of an HTTP method.
-pub(super) fn verb_name(verb: Verb) -> &'static str {
+pub(crate) fn verb_name(verb: Verb) -> &'static str {
     match verb {
         Verb::Get => "GET",
         Verb::Post => "POST",
@@ -304,7 +304,7 @@ pub(super) fn verb_name(verb: Verb) -> &'static str {
 }
 
 /// Converts `UpdateStock` to `updateStock`.
-pub(super) fn lower_first(name: &str) -> String {
+pub(crate) fn lower_first(name: &str) -> String {
     let mut letters = name.chars();
     letters
         .next()
@@ -312,7 +312,7 @@ pub(super) fn lower_first(name: &str) -> String {
 }
 
 /// Converts `on_hand` to `onHand`, the name in JSON.
-pub(super) fn camel(name: &str) -> String {
+pub(crate) fn camel(name: &str) -> String {
     let mut camel = String::new();
     let mut is_start = false;
     for letter in name.chars() {
@@ -329,7 +329,7 @@ pub(super) fn camel(name: &str) -> String {
 }
 
 /// Converts `UpdateStock` to `update_stock`.
-pub(super) fn snake(name: &str) -> String {
+pub(crate) fn snake(name: &str) -> String {
     let mut snake = String::new();
     for letter in name.chars() {
         if letter.is_ascii_uppercase() && !snake.is_empty() {

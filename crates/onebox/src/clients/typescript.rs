@@ -8,7 +8,7 @@ use onebox_service::service::MethodInfo;
 use onebox_spec::Catalogue;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use super::describe::{
+use crate::describe::{
     Paging, Rules, Types, WellKnown, camel, client_route, comment, events, has_json_numbers,
     is_always_present, is_for_clients, is_long, lower_first, method_comment, name_helpers,
     service_comment, short, value_kind, value_names, verb_name, well_known,

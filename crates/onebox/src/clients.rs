@@ -1,0 +1,5 @@
+//! Generates the typed clients and the OpenAPI document of a service from its schema.
+
+pub(crate) mod openapi;
+pub(crate) mod python;
+pub(crate) mod typescript;

@@ -1,0 +1,6 @@
+//! Writes the tables of a service to files of SQLite and Parquet.
+
+#[cfg(feature = "parquet")]
+pub(crate) mod parquet;
+#[cfg(feature = "sqlite")]
+pub(crate) mod sqlite;
