@@ -1,5 +1,7 @@
 //! Generates the typed clients and the OpenAPI document of a service from its schema.
 
+mod model;
+mod names;
 pub(crate) mod openapi;
 pub(crate) mod python;
 pub(crate) mod typescript;

@@ -358,6 +358,19 @@ pub enum Verb {
     Delete,
 }
 
+impl Verb {
+    /// Returns the name in a request, for example `GET`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Verb::Get => "GET",
+            Verb::Post => "POST",
+            Verb::Put => "PUT",
+            Verb::Patch => "PATCH",
+            Verb::Delete => "DELETE",
+        }
+    }
+}
+
 /// One HTTP route of a method.
 #[derive(Debug)]
 pub struct Route {

@@ -6,21 +6,17 @@
 use std::collections::BTreeMap;
 
 use onebox_node::{GITHUB_EVENT, refusal_to_json, webhook_headers};
-use onebox_service::service::{MethodInfo, Route, Verb};
+use onebox_service::service::Route;
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::webhook::WebhookInfo;
 use onebox_service::{Code, MethodId, Refusal, Service};
 use onebox_spec::Catalogue;
-use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
-use crate::describe::{
-    Paging, Rules, Types, WellKnown, comment, has_json_numbers, is_always_present, is_long,
-    is_short, is_unsigned, json_of, method_comment, short, value_kind, value_names, well_known,
-};
+use super::model::{Api, Enum, Field, Message, Method, Paging, Shape, Type};
+use super::names::service_class;
+use crate::describe::{Rules, json_of};
 
-/// Appended to the name of a message that occurs in requests and in responses.
-const SENT_SUFFIX: &str = "Input";
 /// The number of examples for each request and each response. `x-specs` has no such limit.
 const EXAMPLES_MAX: usize = 3;
 /// The document omits a spec with more levels. Common JSON parsers stop at 64 or 128.
@@ -33,20 +29,8 @@ fn first_sentence(text: &str) -> String {
 
 /// Returns the OpenAPI document of a service.
 pub(crate) fn document(service: &dyn Service) -> Value {
-    let catalogue = Catalogue::new(service.schema());
-    let types = Types::of(&catalogue);
-    let json_numbers = has_json_numbers(&catalogue);
-    let specs = service.specs();
-    let foreign = Types::of_webhooks(&catalogue);
-    Describer {
-        service,
-        catalogue: &catalogue,
-        types: &types,
-        foreign,
-        json_numbers,
-        specs: &specs,
-    }
-    .document()
+    let catalogue = &Catalogue::new(service.schema());
+    Describer { service, catalogue, api: &Api::of(catalogue), specs: &service.specs() }.document()
 }
 
 /// Adds `x-paging`, descriptions of the parameters, and a link to the next page.
@@ -57,7 +41,7 @@ fn describe_paging(operation: &mut Value, paging: &Paging, route: &Route) {
         "size": size,
         "token": token,
         "nextToken": "nextPageToken",
-        "items": paging.items.json_name(),
+        "items": paging.items.json_name,
     });
     // A link cannot replace one field of a body.
     if route.body {
@@ -112,10 +96,7 @@ fn describe_webhook(operation: &mut Value, webhook: WebhookInfo) {
 struct Describer<'d> {
     service: &'d dyn Service,
     catalogue: &'d Catalogue,
-    types: &'d Types,
-    /// The types that tolerate unknown fields and values.
-    foreign: Types,
-    json_numbers: bool,
+    api: &'d Api,
     specs: &'d [Spec],
 }
 
@@ -123,20 +104,20 @@ impl Describer<'_> {
     fn document(&self) -> Value {
         let schema = self.catalogue.schema;
         let mut paths: BTreeMap<&str, Map<String, Value>> = BTreeMap::new();
-        for method in schema.methods {
-            for (number, route) in (1..).zip(method.routes) {
+        for method in &self.api.methods {
+            for (number, route) in (1..).zip(method.info.routes) {
                 let operation = self.operation(method, route, number);
-                paths.entry(route.path).or_default().insert(verb(route.verb).to_owned(), operation);
+                paths
+                    .entry(route.path)
+                    .or_default()
+                    .insert(route.verb.name().to_lowercase(), operation);
             }
         }
-        let service = self.catalogue.pool().get_service_by_name(schema.service);
-        let about = service
-            .map_or_else(String::new, |service| comment(&service.parent_file(), service.path()));
-        let title = schema.service.rsplit('.').next().unwrap_or(schema.name);
+        let title = service_class(schema);
         let version = self.catalogue.package().rsplit('.').next().unwrap_or("v1");
         json!({
             "openapi": "3.1.0",
-            "info": { "title": title, "version": version, "description": about },
+            "info": { "title": title, "version": version, "description": self.api.about },
             // Relative to this document, which a proxy may serve under any path.
             "servers": [{ "url": "." }],
             "paths": paths,
@@ -152,26 +133,26 @@ impl Describer<'_> {
     }
 
     /// `number` tells the routes of a method apart, from 1.
-    fn operation(&self, method: &MethodInfo, route: &Route, number: usize) -> Value {
-        let about = method_comment(self.catalogue, method);
-        let summary = first_sentence(&about);
+    fn operation(&self, method: &Method, route: &Route, number: usize) -> Value {
+        let about = &method.about;
+        let summary = first_sentence(about);
         let id = match number {
-            1 => method.name.to_owned(),
-            number => format!("{}_{number}", method.name),
+            1 => method.info.name.to_owned(),
+            number => format!("{}_{number}", method.info.name),
         };
-        let method_id = self.catalogue.schema.method(method.name).unwrap_or(MethodId(0));
+        let method_id = self.catalogue.schema.method(method.info.name).unwrap_or(MethodId(0));
         let mut specs: Vec<&Spec> =
             self.specs.iter().filter(|spec| spec.method == method_id).collect();
         specs.retain(|spec| nesting(&self.spec(spec)) <= SPEC_NESTING_MAX);
-        let request = self.catalogue.message(method.request);
-        let in_path =
-            |field: &FieldDescriptor| route.path.contains(&format!("{{{}}}", field.name()));
+        let request = &method.request;
+        let in_path = |field: &Field| field.is_in_path(route);
         let mut parameters: Vec<Value> = request
-            .fields()
-            .filter(|field| in_path(field) || (!route.body && self.fits_url(field)))
-            .map(|field| self.parameter(&field, in_path(&field)))
+            .fields
+            .iter()
+            .filter(|field| in_path(field) || (!route.body && field.fits_url()))
+            .map(|field| self.parameter(field, in_path(field)))
             .collect();
-        let shared: &[&str] = match method.read_only {
+        let shared: &[&str] = match method.info.read_only {
             true => &["Tenant", "Timeout", "Read", "AtLeast"],
             false => &["Tenant", "Timeout", "IdempotencyKey"],
         };
@@ -192,22 +173,22 @@ impl Describer<'_> {
             "description": about,
             "parameters": parameters,
             "responses": self.responses(method, &specs),
-            "x-read-only": method.read_only,
-            "x-public": method.is_public,
-            "x-allow": method.allow,
+            "x-read-only": method.info.read_only,
+            "x-public": method.info.is_public,
+            "x-allow": method.info.allow,
             "x-specs": specs.iter().map(|spec| self.spec(spec)).collect::<Vec<_>>(),
         });
         if route.body {
-            let has_path_fields = request.fields().any(|field| in_path(&field));
+            let has_path_fields = request.fields.iter().any(in_path);
             let schema = match has_path_fields {
-                true => self.object(&request, true, &in_path),
-                false => self.reference(&request, true),
+                true => self.object(request, true, &in_path),
+                false => self.reference(&request.name, true),
             };
             let examples = specs.iter().take(EXAMPLES_MAX).map(|spec| {
-                let mut value = json_of(request.clone(), &spec.request);
+                let mut value = json_of(request.descriptor.clone(), &spec.request);
                 if let Some(members) = value.as_object_mut() {
-                    request.fields().filter(in_path).for_each(|field| {
-                        members.remove(field.json_name());
+                    request.fields.iter().filter(|field| in_path(field)).for_each(|field| {
+                        members.remove(&field.json_name);
                     });
                 }
                 (spec.name.clone(), json!({ "value": value }))
@@ -220,35 +201,23 @@ impl Describer<'_> {
         if let Some(webhook) = self.service.webhook(method_id) {
             describe_webhook(&mut operation, webhook);
         }
-        if let Some(paging) = Paging::of(self.catalogue, method) {
-            describe_paging(&mut operation, &paging, route);
+        if let Some(paging) = &method.paging {
+            describe_paging(&mut operation, paging, route);
         }
         operation
     }
 
-    /// Returns true if a query parameter can set the field.
-    fn fits_url(&self, field: &FieldDescriptor) -> bool {
-        let is_plain = match field.kind() {
-            Kind::Message(message) => {
-                well_known(&message).is_some_and(|it| it != WellKnown::Struct)
-            }
-            _ => true,
-        };
-        is_plain && field.containing_oneof().is_none_or(|oneof| oneof.is_synthetic())
-    }
-
-    fn parameter(&self, field: &FieldDescriptor, in_path: bool) -> Value {
-        let rules = Rules::of(field);
+    fn parameter(&self, field: &Field, in_path: bool) -> Value {
         json!({
-            "name": field.name(),
+            "name": field.name,
             "in": if in_path { "path" } else { "query" },
-            "required": in_path || rules.required,
-            "description": comment(&field.parent_message().parent_file(), field.path()),
+            "required": in_path || field.rules.required,
+            "description": field.about,
             "schema": self.field(field, true),
         })
     }
 
-    fn responses(&self, method: &MethodInfo, specs: &[&Spec]) -> Value {
+    fn responses(&self, method: &Method, specs: &[&Spec]) -> Value {
         let (mut returned, mut refused) = (Map::new(), Map::new());
         for spec in specs {
             match &spec.then {
@@ -283,7 +252,7 @@ impl Describer<'_> {
                 "description": "The request took effect.",
                 "headers": headers,
                 "content": { "application/json": {
-                    "schema": self.reference(&self.catalogue.message(method.response), false),
+                    "schema": self.reference(&method.response.name, false),
                     "examples": returned,
                 } },
             },
@@ -352,19 +321,19 @@ impl Describer<'_> {
 
     fn schemas(&self) -> Map<String, Value> {
         let mut schemas = Map::new();
-        for message in self.types.received.values() {
-            schemas.insert(self.name(message, false), self.object(message, false, &|_| false));
+        let types = &self.api.types;
+        for (name, message) in &types.received {
+            schemas.insert(types.name(name, false), self.object(message, false, &|_| false));
         }
-        for message in self.types.sent.values() {
-            schemas.insert(self.name(message, true), self.object(message, true, &|_| false));
+        for (name, message) in &types.sent {
+            schemas.insert(types.name(name, true), self.object(message, true, &|_| false));
         }
-        for (name, enumeration) in &self.types.enums {
+        for (name, enumeration) in &types.enums {
             schemas.insert(name.clone(), enum_schema(enumeration));
         }
-        let refusals = self.catalogue.schema.refusals.iter().map(|refusal| {
-            let message = self.catalogue.message(refusal.name);
-            let mut schema = self.object(&message, false, &|_| false);
-            schema["title"] = json!(self.catalogue.short_name(&message));
+        let refusals = self.api.refusals.iter().map(|(refusal, message)| {
+            let mut schema = self.object(message, false, &|_| false);
+            schema["title"] = json!(message.name);
             schema["x-code"] = json!(refusal.code.name());
             schema["x-message"] = json!(refusal.message);
             schema["properties"]["type"] = json!({ "const": refusal.name });
@@ -382,73 +351,59 @@ impl Describer<'_> {
         schemas
     }
 
-    fn name(&self, message: &MessageDescriptor, is_sent: bool) -> String {
-        let name = self.catalogue.short_name(message);
-        match is_sent && self.types.received.contains_key(name) {
-            true => format!("{name}{SENT_SUFFIX}"),
-            false => name.to_owned(),
-        }
-    }
-
-    fn reference(&self, message: &MessageDescriptor, is_sent: bool) -> Value {
-        json!({ "$ref": format!("#/components/schemas/{}", self.name(message, is_sent)) })
+    fn reference(&self, message: &str, is_sent: bool) -> Value {
+        let name = self.api.types.name(message, is_sent);
+        json!({ "$ref": format!("#/components/schemas/{name}") })
     }
 
     /// Describes a message without the fields for which `omit` returns true.
-    fn object(
-        &self,
-        message: &MessageDescriptor,
-        is_sent: bool,
-        omit: &dyn Fn(&FieldDescriptor) -> bool,
-    ) -> Value {
+    fn object(&self, message: &Message, is_sent: bool, omit: &dyn Fn(&Field) -> bool) -> Value {
         let (mut properties, mut required) = (Map::new(), Vec::new());
-        for field in message.fields().filter(|field| !omit(field)) {
-            let mut schema = self.field(&field, is_sent);
-            if is_sent && !Rules::of(&field).required {
+        for field in message.fields.iter().filter(|field| !omit(field)) {
+            let mut schema = self.field(field, is_sent);
+            if is_sent && !field.rules.required {
                 schema = or_null(schema);
             }
-            let about = comment(&message.parent_file(), field.path());
-            if !about.is_empty() {
-                schema["description"] = json!(about);
+            if !field.about.is_empty() {
+                schema["description"] = json!(field.about);
             }
-            properties.insert(field.json_name().to_owned(), schema);
+            properties.insert(field.json_name.clone(), schema);
             let is_required =
-                if is_sent { Rules::of(&field).required } else { is_always_present(&field) };
+                if is_sent { field.rules.required } else { field.shape != Shape::Optional };
             if is_required {
-                required.push(json!(field.json_name()));
+                required.push(json!(field.json_name));
             }
         }
         let mut schema = json!({
             "type": "object",
-            "description": comment(&message.parent_file(), message.path()),
+            "description": message.about,
             "properties": properties,
             "required": required,
         });
-        if is_sent && !self.foreign.sent.contains_key(self.catalogue.short_name(message)) {
+        if is_sent && !self.api.webhook_types.sent.contains_key(&message.name) {
             schema["additionalProperties"] = json!(false);
         }
         schema
     }
 
-    fn field(&self, field: &FieldDescriptor, is_sent: bool) -> Value {
-        let rules = if is_sent { Rules::of(field) } else { Rules::default() };
-        let is_collection = field.is_list() || field.is_map();
-        let mut value = self.value(&value_kind(field), &rules, is_sent);
-        if !is_collection && rules.required && !field.supports_presence() {
-            match field.kind() {
-                Kind::String | Kind::Bytes => value["minLength"] = json!(1),
-                kind if is_long(&kind) && !self.json_numbers => {
+    fn field(&self, field: &Field, is_sent: bool) -> Value {
+        let rules = if is_sent { &field.rules } else { &Rules::default() };
+        let mut value = self.value(&field.value, rules, is_sent);
+        if field.shape == Shape::Single && rules.required {
+            match field.value {
+                Type::String | Type::Bytes => value["minLength"] = json!(1),
+                Type::Int64 { .. } if !self.api.json_numbers => {
                     value["not"] = json!({ "pattern": "^-?0*$" });
                 }
                 _ => value["not"] = json!({ "const": 0 }),
             }
         }
-        if !is_collection {
-            return value;
-        }
-        let (mut collection, bound) = match field.is_map() {
-            true => (json!({ "type": "object", "additionalProperties": value }), "Properties"),
-            false => (json!({ "type": "array", "items": value }), "Items"),
+        let (mut collection, bound) = match field.shape {
+            Shape::Single | Shape::Optional => return value,
+            Shape::Map => {
+                (json!({ "type": "object", "additionalProperties": value }), "Properties")
+            }
+            Shape::List => (json!({ "type": "array", "items": value }), "Items"),
         };
         if let Some(max) = rules.max_items {
             collection[format!("max{bound}")] = json!(max);
@@ -459,55 +414,46 @@ impl Describer<'_> {
         collection
     }
 
-    fn value(&self, kind: &Kind, rules: &Rules, is_sent: bool) -> Value {
+    fn value(&self, kind: &Type, rules: &Rules, is_sent: bool) -> Value {
         let mut schema = match kind {
-            Kind::Bool => json!({ "type": "boolean" }),
-            Kind::String => json!({ "type": "string" }),
-            Kind::Bytes => {
+            Type::Bool => json!({ "type": "boolean" }),
+            Type::String => json!({ "type": "string" }),
+            Type::Bytes => {
                 json!({ "type": "string", "contentEncoding": "base64", "format": "byte" })
             }
-            Kind::Float | Kind::Double => {
+            Type::Float => {
                 json!({ "type": ["number", "string"], "pattern": "^(NaN|-?Infinity)$" })
             }
-            Kind::Enum(inner) => {
-                let name = short(self.catalogue, inner.full_name());
+            Type::Enum(Enum { name, .. }) => {
                 return json!({ "$ref": format!("#/components/schemas/{name}") });
             }
-            Kind::Message(inner) => {
-                return match well_known(inner) {
-                    Some(WellKnown::Timestamp) => {
-                        json!({ "type": "string", "format": "date-time" })
-                    }
-                    Some(WellKnown::Duration) => {
-                        json!({ "type": "string", "pattern": "^-?[0-9]{1,12}(\\.[0-9]{1,9})?s$" })
-                    }
-                    Some(WellKnown::Struct) => {
-                        json!({ "type": "object", "additionalProperties": true })
-                    }
-                    None => self.reference(inner, is_sent),
-                };
+            Type::Timestamp => return json!({ "type": "string", "format": "date-time" }),
+            Type::Duration => {
+                return json!({ "type": "string", "pattern": "^-?[0-9]{1,12}(\\.[0-9]{1,9})?s$" });
             }
-            kind if is_short(kind) => {
-                let (min, max) = match is_unsigned(kind) {
+            Type::Struct => return json!({ "type": "object", "additionalProperties": true }),
+            Type::Message { name, .. } => return self.reference(name, is_sent),
+            Type::Int32 { is_unsigned } => {
+                let (min, max) = match *is_unsigned {
                     true => (0, i64::from(u32::MAX)),
                     false => (i64::from(i32::MIN), i64::from(i32::MAX)),
                 };
                 json!({ "type": "integer", "minimum": min, "maximum": max })
             }
-            kind if self.json_numbers => {
+            Type::Int64 { is_unsigned } if self.api.json_numbers => {
                 let mut schema = json!({ "type": "integer", "format": "int64" });
-                if is_unsigned(kind) {
+                if *is_unsigned {
                     schema["minimum"] = json!(0);
                 }
                 schema
             }
-            kind => {
-                let sign = if is_unsigned(kind) { "" } else { "-?" };
-                let digits = if is_unsigned(kind) { 20 } else { 19 };
+            Type::Int64 { is_unsigned } => {
+                let sign = if *is_unsigned { "" } else { "-?" };
+                let digits = if *is_unsigned { 20 } else { 19 };
                 json!({ "type": "string", "format": "int64", "pattern": format!("^{sign}[0-9]{{1,{digits}}}$") })
             }
         };
-        let is_text_number = is_long(kind) && !self.json_numbers;
+        let is_text_number = matches!(kind, Type::Int64 { .. }) && !self.api.json_numbers;
         for (name, bound) in [("minimum", rules.min), ("maximum", rules.max)] {
             if let Some(bound) = bound {
                 let name = if is_text_number { format!("x-{name}") } else { name.to_owned() };
@@ -517,7 +463,7 @@ impl Describer<'_> {
                 };
             }
         }
-        if let Some(max) = rules.max_length.filter(|_| *kind == Kind::String) {
+        if let Some(max) = rules.max_length.filter(|_| matches!(kind, Type::String)) {
             schema["maxLength"] = json!(max);
         }
         if let Some(pattern) = &rules.pattern {
@@ -537,12 +483,8 @@ fn or_null(mut schema: Value) -> Value {
     schema
 }
 
-fn enum_schema(enumeration: &EnumDescriptor) -> Value {
-    json!({
-        "type": "string",
-        "description": comment(&enumeration.parent_file(), enumeration.path()),
-        "enum": value_names(enumeration),
-    })
+fn enum_schema(enumeration: &Enum) -> Value {
+    json!({ "type": "string", "description": enumeration.about, "enum": enumeration.values })
 }
 
 fn problem_schema() -> Value {
@@ -624,14 +566,4 @@ fn response_headers() -> Value {
         "Onebox-Position": header("The log position that the response reflects."),
         "Onebox-Repeated": header("`true` if this is the stored response to an earlier attempt."),
     })
-}
-
-fn verb(verb: Verb) -> &'static str {
-    match verb {
-        Verb::Get => "get",
-        Verb::Post => "post",
-        Verb::Put => "put",
-        Verb::Patch => "patch",
-        Verb::Delete => "delete",
-    }
 }

@@ -4,18 +4,11 @@
 use std::fmt::Write;
 
 use onebox_service::Schema;
-use onebox_service::service::MethodInfo;
 use onebox_spec::Catalogue;
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::describe::{
-    Paging, Rules, Types, WellKnown, camel, client_route, comment, events, has_json_numbers,
-    is_always_present, is_for_clients, is_long, lower_first, method_comment, name_helpers,
-    service_comment, short, value_kind, value_names, verb_name, well_known,
-};
+use super::model::{Api, Field, Method, Shape, Type, Types};
+use super::names::{camel, lower_first, name_helpers, name_service};
 
-/// Appended to the name of a message that occurs in requests and in responses.
-const SENT_SUFFIX: &str = "Input";
 const HELPERS: [&str; 5] = ["pages", "items", "watch", "watchPages", "watchEvents"];
 /// The modules that become a part of the client, so that it stays one file.
 const MODULES: [&str; 6] = [
@@ -35,28 +28,25 @@ pub(crate) fn script(schema: &'static Schema) -> String {
 
 /// Returns the names and contents of the generated files.
 pub(crate) fn files(schema: &'static Schema) -> [(String, String); 2] {
-    let catalogue = Catalogue::new(schema);
-    let (types, json_numbers) = (Types::of(&catalogue), has_json_numbers(&catalogue));
-    let generator = Generator { catalogue: &catalogue, types: &types, json_numbers };
+    let api = &Api::of(&Catalogue::new(schema));
+    let generator = Generator { api, types: &api.types, json_numbers: api.json_numbers };
     let named = |template| fill_names(schema, template);
-    let methods: Vec<&MethodInfo> =
-        schema.methods.iter().filter(|method| is_for_clients(&catalogue, method)).collect();
     let (mut table, mut functions, mut signatures) =
         ("{\n".to_owned(), String::new(), String::new());
-    for method in &methods {
-        let name = lower_first(method.name);
-        let route = client_route(method);
-        let paging = Paging::of(&catalogue, method).map_or_else(String::new, |paging| {
-            format!(", {:?}, {}", paging.items.json_name(), paging.size_max)
+    for method in api.client_methods() {
+        let name = lower_first(method.info.name);
+        let route = method.client_route();
+        let paging = method.paging.as_ref().map_or_else(String::new, |paging| {
+            format!(", {:?}, {}", paging.items.json_name, paging.size_max)
         });
         let _ = writeln!(
             table,
             "  {name}: [{:?}, {:?}, {}, {}, {:?}{paging}],",
-            verb_name(route.verb),
+            route.verb.name(),
             camel_variables(route.path),
             route.body,
-            method.read_only,
-            method.name
+            method.info.read_only,
+            method.info.name
         );
         let _ = writeln!(
             functions,
@@ -70,12 +60,9 @@ pub(crate) fn files(schema: &'static Schema) -> [(String, String); 2] {
         .replace("  METHOD_FUNCTIONS\n", &functions)
         + MODULES.map(inline).concat().as_str();
     let declarations = named(include_str!("client.d.ts"))
-        .replace("SERVICE_COMMENT", &documentation(&service_comment(&catalogue), ""))
+        .replace("SERVICE_COMMENT", &documentation(&api.about, ""))
         .replace("REFUSAL_TYPES", &generator.refusals())
-        .replace(
-            "NAME_TABLES\n",
-            &(generator.method_tables(&methods) + event_types(&catalogue).as_str()),
-        )
+        .replace("NAME_TABLES\n", &(generator.method_tables() + event_types(api).as_str()))
         .replace("METHOD_TYPES", &signatures)
         .replace("MESSAGE_TYPES\n", &generator.messages());
     // With these extensions, Node loads the client as a module without further configuration.
@@ -99,10 +86,7 @@ pub(crate) fn package(schema: &'static Schema, name: &str, version: &str) -> Vec
 }
 
 fn fill_names(schema: &Schema, template: &str) -> String {
-    name_helpers(template, &HELPERS, schema, lower_first)
-        .replace("SERVICE_NAME", schema.service)
-        .replace("SERVICE_CLASS", schema.service.rsplit('.').next().unwrap_or(schema.name))
-        .replace("MODULE_NAME", schema.name)
+    name_service(&name_helpers(template, &HELPERS, schema, lower_first), schema, schema.name)
 }
 
 /// Removes the imports and exports of a module.
@@ -113,59 +97,54 @@ fn inline(module: &str) -> String {
 }
 
 /// Events have a namespace of their own, because their 64-bit integers are always texts.
-fn event_types(catalogue: &Catalogue) -> String {
-    let generator =
-        Generator { catalogue, types: &Types::of_events(catalogue), json_numbers: false };
+fn event_types(api: &Api) -> String {
+    let generator = Generator { api, types: &api.event_types, json_numbers: false };
     let mut text = "export interface ClientEvents {\n".to_owned();
-    for event in events(catalogue) {
+    for event in &api.events {
         let _ = writeln!(
             text,
             "  {:?}: ClientEvent<{:?}, ClientEventData.{}>;",
-            catalogue.short_name(&event),
-            event.full_name(),
-            generator.name(&event, false)
+            event.name,
+            event.descriptor.full_name(),
+            generator.name(&event.name, false)
         );
     }
     format!("{text}}}\n\nexport namespace ClientEventData {{\n{}}}\n", generator.messages())
 }
 
 struct Generator<'g> {
-    catalogue: &'g Catalogue,
+    api: &'g Api,
     types: &'g Types,
     json_numbers: bool,
 }
 
 impl Generator<'_> {
-    fn signature(&self, method: &MethodInfo, name: &str) -> String {
-        let request = self.catalogue.message(method.request);
-        let response = self.catalogue.message(method.response);
+    fn signature(&self, method: &Method, name: &str) -> String {
+        let Method { request, response, .. } = method;
         let optional =
-            if request.fields().any(|field| self.is_required(&field)) { "" } else { "?" };
+            if request.fields.iter().any(|it| self.api.requires(request, it)) { "" } else { "?" };
         format!(
             "{}  {name}(request{optional}: {}, options?: CallOptions): Promise<{}>;\n",
-            documentation(&method_comment(self.catalogue, method), "  "),
-            self.name(&request, true),
-            self.name(&response, false)
+            documentation(&method.about, "  "),
+            self.name(&request.name, true),
+            self.name(&response.name, false)
         )
     }
 
     /// Returns the types that lead from the name of a method to its messages.
-    fn method_tables(&self, methods: &[&MethodInfo]) -> String {
+    fn method_tables(&self) -> String {
         let [mut all, mut queries, mut items] = [const { String::new() }; 3];
-        for method in methods {
-            let name = lower_first(method.name);
-            let request = self.name(&self.catalogue.message(method.request), true);
-            let response = self.name(&self.catalogue.message(method.response), false);
+        for method in self.api.client_methods() {
+            let name = lower_first(method.info.name);
+            let request = self.name(&method.request.name, true);
+            let response = self.name(&method.response.name, false);
             let _ = writeln!(all, "  {name}: {{ request: {request}; response: {response} }};");
-            if method.read_only {
+            if method.info.read_only {
                 let _ = write!(queries, "\n  | {name:?}");
             }
-            if let Some(paging) = Paging::of(self.catalogue, method) {
-                let _ = writeln!(
-                    items,
-                    "  {name}: {response}[{:?}][number];",
-                    paging.items.json_name()
-                );
+            if let Some(paging) = &method.paging {
+                let _ =
+                    writeln!(items, "  {name}: {response}[{:?}][number];", paging.items.json_name);
             }
         }
         let queries = if queries.is_empty() { " never" } else { &queries };
@@ -175,21 +154,9 @@ impl Generator<'_> {
         )
     }
 
-    fn is_required(&self, field: &FieldDescriptor) -> bool {
-        let in_path = self.catalogue.schema.methods.iter().any(|method| {
-            method.request == field.parent_message().full_name()
-                && method
-                    .routes
-                    .first()
-                    .is_some_and(|route| route.path.contains(&format!("{{{}}}", field.name())))
-        });
-        in_path || Rules::of(field).required
-    }
-
     fn refusals(&self) -> String {
-        let refusals = self.catalogue.schema.refusals.iter().map(|refusal| {
-            let message = self.catalogue.message(refusal.name);
-            let name = self.name(&message, false);
+        let refusals = self.api.refusals.iter().map(|(refusal, message)| {
+            let name = self.name(&message.name, false);
             format!("\n  | ({{ type: {:?} }} & {name})", refusal.name)
         });
         let union: String = refusals.collect();
@@ -200,12 +167,11 @@ impl Generator<'_> {
         let mut text = String::new();
         for (name, enumeration) in &self.types.enums {
             let values: Vec<String> =
-                value_names(enumeration).iter().map(|value| format!("{value:?}")).collect();
-            let about = comment(&enumeration.parent_file(), enumeration.path());
+                enumeration.values.iter().map(|value| format!("{value:?}")).collect();
             let _ = writeln!(
                 text,
                 "{}export type {} = {};\n",
-                documentation(&about, ""),
+                documentation(&enumeration.about, ""),
                 name.replace('.', ""),
                 values.join(" | ")
             );
@@ -213,24 +179,25 @@ impl Generator<'_> {
         let sent = self.types.sent.values().map(|message| (message, true));
         let received = self.types.received.values().map(|message| (message, false));
         for (message, is_sent) in sent.chain(received) {
-            let about = comment(&message.parent_file(), message.path());
             let _ = writeln!(
                 text,
                 "{}export interface {} {{",
-                documentation(&about, ""),
-                self.name(message, is_sent)
+                documentation(&message.about, ""),
+                self.name(&message.name, is_sent)
             );
-            for field in message.fields() {
-                let about = comment(&message.parent_file(), field.path());
-                let is_given =
-                    if is_sent { self.is_required(&field) } else { is_always_present(&field) };
+            for field in &message.fields {
+                let is_given = if is_sent {
+                    self.api.requires(message, field)
+                } else {
+                    field.shape != Shape::Optional
+                };
                 let _ = writeln!(
                     text,
                     "{}  {}{}: {};",
-                    documentation(&about, "  "),
-                    field.json_name(),
+                    documentation(&field.about, "  "),
+                    field.json_name,
                     if is_given { "" } else { "?" },
-                    self.field_type(&field, is_sent)
+                    self.field_type(field, is_sent)
                 );
             }
             text.push_str("}\n\n");
@@ -238,34 +205,29 @@ impl Generator<'_> {
         text.trim_end().to_owned() + "\n"
     }
 
-    fn name(&self, message: &MessageDescriptor, is_sent: bool) -> String {
-        let name = self.catalogue.short_name(message);
-        let suffix =
-            if is_sent && self.types.received.contains_key(name) { SENT_SUFFIX } else { "" };
-        format!("{}{suffix}", name.replace('.', ""))
+    fn name(&self, message: &str, is_sent: bool) -> String {
+        self.types.name(message, is_sent).replace('.', "")
     }
 
-    fn field_type(&self, field: &FieldDescriptor, is_sent: bool) -> String {
-        let value = match value_kind(field) {
-            Kind::Bool => "boolean".to_owned(),
-            Kind::String => "string".to_owned(),
-            Kind::Bytes => "string /* base64 */".to_owned(),
-            Kind::Enum(inner) => short(self.catalogue, inner.full_name()).replace('.', ""),
-            Kind::Message(inner) => match well_known(&inner) {
-                Some(WellKnown::Timestamp) if is_sent => "string | Date".to_owned(),
-                Some(WellKnown::Timestamp) => "string /* 2026-12-24T18:00:00Z */".to_owned(),
-                Some(WellKnown::Duration) => "string /* 90s */".to_owned(),
-                Some(WellKnown::Struct) => "{ [name: string]: unknown }".to_owned(),
-                None => self.name(&inner, is_sent),
-            },
-            kind if is_long(&kind) && is_sent => "string | number | bigint".to_owned(),
-            kind if is_long(&kind) && !self.json_numbers => "string".to_owned(),
-            _ => "number".to_owned(),
+    fn field_type(&self, field: &Field, is_sent: bool) -> String {
+        let value: &str = match &field.value {
+            Type::Bool => "boolean",
+            Type::String => "string",
+            Type::Bytes => "string /* base64 */",
+            Type::Enum(inner) => &inner.name.replace('.', ""),
+            Type::Timestamp if is_sent => "string | Date",
+            Type::Timestamp => "string /* 2026-12-24T18:00:00Z */",
+            Type::Duration => "string /* 90s */",
+            Type::Struct => "{ [name: string]: unknown }",
+            Type::Message { name, .. } => &self.name(name, is_sent),
+            Type::Int64 { .. } if is_sent => "string | number | bigint",
+            Type::Int64 { .. } if !self.json_numbers => "string",
+            Type::Int64 { .. } | Type::Int32 { .. } | Type::Float => "number",
         };
-        match () {
-            () if field.is_map() => format!("Record<string, {value}>"),
-            () if field.is_list() => format!("Array<{value}>"),
-            () => value,
+        match field.shape {
+            Shape::Map => format!("Record<string, {value}>"),
+            Shape::List => format!("Array<{value}>"),
+            Shape::Single | Shape::Optional => value.to_owned(),
         }
     }
 }

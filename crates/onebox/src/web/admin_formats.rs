@@ -5,10 +5,10 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_service::{Key, Timestamp, keyspace};
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{Kind, MessageDescriptor};
 use serde_json::Value;
 
-use crate::describe::{is_unsigned, value_kind, value_names};
+use crate::describe::{has_flag, is_unsigned, value_kind, value_names};
 
 /// Stands for a secret field, which would otherwise look as if the caller had left it empty.
 const SECRET: &str = "(secret)";
@@ -66,10 +66,4 @@ pub(super) fn mask_secrets(message: &MessageDescriptor, mut values: Vec<&mut Val
             mask_secrets(&inner, nested.collect());
         }
     }
-}
-
-fn has_flag(field: &FieldDescriptor, name: &str) -> bool {
-    let options = field.options();
-    let own = options.extensions().find(|(extension, _)| extension.full_name() == "onebox.field");
-    own.and_then(|(_, own)| own.as_message()?.get_field_by_name(name)?.as_bool()) == Some(true)
 }

@@ -4,14 +4,14 @@
 use std::fmt::Write;
 
 use onebox_service::Schema;
-use onebox_service::service::MethodInfo;
 use onebox_spec::Catalogue;
 
 use super::{
-    arguments, attribute, class_name, class_text, docstring, enum_text, method_row, module, safe,
-    type_of, values,
+    arguments, attribute, class_name, class_row, class_text, docstring, enum_text, method_row,
+    module, safe, value_type, values,
 };
-use crate::describe::{Paging, Types, events, method_comment, name_helpers, snake};
+use crate::clients::model::{Api, Method};
+use crate::clients::names::{name_helpers, name_service, service_class, snake};
 
 /// The modules that are the same for all services.
 const SHARED: [(&str, &str); 6] = [
@@ -52,31 +52,25 @@ const FLAVOURS: [Flavour; 2] = [
 
 /// Returns the paths and contents of the files. The first one is the manifest.
 pub(crate) fn files(schema: &'static Schema, name: &str, version: &str) -> Vec<(String, String)> {
-    let catalogue = &Catalogue::new(schema);
+    let api = &Api::of(&Catalogue::new(schema));
     let import = safe(&name.replace(['-', '.'], "_"));
-    let class = schema.service.rsplit('.').next().unwrap_or(schema.name);
-    let named = |template: &str| {
-        template
-            .replace("SERVICE_NAME", schema.service)
-            .replace("SERVICE_CLASS", class)
-            .replace("MODULE_NAME", &import)
-    };
-    let types = Types::of(catalogue);
-    let methods = Vec::from_iter(
-        schema.methods.iter().filter(|method| super::is_for_clients(catalogue, method)),
-    );
-    let rows = methods.iter().map(|method| {
-        format!("    {:?}: _requests.Method{},\n", method.name, method_row(catalogue, method))
+    let class = service_class(schema);
+    let named = |template: &str| name_service(template, schema, &import);
+    let rows = api.client_methods().map(|method| {
+        format!("    {:?}: _requests.Method{},\n", method.info.name, method_row(method))
     });
     let mut root = named(include_str!("init.py.in"))
-        .replace("MESSAGE_IMPORTS", &String::from_iter(types.names().into_iter().map(import_line)))
+        .replace(
+            "MESSAGE_IMPORTS",
+            &String::from_iter(api.types.names().into_iter().map(import_line)),
+        )
         .replace("METHOD_TABLE", &String::from_iter(rows));
     let template = name_helpers(&named(include_str!("classes.py.in")), &HELPERS, schema, snake);
-    root.extend(FLAVOURS.iter().map(|flavour| classes(catalogue, &methods, flavour, &template)));
+    root.extend(FLAVOURS.iter().map(|flavour| classes(api, flavour, &template)));
     let generated = [
         ("__init__.py", root),
-        ("_calls.py", format!("{}\n\n_Client = {class}Client\n", module(schema, &import))),
-        ("events.py", events_module(catalogue, &types, &named(include_str!("events.py.in")))),
+        ("_calls.py", format!("{}\n\n_Client = {class}Client\n", module(api, &import))),
+        ("events.py", events_module(api, &named(include_str!("events.py.in")))),
     ];
     let manifest = named(include_str!("pyproject.toml.in"))
         .replace("PACKAGE_NAME", name)
@@ -87,38 +81,30 @@ pub(crate) fn files(schema: &'static Schema, name: &str, version: &str) -> Vec<(
 }
 
 fn import_line(name: &str) -> String {
-    format!("from ._calls import {0} as {0}\n", name.replace('.', ""))
+    format!("from ._calls import {0} as {0}\n", class_name(name))
 }
 
 /// Events have a module of their own, because one of them can have a name like `Refused`.
-fn events_module(catalogue: &Catalogue, of_calls: &Types, template: &str) -> String {
-    let (types, known) = (Types::of_events(catalogue), of_calls.names());
+fn events_module(api: &Api, template: &str) -> String {
+    let (types, known) = (&api.event_types, api.types.names());
     let mut text: String = types.names().intersection(&known).copied().map(import_line).collect();
-    let enums = types.enums.iter().filter(|(name, _)| !known.contains(name.as_str()));
-    text.extend(enums.map(|(name, enumeration)| enum_text(name, enumeration)));
-    let messages = types.received.iter().filter(|(name, _)| !known.contains(name.as_str()));
-    text.extend(messages.map(|(_, message)| class_text(catalogue, message)));
-    let rows = events(catalogue)
-        .map(|event| format!("    {:?}: {},\n", event.full_name(), class_name(catalogue, &event)));
+    let is_new = |name: &str| !known.contains(name);
+    text.extend(types.enums.values().filter(|it| is_new(&it.name)).map(enum_text));
+    text.extend(types.received.values().filter(|it| is_new(&it.name)).map(class_text));
+    let rows = api.events.iter().map(class_row);
     template
         .replace("EVENT_TABLE", &String::from_iter(rows))
         .replace("MESSAGE_CLASSES", text.trim_start())
 }
 
-fn classes(
-    catalogue: &Catalogue,
-    methods: &[&MethodInfo],
-    flavour: &Flavour,
-    template: &str,
-) -> String {
+fn classes(api: &Api, flavour: &Flavour, template: &str) -> String {
     let [mut calls, mut pages, mut items, mut watches] = [const { String::new() }; 4];
-    for method in methods {
-        let request = catalogue.message(method.request);
-        let response = class_name(catalogue, &catalogue.message(method.response));
-        let (row, values) = (format!("_METHODS[{:?}]", method.name), values(&request));
+    for method in api.client_methods() {
+        let response = class_name(&method.response.name);
+        let (row, values) = (format!("_METHODS[{:?}]", method.info.name), values(&method.request));
         let generator = |result: &str, body: &[&str]| {
             let result = format!("_{}Results[{result}]", flavour.prefix);
-            function(catalogue, method, "def", "", &result, body)
+            function(method, "def", "", &result, body)
         };
         // The other client inherits its calls.
         if flavour.is_async {
@@ -127,23 +113,23 @@ fn classes(
             let options =
                 "        key: str | None = None,\n        timeout: float | None = None,\n";
             let body = [call.as_str(), "return _response"];
-            calls += &function(catalogue, method, "async def", options, &response, &body);
+            calls += &function(method, "async def", options, &response, &body);
         }
-        if method.read_only {
+        if method.info.read_only {
             let query = format!(
                 "_query = _watch.QueryWatch(self._client._settings, self._options, {row}, {values})"
             );
             watches += &generator(&response, &[&query, "return self._client._follow(_query)"]);
         }
-        if let Some(paging) = Paging::of(catalogue, method) {
+        if let Some(paging) = &method.paging {
             let size = PAGE_SIZE.min(paging.size_max);
             let pager = format!("_pager = _requests.Pager({row}, {values}, {size})");
             let read = format!("self._client._pages({row}, _pager, self._timeout)");
             pages += &generator(&response, &[&pager, &format!("return {read}")]);
             let each = if flavour.is_async { "async for" } else { "for" };
-            let (field, list) = (attribute(&paging.items), type_of(catalogue, &paging.items));
+            let field = attribute(&paging.items);
             let flatten = format!("return (item {each} page in {read} for item in page.{field})");
-            items += &generator(&list["list[".len()..list.len() - 1], &[&pager, &flatten]);
+            items += &generator(&value_type(&paging.items), &[&pager, &flatten]);
         }
     }
     template
@@ -157,20 +143,13 @@ fn classes(
 }
 
 /// Returns a function whose arguments are the fields of the request, and then `options`.
-fn function(
-    catalogue: &Catalogue,
-    method: &MethodInfo,
-    keyword: &str,
-    options: &str,
-    result: &str,
-    body: &[&str],
-) -> String {
-    let arguments = arguments(catalogue, &catalogue.message(method.request)) + options;
+fn function(method: &Method, keyword: &str, options: &str, result: &str, body: &[&str]) -> String {
+    let arguments = arguments(&method.request) + options;
     let star = if arguments.is_empty() { "" } else { "        *,\n" };
-    let about = docstring(&method_comment(catalogue, method), "        ", method.name);
+    let about = docstring(&method.about, "        ", method.info.name);
     let mut text = format!(
         "\n    {keyword} {}(\n        self,\n{star}{arguments}    ) -> {result}:\n        \"\"\"{about}\"\"\"\n",
-        safe(&snake(method.name))
+        safe(&snake(method.info.name))
     );
     for line in body {
         let _ = writeln!(text, "        {line}");
