@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use onebox_service::Spec;
-use onebox_service::service::{MethodInfo, Verb};
+use onebox_service::service::MethodInfo;
 
 use crate::{Catalogue, text};
 
@@ -71,7 +71,7 @@ fn page(
         let _ = write!(out, "\n{comment}\n");
     }
     for route in method.routes {
-        let _ = write!(out, "\n`{} {}`\n", verb(route.verb), route.path);
+        let _ = write!(out, "\n`{} {}`\n", route.verb.name(), route.path);
     }
     let example = |spec: &&Spec| {
         let whole = text::print(catalogue, &Spec { about: String::new(), ..(*spec).clone() });
@@ -151,14 +151,4 @@ fn snake(name: &str) -> String {
         out.extend(character.to_lowercase());
     }
     out
-}
-
-fn verb(verb: Verb) -> &'static str {
-    match verb {
-        Verb::Get => "GET",
-        Verb::Post => "POST",
-        Verb::Put => "PUT",
-        Verb::Patch => "PATCH",
-        Verb::Delete => "DELETE",
-    }
 }

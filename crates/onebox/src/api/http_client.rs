@@ -12,7 +12,6 @@ use bytes::Bytes;
 use http::{Method as HttpMethod, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use onebox_node::outgoing_http;
-use onebox_service::service::Verb;
 use onebox_service::{Method, MethodId, Schema};
 use onebox_spec::{Catalogue, catalogue};
 use prost::Message;
@@ -383,13 +382,7 @@ impl Codec {
         } else {
             Vec::new()
         };
-        let method = match route.verb {
-            Verb::Get => HttpMethod::GET,
-            Verb::Post => HttpMethod::POST,
-            Verb::Put => HttpMethod::PUT,
-            Verb::Patch => HttpMethod::PATCH,
-            Verb::Delete => HttpMethod::DELETE,
-        };
+        let method = route.verb.name().parse().expect("each verb is a method of HTTP");
         Ok(HttpRequest { method, path, body: body.into(), tenant: None, token: None })
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::process::ExitCode;
 
 use onebox_service::Schema;
-use onebox_service::service::{FieldInfo, Verb};
+use onebox_service::service::FieldInfo;
 use onebox_spec::Catalogue;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ fn text(schema: &'static Schema) -> String {
             (catalogue.message(method.request), catalogue.message(method.response));
         let _ = writeln!(out, "  {}{kind}", method.name);
         for route in method.routes {
-            let _ = writeln!(out, "    {} {}", verb_name(route.verb), route.path);
+            let _ = writeln!(out, "    {} {}", route.verb.name(), route.path);
         }
         let _ = writeln!(out, "    request   {}", shape(&catalogue, &request));
         let _ = writeln!(out, "    response  {}", shape(&catalogue, &response));
@@ -84,7 +84,7 @@ fn to_json(schema: &'static Schema) -> Value {
     let named = |name| message(catalogue.message(name));
     let names = |fields: &[FieldInfo]| Value::from_iter(fields.iter().map(|field| field.name));
     let methods = schema.methods.iter().map(|method| {
-        let routes = method.routes.iter().map(|it| format!("{} {}", verb_name(it.verb), it.path));
+        let routes = method.routes.iter().map(|it| format!("{} {}", it.verb.name(), it.path));
         json!({
             "name": method.name,
             "isReadOnly": method.read_only,
@@ -118,16 +118,6 @@ fn to_json(schema: &'static Schema) -> Value {
         "refusals": Value::from_iter(refusals),
         "tables": Value::from_iter(tables),
     })
-}
-
-fn verb_name(verb: Verb) -> &'static str {
-    match verb {
-        Verb::Get => "GET",
-        Verb::Post => "POST",
-        Verb::Put => "PUT",
-        Verb::Patch => "PATCH",
-        Verb::Delete => "DELETE",
-    }
 }
 
 fn names(fields: &[FieldInfo]) -> String {
