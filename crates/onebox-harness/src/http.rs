@@ -1,6 +1,7 @@
 //! An HTTP/1.1 client on a plain socket, with one persistent connection and one request at a time.
 //!
 //! It follows RFC 9112 and shares no code with the server. An incomplete response is an error.
+//! Only tests and benchmarks use it. The product uses `onebox_node::outgoing_http`.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};

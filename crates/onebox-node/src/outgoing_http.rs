@@ -202,14 +202,21 @@ pub(crate) fn client_with(connector: HttpsConnector<HttpConnector>) -> HttpClien
 
 /// Reads the certificates of the system, which takes a while.
 pub(crate) fn new_connector() -> HttpsConnector<HttpConnector> {
+    connector_offering(Vec::new())
+}
+
+/// Returns a connector that offers these protocols in the TLS handshake (ALPN).
+pub fn connector_offering(protocols: Vec<Vec<u8>>) -> HttpsConnector<HttpConnector> {
     let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(|error| {
         tracing::warn!(%error, "requests to https URLs fail; install the system's certificates");
         ClientConfig::builder().with_root_certificates(RootCertStore::empty())
     });
+    let mut tls = tls.with_no_client_auth();
+    tls.alpn_protocols = protocols;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
-    HttpsConnector::from((tcp, tls.with_no_client_auth()))
+    HttpsConnector::from((tcp, tls))
 }
 
 /// Returns the text of the innermost error. The outer errors of the client omit the reason.

@@ -88,8 +88,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let tenants = Tenant::all(seed, arguments.tenants as usize, workload);
     let urls = urls(settings, arguments);
     let connection = Connection::new(service.schema(), arguments.target.token()?);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    let runtime = crate::cli::process::runtime()?;
     for tenant in &tenants {
         erased::block_on(&runtime, connection.create_tenant(&urls[0], tenant.name()))?;
     }

@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use http::{Method, Request, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use onebox_node::erased;
+use onebox_node::outgoing_http::{HttpClient, new_client, root_cause};
 use onebox_service::Spec;
 use onebox_spec::wire::v1::AboutResponse;
 use onebox_spec::wire::{Codec, Encoding};
@@ -30,8 +28,7 @@ pub(crate) fn run(
     specs: &[Spec],
     url: &str,
 ) -> Result<Vec<SpecResult>, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+    let runtime = crate::cli::process::runtime()?;
     erased::block_on(&runtime, run_all(catalogue, specs, url.trim_end_matches('/')))
 }
 
@@ -40,7 +37,7 @@ async fn run_all(
     specs: &[Spec],
     url: &str,
 ) -> Result<Vec<SpecResult>, String> {
-    let remote = Remote { client: Client::builder(TokioExecutor::new()).build_http(), url };
+    let remote = Remote { client: new_client(), url };
     let codec = Codec::new(catalogue);
     let about = remote.send(Method::GET, "/onebox/v1/specs", Vec::new()).await?;
     let about: AboutResponse = codec
@@ -75,7 +72,7 @@ async fn run_all(
 }
 
 struct Remote<'u> {
-    client: Client<HttpConnector, Full<bytes::Bytes>>,
+    client: HttpClient,
     url: &'u str,
 }
 
@@ -118,13 +115,4 @@ impl Remote<'_> {
             format!("{address} did not respond within {} s", RESPONSE_TIME_MAX.as_secs())
         })?
     }
-}
-
-/// The innermost cause of an error, which names the failed operation.
-pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }

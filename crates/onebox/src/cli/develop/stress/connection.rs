@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, header, request};
 use http_body_util::{BodyExt, Full};
-use hyper_rustls::{ConfigBuilderExt, HttpsConnector};
+use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use onebox_node::outgoing_http::{HttpClient, connector_offering, root_cause};
 use onebox_service::{Code, MethodId, Outcome, Refusal, Schema};
 use prost::Message;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 /// The time limit of a request. It exceeds the default deadline of a node.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(15);
@@ -29,26 +29,16 @@ pub(super) struct Connection {
     schema: &'static Schema,
     token: Option<String>,
     connector: HttpsConnector<HttpConnector>,
-    client: Http2Client,
+    client: HttpClient,
 }
 
-type Http2Client = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
-
-fn client(connector: &HttpsConnector<HttpConnector>) -> Http2Client {
+fn client(connector: &HttpsConnector<HttpConnector>) -> HttpClient {
     Client::builder(TokioExecutor::new()).http2_only(true).build(connector.clone())
 }
 
 impl Connection {
     pub(super) fn new(schema: &'static Schema, token: Option<String>) -> Connection {
-        // `http` URLs also work on a system without certificates.
-        let no_roots = |_| ClientConfig::builder().with_root_certificates(RootCertStore::empty());
-        let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(no_roots);
-        let mut tls = tls.with_no_client_auth();
-        tls.alpn_protocols = vec![b"h2".to_vec()];
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        let connector = HttpsConnector::from((tcp, tls));
+        let connector = connector_offering(vec![b"h2".to_vec()]);
         Connection { schema, token, client: client(&connector), connector }
     }
 
@@ -152,6 +142,6 @@ impl Connection {
         };
         let response = tokio::time::timeout(REQUEST_TIME_MAX, exchange).await;
         let response = response.map_err(|_| "no response before the timeout")?;
-        response.map_err(|error| crate::cli::develop::spec::remote::root_cause(&*error))
+        response.map_err(|error| root_cause(&*error))
     }
 }

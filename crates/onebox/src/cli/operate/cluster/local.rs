@@ -11,12 +11,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::value_parser;
-use onebox_harness::{LocalNode, Process, http};
+use onebox_harness::{LocalNode, Process};
 use onebox_node::{Settings, admin, erased};
 use onebox_service::Schema;
 
 use self::problems::Problems;
 use super::{POLL_EVERY, print};
+use crate::api::http_client::{HttpClient, HttpRequest};
 use crate::cli::terminal::table;
 use crate::cli::values;
 
@@ -190,10 +191,22 @@ fn check_ready(
             return Err(format!("{} replicas still have to move", plan.moves.len()));
         }
     }
-    match running.iter().find(|it| !has_tls(settings) && !http::is_ready(it.node.listen)) {
-        Some(it) => Err(format!("{} is not ready", it.node.name())),
-        None => Ok(()),
-    }
+    if has_tls(settings) { Ok(()) } else { check_health(running) }
+}
+
+fn check_health(running: &[RunningNode]) -> Result<(), String> {
+    let client = HttpClient::new(running.iter().map(|it| it.node.listen).collect());
+    let request = HttpRequest::get("/health/ready".to_owned());
+    erased::block_on(&crate::cli::process::runtime()?, async {
+        for (position, RunningNode { node, .. }) in running.iter().enumerate() {
+            let client = client.beginning_at(position);
+            let response = tokio::time::timeout(START_TIME_MAX, client.send_once(&request)).await;
+            if !matches!(response, Ok(Ok(_))) {
+                return Err(format!("{} is not ready", node.name()));
+            }
+        }
+        Ok(())
+    })
 }
 
 /// Closes the standard input of each node, so that all stop at the same time, and waits for them.
