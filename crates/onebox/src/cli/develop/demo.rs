@@ -141,7 +141,8 @@ async fn demo(
             }
             Some(timeline.json())
         }
-    })?;
+    })
+    .await?;
     let kills = kill_every.map(|it| format!(" Every {} s the leader is killed.", it.as_secs()));
     print(&format!(
         "Three nodes run on this machine.{}\n\

@@ -1,13 +1,15 @@
 //! Serves the live page: the console or an HTML file, and its data as JSON, on a loopback port.
-//!
-//! The server uses no HTTP library, which would add several seconds to each build of a service.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::thread;
+use std::future::ready;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use onebox_node::CONSOLE_POLICY;
+use axum::Router;
+use axum::response::{IntoResponse, Response};
+use http::request::Parts;
+use http::{StatusCode, header};
+use onebox_node::{CONSOLE_POLICY, erased};
+use tokio::net::TcpListener;
 
 use super::timeline::Timeline;
 use crate::console;
@@ -15,10 +17,8 @@ use crate::web::media_type;
 
 /// An open page sends requests at shorter intervals than this one.
 pub(super) const REQUEST_EVERY_MAX: Duration = Duration::from_secs(1);
-/// The time limit for receiving a request. Browsers also open connections that they do not use yet.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
-/// The maximum size of a request.
-const REQUEST_BYTES_MAX: u64 = 16 << 10;
+/// A page counts as closed after this time without a request.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The files of a page.
 #[derive(Clone, Copy)]
@@ -47,73 +47,52 @@ impl Site {
     }
 }
 
-/// Serves the page until the process ends. Returns its address. `json` receives the method and the
+/// Serves the page until the runtime ends. Returns its address. `json` receives the method and the
 /// path of each other request, and returns `None` for an unknown path.
 ///
 /// # Errors
 /// Returns a description if there is no free port.
-pub(super) fn serve(
+pub(super) async fn serve(
     site: Site,
-    json: impl Fn(&str, &str) -> Option<String> + Clone + Send + 'static,
+    json: impl Fn(&str, &str) -> Option<String> + Clone + Send + Sync + 'static,
 ) -> Result<SocketAddr, String> {
     let failed = |error| format!("cannot serve the page on 127.0.0.1: {error}");
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(failed)?;
+    let listener = TcpListener::bind("127.0.0.1:0").await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
-    thread::spawn(move || {
-        while let Ok((connection, _)) = listener.accept() {
-            let json = json.clone();
-            // An error means that the browser closed the connection.
-            thread::spawn(move || respond(&connection, site, json).ok());
-        }
-    });
+    let router: Router =
+        Router::new().fallback(move |request: Parts| ready(respond(&request, site, &json)));
+    erased::spawn(async move { drop(axum::serve(listener, router).await) });
     Ok(address)
 }
 
-/// Responds to one request and closes the connection.
-fn respond(
-    mut connection: &TcpStream,
-    site: Site,
-    json: impl Fn(&str, &str) -> Option<String>,
-) -> io::Result<()> {
-    connection.set_read_timeout(Some(REQUEST_TIME_MAX))?;
-    let mut request = String::new();
-    let mut lines = BufReader::new(connection).take(REQUEST_BYTES_MAX);
-    lines.read_line(&mut request)?;
-    // Closing a connection with unread bytes would reset it.
-    let mut header = String::new();
-    while lines.read_line(&mut header)? > 2 {
-        // A page of another site could reach this port through a DNS record for 127.0.0.1.
-        if let Some(host) = header.to_ascii_lowercase().strip_prefix("host:")
-            && !matches!(host.trim().split(':').next(), Some("127.0.0.1" | "localhost"))
-        {
-            return Ok(());
-        }
-        header.clear();
+fn respond(request: &Parts, site: Site, json: &dyn Fn(&str, &str) -> Option<String>) -> Response {
+    let host = request.headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let host = host.unwrap_or_default().to_ascii_lowercase();
+    // A page of another site could reach this port through a DNS record for 127.0.0.1.
+    if !matches!(host.split(':').next(), Some("127.0.0.1" | "localhost")) {
+        return StatusCode::FORBIDDEN.into_response();
     }
-    let mut words = request.split(' ');
-    let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    let (status, content_type, body) = match json(method, path) {
-        Some(json) => ("200 OK", "application/json", json),
-        None if let Some((media_type, file)) = site.file(path) => ("200 OK", media_type, file),
-        None => ("404 Not Found", "text/plain", "there is only /\n".to_owned()),
+    let path = request.uri.path();
+    let (status, content_type, body) = match json(request.method.as_str(), path) {
+        Some(json) => (StatusCode::OK, "application/json", json),
+        None if let Some((media_type, file)) = site.file(path) => {
+            (StatusCode::OK, media_type, file)
+        }
+        None => (StatusCode::NOT_FOUND, "text/plain", "there is only /\n".to_owned()),
     };
     let policy = match site {
         Site::Html(_) => "frame-ancestors 'none'",
         Site::Console => CONSOLE_POLICY,
     };
-    write!(
-        connection,
-        "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n\
-         Content-Security-Policy: {policy}\r\nConnection: close\r\n\r\n{body}",
-        body.len()
-    )
+    let headers = [(header::CONTENT_TYPE, content_type), (header::CONTENT_SECURITY_POLICY, policy)];
+    (status, headers, body).into_response()
 }
 
 /// Waits until an open page has fetched the final state.
 pub(super) async fn await_last_request(timeline: &Timeline) {
     let done = Instant::now();
     let mut has_fetched = false;
-    while !has_fetched && timeline.is_watched(REQUEST_TIME_MAX) {
+    while !has_fetched && timeline.is_watched(IDLE_TIME_MAX) {
         has_fetched = timeline.is_watched(done.elapsed());
         // The response also needs time.
         tokio::time::sleep(REQUEST_EVERY_MAX / 2).await;

@@ -97,7 +97,8 @@ impl Demo {
         let demo = Arc::clone(&self);
         let page = page::serve(page::Site::Html(self.scenario.page()), move |verb, path| {
             demo.respond(verb, path)
-        })?;
+        })
+        .await?;
         print(&format!(
             "Three nodes run on this machine. Every {} s a leader is killed.\n\
              Live page: http://{page}\n\
