@@ -47,6 +47,12 @@ struct Session {
     is_in_transaction: bool,
 }
 
+struct ConnectError {
+    message: String,
+    /// No retry can succeed.
+    is_permanent: bool,
+}
+
 impl Postgres {
     /// Checks the URL. No error contains a part of it.
     pub(super) fn new(url: &str, schema: &str) -> Result<Postgres, String> {
@@ -72,16 +78,23 @@ impl Postgres {
         Ok(Postgres { config, tls, schema, session: None })
     }
 
-    fn connect(&self) -> Result<Session, String> {
+    fn connect(&self) -> Result<Session, ConnectError> {
+        let temporary = |message| ConnectError { message, is_permanent: false };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+        let runtime =
+            runtime.map_err(|error| temporary(format!("cannot start the runtime: {error}")))?;
         // The timeout of the library does not cover the handshake.
         let hosts = self.config.get_hosts().len() as u32;
         let timeout = (hosts + 1) * *self.config.get_connect_timeout().unwrap_or(&NETWORK_TIMEOUT);
         let connect =
             async { tokio::time::timeout(timeout, self.config.connect(self.tls.clone())).await };
-        let connected = runtime.block_on(connect).map_err(|_| "no response to the handshake")?;
-        let (client, connection) = connected.map_err(describe)?;
+        let connected = runtime
+            .block_on(connect)
+            .map_err(|_| temporary("no response to the handshake".to_owned()))?;
+        let (client, connection) = connected.map_err(|error| ConnectError {
+            is_permanent: error.source().is_some_and(tls::is_unsupported_version),
+            message: describe(error),
+        })?;
         runtime.spawn(connection);
         Ok(Session { client, runtime, is_in_transaction: false })
     }
@@ -98,7 +111,7 @@ impl Postgres {
 impl Connection for Postgres {
     fn check(&mut self) -> Result<(), String> {
         self.session = match self.connect() {
-            Err(error) if error.ends_with(VERSION_1) => return Err(error),
+            Err(error) if error.is_permanent => return Err(error.message),
             connected => connected.ok(),
         };
         Ok(())
@@ -106,7 +119,7 @@ impl Connection for Postgres {
 
     fn begin(&mut self) -> Result<(), String> {
         let idle = self.session.take().filter(|session| !session.is_in_transaction);
-        let session = idle.map_or_else(|| self.connect(), Ok)?;
+        let session = idle.map_or_else(|| self.connect(), Ok).map_err(|error| error.message)?;
         self.session = Some(Session { is_in_transaction: true, ..session });
         let (schema, timeout_ms) = (literal(&self.schema), IDLE_TRANSACTION_TIMEOUT.as_millis());
         let lock_timeout_ms = LOCK_TIMEOUT.as_millis();
@@ -198,7 +211,7 @@ impl Connection for Postgres {
 fn describe(error: Error) -> String {
     match (error.as_db_error(), error.source()) {
         (Some(reported), _) => reported.message().to_owned(),
-        (None, Some(source)) if source.to_string().contains("UnsupportedCertVersion") => {
+        (None, Some(source)) if tls::is_unsupported_version(source) => {
             format!("{error}: {VERSION_1}")
         }
         (None, Some(source)) => format!("{error}: {source}"),

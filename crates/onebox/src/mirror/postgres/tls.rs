@@ -3,6 +3,7 @@
 //! As in libpq, `prefer` and `require` accept any certificate unless `sslrootcert` is set. Unlike
 //! in libpq, `sslrootcert` requires TLS in every mode.
 
+use std::io;
 use std::sync::Arc;
 
 use hyper_rustls::ConfigBuilderExt;
@@ -14,7 +15,7 @@ use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 use x509_cert::der::{Decode, Encode};
 
@@ -47,6 +48,16 @@ pub(super) fn split_options(url: &str) -> Result<(String, ClientConfig), String>
         }
     };
     Ok((format!("{credentials}{address}?{}", kept.join("&")), builder.with_no_client_auth()))
+}
+
+/// Returns true if a handshake has failed because the certificate is older than X.509 version 3.
+pub(super) fn is_unsupported_version(error: &(dyn std::error::Error + 'static)) -> bool {
+    let content = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+    let of_tls = content.and_then(|content| content.downcast_ref::<Error>());
+    let Some(Error::InvalidCertificate(CertificateError::Other(other))) = of_tls else {
+        return false;
+    };
+    matches!(other.0.downcast_ref::<webpki::Error>(), Some(webpki::Error::UnsupportedCertVersion))
 }
 
 fn read_authorities(file: &str) -> Result<RootCertStore, String> {
