@@ -9,8 +9,7 @@ use onebox_service::buggify::buggify;
 
 use crate::client::{CallId, Outcome};
 use crate::{
-    ATTEMPT_TIMEOUT_MICROS, RESENDS_PER_TICK_MIN, RETRY_FIRST_MICROS, STATUS_RETAINED_MAX,
-    STATUS_RETENTION_MICROS,
+    ATTEMPT_TIMEOUT_MICROS, RESENDS_PER_TICK_MIN, STATUS_RETAINED_MAX, STATUS_RETENTION_MICROS,
 };
 
 /// A request in progress.
@@ -29,8 +28,8 @@ pub(crate) struct Call {
     pub(crate) sent_at: u64,
     /// The uptime of the next attempt. `None` while the client waits for a reply.
     pub(crate) retry_at: Option<u64>,
-    /// The delay before the next retry, in microseconds.
-    pub(crate) backoff: u64,
+    /// The failed attempts that lengthen the delay of the next retry.
+    pub(crate) failures: u32,
     /// True if an earlier attempt may have taken effect.
     pub(crate) is_ambiguous: bool,
     /// The outcome to return once the request is withdrawn.
@@ -155,7 +154,7 @@ impl Calls {
     /// Makes all scheduled retries due now and resets their backoff.
     pub(crate) fn retry_now(&mut self, now: u64) {
         for call in self.in_progress.iter_mut().flatten().filter(|call| call.retry_at.is_some()) {
-            (call.retry_at, call.backoff) = (Some(now), RETRY_FIRST_MICROS);
+            (call.retry_at, call.failures) = (Some(now), 0);
         }
     }
 

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Refusal, Time};
+use onebox_service::{Backoff, Code, Refusal, Time};
 
 use crate::calls::{Call, Calls};
 use crate::{
     ATTEMPT_TIMEOUT_MICROS, CALLS_MAX, KEEP_ALIVE_MICROS, NEW_SESSION_WINDOW, RETRY_FIRST_MICROS,
     RETRY_MAX_MICROS,
 };
+
+const RETRY: Backoff = Backoff { first: RETRY_FIRST_MICROS, max: RETRY_MAX_MICROS };
 
 /// Identifies a call. The host chooses the id, and never reuses an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -191,7 +193,7 @@ impl Client {
             not_after: now.log.plus_micros(deadline.saturating_sub(now.uptime)),
             sent_at: now.uptime,
             retry_at: None,
-            backoff: RETRY_FIRST_MICROS,
+            failures: 0,
             is_ambiguous: false,
             outcome: None,
         };
@@ -408,9 +410,10 @@ impl Client {
         let Some(call) = self.call_mut(id) else { return };
         call.is_ambiguous |= is_ambiguous;
         if call.id.is_some() {
-            let jitter = if is_lossy { jitter(id.session, call.backoff) } else { 0 };
-            call.retry_at = Some(now.uptime.saturating_add(call.backoff - jitter));
-            call.backoff = (call.backoff * 2).min(RETRY_MAX_MICROS);
+            let backoff = RETRY.delay(call.failures);
+            let jitter = if is_lossy { jitter(id.session, backoff) } else { 0 };
+            call.retry_at = Some(now.uptime.saturating_add(backoff - jitter));
+            call.failures = call.failures.saturating_add(1);
         } else if let Some(calls) = self.sessions.get_mut(&id.session) {
             calls.remove(id.sequence.0);
         }

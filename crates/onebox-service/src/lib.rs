@@ -65,6 +65,7 @@ pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;
 pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use storage::{format, keyspace, row_numbers, version};
+pub use values::backoff::Backoff;
 pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};
 pub use values::caller::{ANONYMOUS, Address, Caller};
 pub use values::failure::Failure;

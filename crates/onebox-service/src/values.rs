@@ -3,6 +3,7 @@
 //!
 //! This layer imports no other layer.
 
+pub(crate) mod backoff;
 pub mod budget;
 pub mod caller;
 pub(crate) mod failure;

@@ -9,6 +9,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use onebox_replica::peer::PeerBody;
+use onebox_service::Backoff;
 
 use super::wire::{Packet, ReplicaMessage};
 use super::{Outbox, SendError};
@@ -17,10 +18,11 @@ use crate::machine::mutex::lock;
 /// Observers of a node at the same time. Each may keep a snapshot open.
 const OBSERVERS_MAX: usize = 8;
 
-/// The times after which an observer repeats a request: at first, and at most. The node may have
-/// dropped the request, or may be writing a new checkpoint first.
+/// The milliseconds after which an observer repeats a request. The node may have dropped the
+/// request, or may be writing a new checkpoint first.
+pub(crate) const REQUEST_RETRY_MS: Backoff = Backoff { first: 50, max: 2_000 };
 pub(crate) const REQUEST_RETRY: (Duration, Duration) =
-    (Duration::from_millis(50), Duration::from_secs(2));
+    (Duration::from_millis(REQUEST_RETRY_MS.first), Duration::from_millis(REQUEST_RETRY_MS.max));
 
 /// Set in the ids of observers. The ids of nodes have 63 bits.
 const OBSERVER_BIT: u64 = 1 << 63;

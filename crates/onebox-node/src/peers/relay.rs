@@ -14,7 +14,7 @@ use tonic::codegen::tokio_stream::StreamExt;
 use tonic::transport::Channel;
 
 use super::connection::{Batches, ClientStream, dial_once};
-use super::observers::{self, REQUEST_RETRY};
+use super::observers::{self, REQUEST_RETRY_MS};
 use super::server::{self, Acceptor, Sender};
 use super::tls::HostProof;
 use super::wire::{Body, Hello, Packet};
@@ -148,13 +148,15 @@ impl Link {
 
     /// Repeats the request of an observer until the replica sends a chunk.
     async fn observe(&mut self, request: &Packet) -> Result<Option<Packet>, String> {
-        let (mut retry, end) = (REQUEST_RETRY.0, Instant::now() + CHUNK_TIME_MAX);
+        let end = Instant::now() + CHUNK_TIME_MAX;
+        let mut failures = 0;
         while Instant::now() < end {
+            let retry = Duration::from_millis(REQUEST_RETRY_MS.delay(failures));
             self.send(request.clone())?;
             if let Ok(chunk) = timeout_at(end.min(Instant::now() + retry), self.receive()).await {
                 return chunk.map(Some);
             }
-            retry = (2 * retry).min(REQUEST_RETRY.1);
+            failures += 1;
         }
         Ok(None)
     }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, FaultKind, Time};
+use onebox_service::{Backoff, Fault, FaultKind, Time};
 use onebox_store::history::{ArchivedRange, HistoryTrim};
 use onebox_store::keys::Keys;
 use onebox_store::log::LogReader;
@@ -297,7 +297,7 @@ impl Archiver {
                 trim.inspect(|trim| reader.history_mut().forget(*trim))
             }
             Err(fault) => {
-                let backoff = 2u64.saturating_pow(failures).min(interval);
+                let backoff = Backoff { first: 1, max: interval }.delay(failures);
                 self.next_at = ticks + if has_more { 0 } else { backoff };
                 notices.push(Notice::ArchiveFailed { fault, failures });
                 None

@@ -5,6 +5,7 @@
 //! wait in the same queue as all other packets. A late pong therefore reveals both a half-open and a
 //! slow connection. Times are microseconds of a monotonic clock.
 
+use onebox_service::Backoff;
 use onebox_service::mutant::mutant;
 
 use crate::limits::{
@@ -54,7 +55,7 @@ enum State {
 pub struct Dialer {
     state: State,
     deadline: u64,
-    backoff: u64,
+    failures: u32,
     ping_timeout: u64,
 }
 
@@ -64,7 +65,7 @@ impl Dialer {
         Dialer {
             state: State::Dialing,
             deadline: now + DIAL_TIMEOUT,
-            backoff: DIAL_BACKOFF_MIN,
+            failures: 0,
             ping_timeout: PING_TIMEOUT_MIN,
         }
     }
@@ -86,7 +87,7 @@ impl Dialer {
             (Input::PeerConnected, _) => return self.peer_connected(now),
             (Input::Dialed, State::Dialing) => self.enter(State::Handshaking, now + DIAL_TIMEOUT),
             (Input::Established, State::Handshaking) => {
-                self.backoff = DIAL_BACKOFF_MIN;
+                self.failures = 0;
                 self.enter(State::Open, now + PING_INTERVAL);
             }
             (Input::Pong, State::Pinged { at }) => {
@@ -126,7 +127,7 @@ impl Dialer {
     /// 2. The other follower wins the election, but waits for its backoff or for a hanging dial
     ///    before it connects to the restarted follower. Until then nothing can be committed.
     fn peer_connected(&mut self, now: u64) -> Option<Action> {
-        self.backoff = DIAL_BACKOFF_MIN;
+        self.failures = 0;
         match self.state {
             State::BackingOff | State::Dialing => Some(self.dial(now)),
             // The connection may belong to the previous process of the peer.
@@ -147,8 +148,9 @@ impl Dialer {
 
     /// Waits between half the backoff and all of it, so that nodes do not dial at the same time.
     fn back_off(&mut self, now: u64, random: u64) {
-        self.enter(State::BackingOff, now + self.backoff - random % (self.backoff / 2));
-        self.backoff = (2 * self.backoff).min(DIAL_BACKOFF_MAX);
+        let delay = Backoff { first: DIAL_BACKOFF_MIN, max: DIAL_BACKOFF_MAX }.delay(self.failures);
+        self.enter(State::BackingOff, now + delay - random % (delay / 2));
+        self.failures = self.failures.saturating_add(1);
     }
 
     fn enter(&mut self, state: State, deadline: u64) {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use onebox_service::{Fault, FaultKind};
+use onebox_service::{Backoff, Fault, FaultKind};
 use onebox_store::history::{
     History, HistoryName, HistoryRepair, HistoryScrub, RepairProgress, entries_of_block,
 };
@@ -29,8 +29,8 @@ const RETRY_TICKS: u64 = 10;
 const REQUESTS_PER_SOURCE: usize = 2;
 /// Requests in vain after which the repair of the next damaged file begins: one minute.
 const REQUESTS_MAX: usize = 120;
-/// The pause after a failed repair doubles so many times, to about one minute.
-const PAUSE_DOUBLINGS_MAX: u32 = 7;
+/// The pause after a failed repair, in ticks. It grows to about one minute.
+const PAUSE: Backoff = Backoff { first: RETRY_TICKS, max: 128 * RETRY_TICKS };
 
 /// The damaged files, and the progress of the scrub and of a repair.
 #[derive(Default)]
@@ -61,7 +61,7 @@ struct Repair {
     source: usize,
     /// Requests since the last written entry.
     requests: usize,
-    /// Failed repairs since the last complete one, up to [`PAUSE_DOUBLINGS_MAX`].
+    /// Failed repairs since the last complete one.
     failures: u32,
 }
 
@@ -237,8 +237,8 @@ impl HistoryUpkeep {
                     return Err(fault);
                 }
                 repair.source += 1;
-                repair.next_at = ticks + (RETRY_TICKS << repair.failures);
-                repair.failures = (repair.failures + 1).min(PAUSE_DOUBLINGS_MAX);
+                repair.next_at = ticks + PAUSE.delay(repair.failures);
+                repair.failures = repair.failures.saturating_add(1);
                 self.notices.push(Notice::HistoryDamaged(fault));
             }
         }

@@ -22,14 +22,14 @@ use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 pub use crate::storage::row_numbers::{DUE, TIMER};
 use crate::{
-    Apply, Code, Duration, Fault, FaultKind, Feature, Keyspace, Read, Refusal, TenantId, Time,
-    Timestamp,
+    Apply, Backoff, Code, Duration, Fault, FaultKind, Feature, Keyspace, Read, Refusal, TenantId,
+    Time, Timestamp,
 };
 
 /// The prefix of type names in `google.protobuf.Any`.
 const TYPE_URL: &str = "type.googleapis.com/";
 /// Microseconds until the first retry of a request that failed, and at most between two retries.
-const RETRY_AFTER: (u64, u64) = (1_000_000, 3_600_000_000);
+const RETRY_AFTER: Backoff = Backoff { first: 1_000_000, max: 3_600_000_000 };
 /// Microseconds between two retries while this build does not have the method. Another node may
 /// have it.
 const RETRY_WITHOUT_METHOD: u64 = 10_000_000;
@@ -348,8 +348,7 @@ impl Timer {
         } else if is_refused {
             (0, self.planned)
         } else {
-            let (first, most) = RETRY_AFTER;
-            let delay = first.saturating_mul(1 << self.failures.min(32)).min(most);
+            let delay = RETRY_AFTER.delay(self.failures);
             let delay = if has_method { delay } else { RETRY_WITHOUT_METHOD };
             (now.0.saturating_add(delay), self.planned)
         };
@@ -361,7 +360,7 @@ impl Timer {
     /// The timer waits for an operator if the request is refused. Otherwise it is due again soon.
     #[must_use]
     pub fn held(&self, now: Time, refusal: &Refusal) -> TimerFailed {
-        let due = if refusal.is_temporary() { now.0.saturating_add(RETRY_AFTER.0) } else { 0 };
+        let due = if refusal.is_temporary() { now.0.saturating_add(RETRY_AFTER.first) } else { 0 };
         TimerFailed { due, planned: self.planned, ..self.failed(now, refusal, true) }
     }
 

@@ -96,7 +96,7 @@ impl Backoff {
 
 /// Returns the microseconds until the retry of a failure that follows so many others.
 pub(super) fn delay(earlier_failures: u32, delay_max: u64) -> u64 {
-    (RETRY_FIRST << earlier_failures.min(32)).min(delay_max)
+    onebox_service::Backoff { first: RETRY_FIRST, max: delay_max }.delay(earlier_failures)
 }
 
 /// Extends a delay to the pause that a receiver has requested.
