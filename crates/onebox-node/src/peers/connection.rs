@@ -2,7 +2,6 @@
 //! when to dial, ping and close.
 
 use std::convert::Infallible;
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -97,7 +96,7 @@ pub(super) async fn keep_connected(peers: Arc<Peers>, node: u64, reachable: Arc<
                 () = tokio::time::sleep(wait) => (Input::Tick, None),
             };
             let was_open = dialer.is_open();
-            match dialer.step(clocks.uptime(), input, RandomState::new().hash_one(())) {
+            match dialer.step(clocks.uptime(), input, fastrand::u64(..)) {
                 Some(Action::Dial) => break,
                 // If the outbox is full, the ping times out.
                 Some(Action::Ping) => _ = peers.send(node, Packet::of(Body::Ping(()))),

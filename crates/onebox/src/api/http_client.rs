@@ -1,7 +1,6 @@
 //! The HTTP/JSON client of `demo` and `call`. It retries requests on any node, as a client of the
 //! service would.
 
-use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -292,8 +291,7 @@ impl HttpClient {
 
 /// Returns one to two times the pause, so that clients that fail together retry apart.
 pub(crate) fn with_jitter(pause: Duration) -> Duration {
-    let thousandths = RandomState::new().hash_one(0_u8) % 1000;
-    pause + pause * u32::try_from(thousandths).unwrap_or(0) / 1000
+    pause * fastrand::u32(1000..2000) / 1000
 }
 
 /// Returns true if the response is not HTTP, or if the TLS handshake has failed.

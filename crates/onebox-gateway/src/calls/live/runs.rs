@@ -1,6 +1,5 @@
 //! Runs a live query once for all of its clients, and again whenever its result can have changed.
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,7 +66,7 @@ pub(super) fn is_temporary(problem: &Problem) -> bool {
 
 /// Returns a random pause, so that refused queries do not return together.
 pub(super) fn retry_pause() -> Duration {
-    RETRY_AFTER * (50 + RandomState::new().hash_one(()) as u32 % 100) / 100
+    RETRY_AFTER * fastrand::u32(50..150) / 100
 }
 
 /// After its drop, also by a panic, the streams of the clients end.
