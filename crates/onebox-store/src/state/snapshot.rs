@@ -440,9 +440,7 @@ pub fn install_snapshot(
         };
         log::reset(disk, options, &reset)?;
         if mutant("history deleted by a snapshot") {
-            for name in disk.list("history")? {
-                disk.remove(&format!("history/{name}"))?;
-            }
+            mutant_delete_history(&**disk)?;
         }
     }
     disk.rename(SNAPSHOT_FILE, CHECKPOINT_FILE)?;
@@ -452,6 +450,10 @@ pub fn install_snapshot(
         disk.sync_folder(FOLDER)?;
     }
     Ok(Some(metadata.applied))
+}
+
+fn mutant_delete_history(disk: &dyn Disk) -> Result<(), Fault> {
+    disk.list("history")?.iter().try_for_each(|name| disk.remove(&format!("history/{name}")))
 }
 
 /// How to restart the log: the number of its first segment, and the hard state to keep.

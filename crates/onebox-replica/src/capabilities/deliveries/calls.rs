@@ -5,7 +5,7 @@
 
 use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
-use onebox_service::message::Origin;
+use onebox_service::message::{Origin, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
 use onebox_service::{Code, Format, KeyspaceMut, Service};
@@ -104,6 +104,9 @@ pub(crate) fn store_results(
     let (active, service) = (pushed.as_deref().unwrap_or(service), service.schema().name);
     let mut queue = CallQueue::get(space, tenant, &name)?.unwrap_or_default();
     let waited = queue.waiting;
+    let mut reply = |space: &mut dyn KeyspaceMut, call: EndpointCalled, receipt: &Receipt| {
+        replies.send(space, scope, call.into_reply(service, receipt), Origin::CallResult)
+    };
     for CallResult { number, due, key, receipt, error, delay } in results {
         // After a restore, another call can have the same number.
         let call = EndpointCalled::get(space, tenant, &(name, number))?;
@@ -111,12 +114,7 @@ pub(crate) fn store_results(
         // Without the row, the command is a repetition, or another leader has made this attempt.
         let Some(row) = DueCall::get(space, tenant, &(name, due, number))? else {
             if let Some(receipt) = receipt.filter(|_| mutant("call result delivered twice")) {
-                replies.send(
-                    space,
-                    scope,
-                    call.into_reply(service, &receipt),
-                    Origin::CallResult,
-                )?;
+                reply(space, call, &receipt)?;
             }
             continue;
         };
@@ -141,7 +139,7 @@ pub(crate) fn store_results(
         let unknown = [Code::DeadlineExceeded.name(), Code::Unknown.name()];
         queue.unknown += u64::from(unknown.contains(&&receipt.refusal[..]));
         queue.waiting -= 1;
-        replies.send(space, scope, call.into_reply(service, &receipt), Origin::CallResult)?;
+        reply(space, call, &receipt)?;
     }
     if queue.waiting < waited {
         queue.put(space, tenant, &name)?;

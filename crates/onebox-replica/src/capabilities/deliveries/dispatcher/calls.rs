@@ -95,11 +95,7 @@ impl Calls {
         let log_time = self.log_time.max(state.position().time.0);
         let first_poll = *self.first_poll.get_or_insert(now);
         let mut perform = |id: TaskId, mut action: Action| {
-            if mutant("new key after a failover")
-                && let Action::Call { call, .. } = &mut action
-            {
-                call.key += &first_poll.to_string();
-            }
+            apply_key_mutant(&mut action, first_poll);
             perform(id, action);
         };
         for (name, endpoint) in &mut self.endpoints {
@@ -131,6 +127,14 @@ impl Calls {
             Err(_) => endpoint.unstored -= queue.complete_store(now, &completion),
         }
         endpoint.alarms.lower(id.tenant, now);
+    }
+}
+
+fn apply_key_mutant(action: &mut Action, first_poll: u64) {
+    if mutant("new key after a failover")
+        && let Action::Call { call, .. } = action
+    {
+        call.key += &first_poll.to_string();
     }
 }
 
