@@ -49,6 +49,7 @@ pub use consensus::{dialer, formation, succession};
 pub use executor::Executor;
 pub use executor::prefetch;
 pub use health::ack_policy::AckPolicy;
+pub use health::lost_checkpoint::REBUILD_CHECKPOINT;
 pub use health::verdict;
 pub use limits::Limits;
 pub use log::row_changes::{RowChange, RowChanges};

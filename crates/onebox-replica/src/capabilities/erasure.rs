@@ -138,6 +138,9 @@ pub(crate) fn erased_key(tenant: TenantId) -> Vec<u8> {
     rows::key(PLATFORM, row_numbers::ERASED, &tenant.0)
 }
 
+/// The operation in the fault of a checkpoint that has rows whose key is destroyed.
+pub const DECRYPT_ROWS: &str = "decrypt the rows of";
+
 /// The differences between the erased tenants of a state and the destroyed keys of its keyring.
 #[derive(Debug, Default)]
 pub(crate) struct Erasures {
@@ -162,7 +165,12 @@ impl Erasures {
                     "it has rows of {tenant}, whose key is destroyed; if the keyring is from a \
                      node of this cluster, move the file away and restart"
                 );
-                return Err(Fault::new(FaultKind::Corruption, "open", CHECKPOINT_FILE, detail));
+                return Err(Fault::new(
+                    FaultKind::Corruption,
+                    DECRYPT_ROWS,
+                    CHECKPOINT_FILE,
+                    detail,
+                ));
             }
         }
         Ok(Erasures { unreadable, obsolete, ..Erasures::default() })

@@ -11,6 +11,9 @@ use crate::StopReason;
 use crate::consensus::Consensus;
 use crate::limits::LOST_CHECKPOINT_TICKS_MAX;
 
+/// The operation in the fault of a replica that has no source for its state.
+pub const REBUILD_CHECKPOINT: &str = "rebuild the checkpoint from";
+
 /// A checkpoint that the history cannot rebuild.
 pub(crate) struct LostCheckpoint {
     /// The entry before the log.
@@ -50,6 +53,6 @@ impl LostCheckpoint {
              restore a backup",
             self.last
         );
-        Fault::new(kind, "open", "log", detail)
+        Fault::new(kind, REBUILD_CHECKPOINT, "log", detail)
     }
 }

@@ -28,6 +28,8 @@ use crate::{
 
 /// The prefix of type names in `google.protobuf.Any`.
 const TYPE_URL: &str = "type.googleapis.com/";
+/// The start of the message of a timer whose request does not end. [`TimerFailed`] has no reason.
+pub const PARKED: &str = "parked until `timers retry`";
 /// Microseconds until the first retry of a request that failed, and at most between two retries.
 const RETRY_AFTER: Backoff = Backoff { first: 1_000_000, max: 3_600_000_000 };
 /// Microseconds between two retries while this build does not have the method. Another node may

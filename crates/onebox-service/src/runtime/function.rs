@@ -42,7 +42,8 @@ pub const BATCH_MEMORY_BYTES_MAX: u32 = 1 << 30;
 pub const NO_RUNTIME: &str =
     "this build cannot run functions; enable the cargo feature \"functions\" of onebox";
 
-/// The message of the refusal that [`is_compiling`] recognizes.
+/// The message of the refusal that [`is_compiling`] recognizes. It never changes, because a replay
+/// compares it with the events of failed timers, which have no reason.
 pub const COMPILING: &str = "this node is still compiling the method's function; retry";
 
 /// Records an encoded event of a function.

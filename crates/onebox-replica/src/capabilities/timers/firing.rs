@@ -293,7 +293,7 @@ fn slow_timer(
     let refusal =
         match entry.writer.slow_requests.reply_to(&tenant.to_string(), name, &request.value)? {
             Reply::Refused(Refusal { code, message, .. }) => {
-                Refusal::platform(code, format!("parked until `timers retry`: {message}"))
+                Refusal::platform(code, format!("{}: {message}", timer::PARKED))
             }
             _ => Refusal::platform(Code::Unavailable, "another node still runs the request"),
         };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::timer::{
-    AnyRequest, TimerCancelled, TimerFailed, TimerFired, TimerId, TimerSet,
+    AnyRequest, PARKED, TimerCancelled, TimerFailed, TimerFired, TimerId, TimerSet,
 };
 use onebox_service::{Event, Time};
 
@@ -70,7 +70,7 @@ impl Timers {
                 self.0.extend((planned > 0).then_some((id, Timer { due, planned, ..timer })));
             } else if event.id == TimerFailed::ID {
                 let TimerFailed { request, due, planned, message, .. } = decode(event.data)?;
-                if due > 0 && message.starts_with("parked") {
+                if due > 0 && message.starts_with(PARKED) {
                     return Err((INVARIANT, format!("a timer is due again, and is {message}")));
                 }
                 let (id, due) = (id(request), if due > 0 { Time(due) } else { NEVER });

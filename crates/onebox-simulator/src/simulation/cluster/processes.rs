@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use onebox_replica::StopReason;
+use onebox_replica::capabilities::erasure::DECRYPT_ROWS;
+use onebox_replica::{REBUILD_CHECKPOINT, StopReason};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::memory::CrashKind;
 use onebox_store::{Disk, LogIndex};
@@ -103,8 +104,7 @@ impl Simulation {
             }
             // The node has lost its checkpoint, and a fault of the store has prevented the import.
             FaultKind::Corruption
-                if fault.detail.contains("when its archive is reachable")
-                    && self.archive.is_some() =>
+                if fault.operation == REBUILD_CHECKPOINT && self.archive.is_some() =>
             {
                 self.at(self.now + 300_000, Event::Start(machine))
             }
@@ -132,7 +132,7 @@ impl Simulation {
         self.machines[machine].kill();
         let damaged = &self.machines[machine];
         let is_checkpoint = fault.file.contains("checkpoint.redb");
-        let lacks_key = damaged.has_replaced_keyring && fault.detail.contains("key is destroyed");
+        let lacks_key = damaged.has_replaced_keyring && fault.operation == DECRYPT_ROWS;
         if !(damaged.corrupted || damaged.checkpoint_corrupted && is_checkpoint || lacks_key) {
             return self.violated("corruption has a cause", fault.to_string());
         }

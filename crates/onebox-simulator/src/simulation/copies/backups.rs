@@ -6,7 +6,7 @@ use onebox_replica::copies::backup::{self, BackupFetch, OldEntries, Part};
 use onebox_replica::copies::consistent_cut;
 use onebox_replica::copies::restore::RestoredPartition;
 use onebox_replica::copies::survivor::Survivor;
-use onebox_replica::peer::PeerBody;
+use onebox_replica::peer::{EntriesChunk, PeerBody};
 use onebox_replica::{Bootstrap, Input, PartitionCommand, PeerMessage};
 use onebox_service::attempt::Reply;
 use onebox_service::{Fault, buggify};
@@ -139,6 +139,7 @@ impl Simulation {
             .filter(|it| self.machines[it.machines[partition]].id().0 == message.from);
         let (Some(backup), CLIENT, Some(body)) = (backup, message.to, message.body) else { return };
         let has_gap = matches!(&body, PeerBody::EntriesChunk(chunk) if chunk.missing.is_some());
+        let is_incomplete = matches!(&body, PeerBody::EntriesChunk(chunk) if lacks_entries(chunk));
         let Some(fetch) = &mut backup.fetch else { return };
         match fetch.receive(partition as u32, body) {
             Ok(None) => {}
@@ -147,11 +148,7 @@ impl Simulation {
                 backup.heard_at = self.now;
                 self.at(self.now + self.plan.link_delay.0, Event::Backup);
             }
-            Err(what)
-                if !what.contains("missing")
-                    && what.contains("invalid")
-                    && !self.may_have_wrong_rows() =>
-            {
+            Err(what) if !is_incomplete && !self.may_have_wrong_rows() => {
                 self.violated(INVARIANT, what)
             }
             // A machine that has replaced another one lacks the old entries for a while.
@@ -205,5 +202,13 @@ impl Simulation {
     ) -> Result<Vec<Survivor>, Fault> {
         let open = |partition| self.plan.open_survivor((disk, NODE), keyring, partition);
         (0..self.partitions.len()).map(open).collect()
+    }
+}
+
+/// Returns true if a chunk lacks the requested entry. Only the start of the log may be missing.
+fn lacks_entries(chunk: &EntriesChunk) -> bool {
+    match chunk.missing {
+        Some(_) => chunk.from > 1,
+        None => chunk.entries.first().is_none_or(|entry| entry.index != chunk.from),
     }
 }

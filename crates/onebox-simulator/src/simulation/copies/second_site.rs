@@ -2,6 +2,7 @@
 //! follower compares the rows of each entry with the hashes in the log.
 
 use onebox_replica::Bootstrap;
+use onebox_replica::capabilities::erasure::DECRYPT_ROWS;
 use onebox_replica::copies::second_site::Follower;
 use onebox_replica::copies::second_site::promotion::{DataLoss, take_over};
 use onebox_replica::copies::survivor::Survivor;
@@ -73,7 +74,7 @@ impl SecondSite {
     ) -> Result<Vec<Survivor>, Fault> {
         self.lose_power();
         self.machine.keyring = keyring;
-        if self.open(simulation).is_err_and(|fault| fault.detail.contains("key is destroyed")) {
+        if self.open(simulation).is_err_and(|fault| fault.operation == DECRYPT_ROWS) {
             // The site has missed an erasure. As the error advises, it begins without its rows.
             self.lose_power();
             self.machine.replace();
