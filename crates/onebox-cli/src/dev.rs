@@ -10,10 +10,12 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use onebox_input::error_tags::{DRAFT_CHANGED, OTHER_SCHEMA};
+
 use self::build::Build;
 use self::service::{Running, Start};
 use self::stop::Stop;
-use crate::{schema, server};
+use crate::{legacy, schema, server};
 
 mod build;
 mod files;
@@ -89,12 +91,12 @@ fn develop(
             (true, Some(_)) => Build::Done { binary: server::path(), is_unchanged: true },
             (true, None) => match push::run(&["build"])? {
                 Ok(_) => Build::Done { binary: server::path(), is_unchanged: false },
-                Err(question) => Build::Failed { is_draft_change: question.is_some() },
+                Err(question) => Build::Failed(question),
             },
         };
         stop.check()?;
         let mut question = match build {
-            Build::Failed { is_draft_change } => is_draft_change.then_some(Question::AcceptSchema),
+            Build::Failed(question) => question,
             Build::Done { is_unchanged: true, .. } if running.is_some() => None,
             Build::Done { binary, .. } => {
                 // The service releases its port and its data.
@@ -117,8 +119,7 @@ fn develop(
                         }
                         None
                     }
-                    Start::OtherSchema => Some(Question::DeleteData),
-                    Start::Failed => None,
+                    Start::Failed(question) => question,
                 }
             }
         };
@@ -147,6 +148,15 @@ fn develop(
             }
         }
     }
+}
+
+/// Returns the question that the errors of a build, a push or a start raise.
+fn question_for(errors: &str) -> Option<Question> {
+    if errors.contains(DRAFT_CHANGED) || legacy::is_draft_change(errors) {
+        return Some(Question::AcceptSchema);
+    }
+    (errors.contains(OTHER_SCHEMA) || legacy::is_other_schema(errors))
+        .then_some(Question::DeleteData)
 }
 
 /// The new code serves before its types and specs are checked.

@@ -11,6 +11,7 @@ use crate::new::Language;
 
 mod completions;
 mod dev;
+mod legacy;
 mod new;
 mod origin;
 mod pin;

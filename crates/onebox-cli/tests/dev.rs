@@ -9,7 +9,7 @@ const SCRIPT: &str = r#"#!/bin/sh
 case $1 in
 build) echo '{"target": {"kind": ["bin"]}, "executable": "./cargo"}' ;;
 serve)
-  echo '{"level": "INFO", "message": "serving lockers"}' >&2
+  echo '{"level": "INFO", "address": "", "data": "data"}' >&2
   read -r line
   /bin/sh -c "kill -0 $PPID" && : >.service-ended ;;
 spec)

@@ -5,6 +5,7 @@
 //! adds the name of the setting, flag or file. This crate depends on no other crate of onebox, so
 //! build scripts can use it. The reader of times is `Timestamp::read` in `onebox-service`.
 
+pub mod error_tags;
 pub mod path;
 #[cfg(feature = "tables")]
 pub mod table;

@@ -103,9 +103,11 @@ impl fmt::Display for SchemaErrors {
         let lines: Vec<String> = self.errors.iter().map(ToString::to_string).collect();
         f.write_str(&lines.join("\n"))?;
         if self.is_draft_change {
-            f.write_str(
+            write!(
+                f,
                 "\nThis schema was never released. If its data need not be kept, run `onebox schema \
-                 accept`.",
+                 accept`. {}",
+                onebox_input::error_tags::DRAFT_CHANGED
             )?;
         }
         Ok(())

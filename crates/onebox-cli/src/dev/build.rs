@@ -8,6 +8,7 @@ use std::thread;
 use serde_json::Value;
 
 use super::stop::Stop;
+use super::{Question, question_for};
 
 /// The result of a build.
 pub(super) enum Build {
@@ -17,10 +18,7 @@ pub(super) enum Build {
         is_unchanged: bool,
     },
     /// Cargo has printed the reason.
-    Failed {
-        /// The schema would be valid if it were accepted with `onebox schema accept`.
-        is_draft_change: bool,
-    },
+    Failed(Option<Question>),
 }
 
 /// Builds the binary of the package in a folder. Shows the progress if `with_progress` is set, and
@@ -66,9 +64,7 @@ pub(super) fn build(folder: &Path, with_progress: bool, stop: &Stop) -> Result<B
         None if status.success() => {
             Err("the package in this folder has no binary; add src/main.rs".to_owned())
         }
-        Some(_) | None => {
-            Ok(Build::Failed { is_draft_change: printed.contains("onebox schema accept") })
-        }
+        Some(_) | None => Ok(Build::Failed(question_for(&printed))),
     }
 }
 

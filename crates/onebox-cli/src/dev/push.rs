@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{Question, print};
+use super::{Question, print, question_for};
 use crate::server;
 
 /// Runs a verb of the generic server, and prints its problems. Returns its output, or the question
@@ -15,9 +15,6 @@ pub(super) fn run(arguments: &[&str]) -> Result<Result<String, Option<Question>>
     problems.lines().filter(|_| arguments[0] == "push" || !ran.status.success()).for_each(print);
     Ok(match ran.status.success() {
         true => Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()),
-        false if problems.contains("onebox schema accept") => Err(Some(Question::AcceptSchema)),
-        false => {
-            Err(problems.contains("cannot replace the running").then_some(Question::DeleteData))
-        }
+        false => Err(question_for(&problems)),
     })
 }

@@ -9,18 +9,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Event, print};
-
-/// A part of the error if the data was written with another schema.
-const OTHER_SCHEMA: &str = "cannot read it; delete";
+use super::{Event, Question, print, question_for};
 
 /// The result of a start.
 pub(super) enum Start {
     Ready(Running),
-    /// The data was written with another schema.
-    OtherSchema,
     /// The service has printed the reason.
-    Failed,
+    Failed(Option<Question>),
 }
 
 /// A service that accepts requests. Dropping it stops the service.
@@ -69,14 +64,9 @@ impl Running {
         // The channel closes when the service ends.
         let address = match start.recv() {
             Ok(Ok(address)) => address,
-            Ok(Err(error)) => {
+            failed => {
                 wait(&mut service);
-                let is_other_schema = error.contains(OTHER_SCHEMA);
-                return Ok(if is_other_schema { Start::OtherSchema } else { Start::Failed });
-            }
-            Err(_) => {
-                wait(&mut service);
-                return Ok(Start::Failed);
+                return Ok(Start::Failed(failed.ok().and_then(Result::err)));
             }
         };
         let events = follow_events(binary, data, !has_data)?;
@@ -156,7 +146,7 @@ fn wait(process: &mut Child) {
 }
 
 /// Prints the requests and the problems of the service. Sends its address, or why it cannot start.
-fn print_requests(log: impl Read, started: &Sender<Result<String, String>>) {
+fn print_requests(log: impl Read, started: &Sender<Result<String, Question>>) {
     for line in BufReader::new(log).lines().map_while(Result::ok) {
         let Ok(entry) = serde_json::from_str::<Value>(&line) else {
             print(&line);
@@ -166,14 +156,15 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, String>>) {
         let message = field("message");
         match field("level") {
             "DEBUG" if field("method").starts_with("/onebox/v1/admin/") => {}
-            "DEBUG" if message == "request completed" || message == "request failed" => {
+            "DEBUG" if entry["status"].is_number() => {
                 let milliseconds = entry["micros"].as_f64().unwrap_or_default() / 1_000.0;
                 let (method, status, code) = (field("method"), &entry["status"], field("code"));
                 let refusal = field("refusal").rsplit('.').next().unwrap_or_default();
                 let code = if refusal.is_empty() { code } else { refusal };
                 print(&format!("{method}  {status} {code}  {milliseconds:.1} ms"));
             }
-            "INFO" if message.starts_with("serving ") => {
+            // The node logs these two fields when it begins to serve.
+            "INFO" if entry["address"].is_string() && entry["data"].is_string() => {
                 let _ = started.send(Ok(field("address").to_owned()));
             }
             "INFO" | "DEBUG" if field("trace_of") == "function" => print(message),
@@ -181,8 +172,9 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, String>>) {
                 let detail = field("detail");
                 let separator = if detail.is_empty() { "" } else { ": " };
                 print(&format!("{} {message}{separator}{detail}", field("level").to_lowercase()));
-                if message.starts_with("cannot start") {
-                    let _ = started.send(Err(message.to_owned()));
+                if let Some(question) = question_for(message).filter(|_| field("level") == "ERROR")
+                {
+                    let _ = started.send(Err(question));
                 }
             }
             _ => {}

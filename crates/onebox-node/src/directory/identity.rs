@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
+use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_service::Schema;
 use onebox_store::names::NodeId;
 
@@ -80,7 +81,7 @@ pub(crate) fn check_schema(data: &Path, schema: &Schema) -> Result<(), String> {
         )),
         Ok(text) => Err(format!(
             "the data in {} was written by {}, and this build is {own}, which cannot read it; delete \
-             the directory to start afresh, or choose another --data",
+             the directory to start afresh, or choose another --data {OTHER_SCHEMA}",
             data.display(),
             text.trim()
         )),

@@ -1,5 +1,6 @@
 //! Compares the schema of a push with the running one.
 
+use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_service::pushed::{NewData, ServiceChange};
 
 use super::LoadedSchema;
@@ -15,7 +16,8 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     if running != pushed {
         return Err(format!(
             "the schema cannot replace the running one: it is {pushed}, and the data is of \
-             {running}; restore the name of the service and schema.lock from the deployed commit"
+             {running}; restore the name of the service and schema.lock from the deployed commit \
+             {OTHER_SCHEMA}"
         ));
     }
     if (&old.main, &old.files) == (&new.main, &new.files) {
@@ -24,7 +26,7 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     let checked = new.check().and_then(|new| new.check_replaces(&old.check()?));
     let advice = "After a merge, first take schema.lock from the deployed commit.";
     checked.map_err(|errors| {
-        format!("the schema cannot replace the running one:\n{errors}\n{advice}")
+        format!("the schema cannot replace the running one:\n{errors}\n{advice} {OTHER_SCHEMA}")
     })?;
     (change.changes_schema, change.new_data) = (true, new_data(was, now));
     for table in &now.tables {

@@ -9,6 +9,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_service::Schema;
 use prost::Message;
 
@@ -68,13 +69,15 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
     let search = |listed: &Listed| log_search::search(data, listed);
     let next = Build::of(schema).next_list(&listed, search, || log_search::ends(data));
     let next = next.map_err(|change| {
-        let advice = match data.join("cluster").exists() {
+        let is_member = data.join("cluster").exists();
+        let advice = match is_member {
             true => "undo the change, because a new node would fetch the same data from its peers",
             false => "delete the directory if its data need not be kept, or undo the change",
         };
+        let tag = if is_member { String::new() } else { format!(" {OTHER_SCHEMA}") };
         format!(
             "the data in {} was written with an unreleased schema, in which {change}, so this \
-             build cannot read it; {advice} (see docs/build/changes.md#unreleased-data)",
+             build cannot read it; {advice} (see docs/build/changes.md#unreleased-data){tag}",
             data.display()
         )
     })?;
