@@ -107,9 +107,21 @@ pub(super) async fn keep_connected(peers: Arc<Peers>, node: u64, reachable: Arc<
             attempt = None;
             let node = format!("{node:x}");
             if was_open {
-                tracing::warn!(node, address, error, "disconnected from a node; reconnecting");
+                tracing::warn!(
+                    node,
+                    address,
+                    error,
+                    awaits = "peer",
+                    "disconnected from a node; reconnecting"
+                );
             } else if error != last_error {
-                tracing::warn!(node, address, error, "cannot connect to a node; retrying");
+                tracing::warn!(
+                    node,
+                    address,
+                    error,
+                    awaits = "peer",
+                    "cannot connect to a node; retrying"
+                );
             }
             last_error = error;
         }

@@ -125,7 +125,7 @@ impl ClusterSearch<'_> {
                 return hello.clone();
             }
             let errors = Vec::from_iter(survey.errors);
-            waiting.set_reason(format!("cannot find the cluster: {}", errors.join("; ")));
+            waiting.set_reason("peer", format!("cannot find the cluster: {}", errors.join("; ")));
             tokio::time::sleep(PROBE_INTERVAL).await;
         }
     }

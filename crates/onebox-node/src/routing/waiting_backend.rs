@@ -42,11 +42,11 @@ impl WaitingBackend {
         Ok(clients.serve_backend(Arc::clone(self) as Arc<dyn Backend>, settings, tls)?.0)
     }
 
-    /// Sets the reason, and logs it if it has changed.
-    pub(crate) fn set_reason(&self, reason: String) {
+    /// Sets the reason, and logs it if it has changed. `cluster local` reads the field `awaits`.
+    pub(crate) fn set_reason(&self, awaits: &str, reason: String) {
         let mut last = lock(&self.reason);
         if *last != reason {
-            tracing::warn!("not ready: {reason}");
+            tracing::warn!(awaits, "not ready: {reason}");
             *last = reason;
         }
     }

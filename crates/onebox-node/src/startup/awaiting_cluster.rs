@@ -112,7 +112,7 @@ impl AwaitingCluster<'_> {
                     Outcome::Probed(probes.iter().map(peer_state).collect())
                 }
                 Action::AwaitCommand => {
-                    waiting.backend.set_reason(self.reason(&probes));
+                    waiting.backend.set_reason("init", self.reason(&probes));
                     let received = tokio::time::timeout(PROBE_INTERVAL, commands.recv()).await;
                     init = received.ok().flatten();
                     match &init {

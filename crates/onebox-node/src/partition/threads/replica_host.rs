@@ -113,7 +113,9 @@ impl ReplicaHost {
             let (applied, last) = (replica.applied.0, replica.last.0);
             match replica.leader {
                 Some(_) => tracing::info!(applied, last, "not ready: {}", health.reason),
-                None => tracing::warn!(applied, last, "not ready: {}", health.reason),
+                None => {
+                    tracing::warn!(applied, last, awaits = "leader", "not ready: {}", health.reason)
+                }
             }
         }
         let digest = self.replica.digests().1 as u64;

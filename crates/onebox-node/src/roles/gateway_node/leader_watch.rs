@@ -47,7 +47,7 @@ pub(super) async fn run(handle: Arc<PartitionHandle>, peers: Arc<Peers>) {
             format!("no leader{}", handle.unreachable_voters(&nodes))
         };
         if !ready && handle.health().ready {
-            tracing::warn!(partition = handle.partition, "not ready: {reason}");
+            tracing::warn!(partition = handle.partition, awaits = "leader", "not ready: {reason}");
         }
         handle.set_health(Health { ready, reason });
         sleep(STATUS_INTERVAL).await;

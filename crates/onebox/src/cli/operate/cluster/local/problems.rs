@@ -1,17 +1,13 @@
 //! Reduces the logs of local nodes to their problems.
 //!
-//! While the nodes start or stop together, each one warns about the others. These warnings appear
-//! only if the start takes too long. Errors always appear.
+//! While the nodes start or stop together, each one warns about the others. These warnings have the
+//! field `awaits`, and appear only if the start takes too long. Errors always appear.
 
 use std::io::Write;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Map, Value};
 
-/// The beginnings of the warnings that a healthy start or stop causes.
-const EXPECTED: [&str; 3] = ["not ready: ", "cannot connect to a node", "disconnected from a node"];
-/// A node without a cluster advises this command, which `cluster local` runs by itself.
-const NEEDLESS_ADVICE: &str = "cluster init";
 /// The expected warnings that are retained during the start. Older ones are dropped.
 const HELD_MAX: usize = 20;
 
@@ -35,14 +31,15 @@ impl Problems {
         let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
             return Some(format!("{node} | {line}"));
         };
-        let [level, message, _] = ["level", "message", "timestamp"]
+        let [level, message, awaits, _] = ["level", "message", "awaits", "timestamp"]
             .map(|name| fields.remove(name).map(plain).unwrap_or_default());
         let is_expected = match &level[..] {
             "ERROR" => false,
-            "WARN" => EXPECTED.iter().any(|beginning| message.starts_with(beginning)),
+            "WARN" => !awaits.is_empty(),
             _ => return None,
         };
-        if is_expected && message.contains(NEEDLESS_ADVICE) {
+        // `cluster local` runs `cluster init` by itself.
+        if is_expected && awaits == "init" {
             return None;
         }
         let fields = fields.into_iter().map(|(name, value)| format!(" {name}={}", plain(value)));
@@ -96,20 +93,19 @@ mod tests {
     #[test]
     fn only_expected_warnings_wait_for_the_end_of_the_start() {
         let problems = Problems::at_start();
-        let shown = |level: &str, message: &str| {
-            let line = json!({ "timestamp": "0", "level": level, "message": message, "last": 7 });
+        let shown = |level: &str, awaits: &str| {
+            let line = json!({
+                "timestamp": "0", "level": level, "message": "text", "awaits": awaits, "last": 7
+            });
             problems.filter("node-1", &line.to_string()).unwrap_or_default()
         };
-        assert_eq!(shown("INFO", "serving shop"), "");
-        assert_eq!(shown("WARN", "not ready: no leader"), "");
-        assert_eq!(shown("WARN", "the disk is full"), "node-1 | WARN the disk is full last=7");
-        assert_eq!(shown("ERROR", "not ready: damage"), "node-1 | ERROR not ready: damage last=7");
+        assert_eq!(shown("INFO", ""), "");
+        assert_eq!(shown("WARN", "leader"), "");
+        assert_eq!(shown("WARN", ""), "node-1 | WARN text last=7");
+        assert_eq!(shown("ERROR", "leader"), "node-1 | ERROR text last=7");
         assert_eq!(problems.filter("node-1", "no JSON").unwrap(), "node-1 | no JSON");
         problems.note_ready();
-        assert_eq!(
-            shown("WARN", "not ready: no leader"),
-            "node-1 | WARN not ready: no leader last=7"
-        );
-        assert_eq!(shown("WARN", "not ready: run 'shop cluster init' once"), "");
+        assert_eq!(shown("WARN", "leader"), "node-1 | WARN text last=7");
+        assert_eq!(shown("WARN", "init"), "");
     }
 }
