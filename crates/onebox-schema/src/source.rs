@@ -128,9 +128,11 @@ fn located(error: &protox::Error, name: &str) -> SchemaError {
         .map(|rest| rest.trim_start_matches(':'))
         .and_then(|rest| rest.split(':').next()?.parse().ok());
     let advice = match error.is_file_not_found() {
-        true => "; copy the file beside the schema, or pass its folder to \
-                 `onebox_schema::build_with_imports`"
-            .to_owned(),
+        true => {
+            "; in TypeScript, copy the file to the folder imports; in Rust, copy it beside the \
+                 schema, or pass its folder to `onebox_schema::build_with_imports`"
+                .to_owned()
+        }
         false => allowed_fields(&error.to_string()),
     };
     SchemaError { file, line: line.unwrap_or(0), message: format!("{error}{advice}") }

@@ -7,7 +7,8 @@ use prost_reflect::{DynamicMessage, MessageDescriptor};
 
 use crate::ScriptError;
 
-const MISSING: &str = "this build has no interpreter; build it with the feature `scripts`";
+const MISSING: &str =
+    "this build has no interpreter; it needs the feature `scripts` (see docs/start/install.md)";
 
 /// Fails, because this build has no interpreter.
 ///

@@ -49,12 +49,7 @@ impl Project {
 
 fn build(folder: &Path) -> Result<Bundle, String> {
     let mut schema = read_schema(folder)?;
-    let checked = schema.check().map_err(|errors| {
-        errors.to_string().replace(
-            "beside the schema, or pass its folder to `onebox_schema::build_with_imports`",
-            "to the folder imports",
-        )
-    })?;
+    let checked = schema.check().map_err(|errors| errors.to_string())?;
     let (lock, types) = (checked.lock.clone(), types::text(&checked.model)?);
     let is_current = schema.lock.replace(lock.clone()).is_some_and(|old| old == lock);
     if !is_current && env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false")) {

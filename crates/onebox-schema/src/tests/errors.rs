@@ -116,8 +116,9 @@ fn syntax_and_unknown_types() {
     check(
         "import \"nowhere.proto\";",
         expect![[r#"
-            shop.proto:1: import 'nowhere.proto' not found; copy the file beside the schema, or
-            pass its folder to `onebox_schema::build_with_imports`
+            shop.proto:1: import 'nowhere.proto' not found; in TypeScript, copy the file to the
+            folder imports; in Rust, copy it beside the schema, or pass its folder to
+            `onebox_schema::build_with_imports`
         "#]],
     );
 }

@@ -126,8 +126,9 @@ fn an_import_needs_a_file_and_a_free_name() {
         "import 'bank.proto';",
         STOCK,
         expect![[r#"
-        shop.proto:1: import 'bank.proto' not found; copy the file beside the schema, or pass
-        its folder to `onebox_schema::build_with_imports`
+        shop.proto:1: import 'bank.proto' not found; in TypeScript, copy the file to the
+        folder imports; in Rust, copy it beside the schema, or pass its folder to
+        `onebox_schema::build_with_imports`
     "#]],
     );
     check(

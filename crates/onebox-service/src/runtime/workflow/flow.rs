@@ -306,8 +306,8 @@ impl<'a> Flow<'a> {
 
     pub(super) fn set_continuation(&self, name: &str, request: Vec<u8>) {
         let run = &self.replay.borrow().event.run;
-        assert_eq!(name, run.workflow, "`continue_as` needs a request of its own workflow");
-        assert!(run.state() == RunState::Running, "a compensation cannot use `continue_as`");
+        assert_eq!(name, run.workflow, "a run can continue only as its own workflow");
+        assert!(run.state() == RunState::Running, "a compensation cannot continue as a new run");
         self.continuation.replace(Some(request));
     }
 

@@ -121,7 +121,7 @@ pub(super) fn stop(refusal: Refusal) -> ! {
 fn journal_is_full(run: u64) -> String {
     format!(
         "the journal of run {run} exceeds {JOURNAL_ENTRIES_MAX} entries or {JOURNAL_BYTES_MAX} \
-         bytes; a long workflow must use `flow.continue_as`"
+         bytes; a long workflow must use `flow.continue_as` (`continueAs` in TypeScript)"
     )
 }
 

@@ -245,7 +245,7 @@ impl Tx<'_> {
         if advanced.run.exceeds(Room::Signals) {
             let message = format!(
                 "the journal of run {} has no room for a signal; a workflow with many signals must \
-                 use `flow.continue_as`",
+                 use `flow.continue_as` (`continueAs` in TypeScript)",
                 advanced.run.id
             );
             stop(Refusal::platform(Code::ResourceExhausted, message));

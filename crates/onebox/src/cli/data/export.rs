@@ -54,7 +54,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let data = &PathBuf::from(format!("{}.data", out.display()));
     let is_parquet = arguments.parquet;
     if is_parquet && !cfg!(feature = "parquet") {
-        return Err("--parquet needs the feature \"parquet\" of onebox in Cargo.toml".to_owned());
+        return Err(
+            "--parquet needs a binary with the feature `parquet`; see docs/start/install.md"
+                .to_owned(),
+        );
     }
     if is_parquet && out.exists() {
         return Err(format!("{} exists already; choose another --out", out.display()));

@@ -72,8 +72,8 @@ pub(crate) fn run(
     arguments: &Args,
 ) -> Result<ExitCode, String> {
     let load = context.load.take().ok_or(
-        "this service has no load for the demo; implement onebox::Load and pass it to \
-         onebox::Binary::demo_load",
+        "this service has no load for the demo; only a Rust service can have one, which it passes \
+         to onebox::Binary::demo_load",
     )?;
     let Args { duration, rate, manual } = *arguments;
     if duration.is_zero() || duration.as_secs() > DURATION_SECONDS_MAX {

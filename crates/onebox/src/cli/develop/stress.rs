@@ -80,7 +80,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let (service, settings) = (&context.service, context.settings()?);
     // Specs are no substitute here, because their requests may name any tenant.
     let workload = context.workload.ok_or(
-        "this service has no workload; set one with Binary::simulation_workload (see \
+        "this service has no workload; define one (see \
          docs/build/simulation.md)",
     )?;
     let check_at = check_address(context, arguments)?;
