@@ -230,10 +230,16 @@ impl Spec {
 #[track_caller]
 pub fn spec(name: &str) -> SpecGiven {
     let location = Location::caller();
-    SpecGiven(Spec {
+    SpecGiven(empty_spec(name, (location.file(), location.line())))
+}
+
+/// Returns a spec with the defaults that Rust, TypeScript and the text format share.
+#[doc(hidden)]
+pub fn empty_spec(name: &str, defined_at: (&'static str, u32)) -> Spec {
+    Spec {
         name: name.to_owned(),
         about: String::new(),
-        defined_at: (location.file(), location.line()),
+        defined_at,
         tenant: "default".to_owned(),
         caller: String::new(),
         at: SPEC_TIME,
@@ -244,7 +250,7 @@ pub fn spec(name: &str) -> SpecGiven {
         method: MethodId(0),
         request: Vec::new(),
         then: Then::Returns { response: Vec::new(), events: Vec::new() },
-    })
+    }
 }
 
 /// An unfinished spec without a request. Continue with [`SpecGiven::when`].

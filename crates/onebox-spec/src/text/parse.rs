@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use miette::Diagnostic;
-use onebox_service::spec::{Given, GivenRow, SPEC_TIME, Spec, Then};
+use onebox_service::spec::{Given, GivenRow, Spec, Then, empty_spec};
 use onebox_service::{Code, Duration, EncodedEvent, EventId, MethodId, Refusal};
 use prost::Message;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
@@ -84,21 +84,7 @@ impl<'t> Reader<'t> {
     fn spec(&mut self) -> Result<Spec, TextError> {
         let began = self.at;
         let name = self.inline_value("SPEC")?;
-        let mut spec = Spec {
-            name: name.to_owned(),
-            about: String::new(),
-            defined_at: ("", 0),
-            tenant: "default".to_owned(),
-            caller: String::new(),
-            at: SPEC_TIME,
-            next_id: None,
-            given: Vec::new(),
-            rows: Vec::new(),
-            seed: None,
-            method: MethodId(0),
-            request: Vec::new(),
-            then: Then::Returns { response: Vec::new(), events: Vec::new() },
-        };
+        let mut spec = empty_spec(name, ("", 0));
         let mut sections = Sections::default();
         loop {
             self.skip_blank();

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use onebox_quickjs::{Stopped, Value as Js};
 use onebox_service::dialogue::{SpecStep, StepKind};
-use onebox_service::spec::{Given, SPEC_TIME, Then, with_roles};
+use onebox_service::spec::{Given, Then, empty_spec, with_roles};
 use onebox_service::timer::{AnyRequest, TimerCancelled};
 use onebox_service::{Address, EncodedEvent, MethodId, Spec};
 use oxc_sourcemap::SourceMap;
@@ -30,8 +30,10 @@ impl Session {
                     .unwrap_or_default();
                 place = format!("{file}:{line}: ");
                 let method = self.own_method(&parts.item(2)?)?;
-                let spec =
-                    specs.push_mut(empty(self.text(&parts.item(0)?)?, (file.leak(), line), method));
+                let spec = specs.push_mut(Spec {
+                    method,
+                    ..empty_spec(&self.text(&parts.item(0)?)?, (file.leak(), line))
+                });
                 parts.item(3)?.items()?.try_for_each(|call| {
                     let call = call?;
                     let arguments =
@@ -169,23 +171,5 @@ impl Session {
         let position = self.event_position(&arguments[0])?;
         let bytes = self.encode(&self.schema.events[position].shape, &arguments[1])?;
         Ok(EncodedEvent { event: self.schema.info.events[position].id, bytes })
-    }
-}
-
-fn empty(name: String, defined_at: (&'static str, u32), method: MethodId) -> Spec {
-    Spec {
-        name,
-        about: String::new(),
-        defined_at,
-        tenant: "default".to_owned(),
-        caller: String::new(),
-        at: SPEC_TIME,
-        next_id: None,
-        given: Vec::new(),
-        rows: Vec::new(),
-        seed: None,
-        method,
-        request: Vec::new(),
-        then: Then::Returns { response: Vec::new(), events: Vec::new() },
     }
 }
