@@ -33,8 +33,8 @@ pub(crate) fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
         },
         #[cfg(not(feature = "cloud"))]
         Some(("s3" | "gs" | "az", _)) => Err(format!(
-            "cannot open the archive {url}: this binary supports only file:// URLs; use one with \
-             the feature `cloud` (see docs/start/install.md)"
+            "cannot open the archive {url}: this binary supports only file:// URLs; in Rust, add \
+             the feature `cloud` of onebox to Cargo.toml; for TypeScript, see docs/start/install.md"
         )),
         _ => Err(format!(
             "the archive {url:?} is invalid; use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \

@@ -55,7 +55,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let is_parquet = arguments.parquet;
     if is_parquet && !cfg!(feature = "parquet") {
         return Err(
-            "--parquet needs a binary with the feature `parquet`; see docs/start/install.md"
+            "--parquet needs the feature `parquet` of onebox; in Rust, add it to Cargo.toml; for \
+             TypeScript, see docs/start/install.md"
                 .to_owned(),
         );
     }

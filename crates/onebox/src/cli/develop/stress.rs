@@ -79,10 +79,9 @@ fn up_to(max: u64) -> RangedU64ValueParser {
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (service, settings) = (&context.service, context.settings()?);
     // Specs are no substitute here, because their requests may name any tenant.
-    let workload = context.workload.ok_or(
-        "this service has no workload; define one (see \
-         docs/build/simulation.md)",
-    )?;
+    let workload = context
+        .workload
+        .ok_or("this service has no workload; define one (see docs/build/simulation.md)")?;
     let check_at = check_address(context, arguments)?;
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
     let tenants = Tenant::all(seed, arguments.tenants as usize, workload);
